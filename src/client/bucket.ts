@@ -2,7 +2,7 @@
 import type { Caller, CallOptions } from './client.js'
 import { CODECS, type Codec, type CodecName } from './codecs.js'
 import type { Deadline } from './deadline.js'
-import { CodecError, SiblingsError, type Version } from './errors.js'
+import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
 import { listedKeys } from './keys.js'
 import type { Merge } from './merges.js'
 import { issueText, type Schema } from './schema.js'
@@ -29,7 +29,17 @@ export interface WriteOptions extends CallOptions {
   readonly w?: Quorum
 }
 
-export interface PutOptions extends WriteOptions {
+export interface SetOptions extends WriteOptions {
+  /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: the bucket's `ttlSeconds`, else never. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface TouchOptions extends WriteOptions {
+  /** The value lives at least this long from now: from 1 ms to ten years. */
+  readonly ttlMs: number
+}
+
+export interface PutOptions extends SetOptions {
   /** What the value replaces: the context of what was read. `null`: nothing; it becomes a sibling of what is there. */
   readonly context: string | null
 }
@@ -39,10 +49,13 @@ export interface Present<Value> {
   readonly value: Value
   /** "I have seen this": a write that carries it replaces it. */
   readonly context: string
+  /** When the value expires; absent if it never does. A merged value expires with the last of its versions. */
+  readonly expiresAt?: Date
 }
 
 export interface Absent {
   readonly found: false
+  readonly expiresAt?: undefined
   readonly value?: undefined
   /** Null where nothing is known of the key; else it covers the deletion. */
   readonly context: string | null
@@ -69,9 +82,32 @@ interface RawVersion {
   readonly contentType: string
   readonly meta: Readonly<Record<string, string>>
   readonly writtenAt: string
+  readonly expiresAt?: string | null
 }
 
 type Key = string | Uint8Array
+
+/** `ttlMs` as the `ttl` of a request, in seconds. The node checks the upper limit. */
+function ttlOf(ttlMs: number | undefined): number | 'none' {
+  if (ttlMs === Number.POSITIVE_INFINITY) return 'none'
+  if (typeof ttlMs === 'number' && ttlMs > 0) return Math.ceil(ttlMs) / 1_000
+  throw new RotundaError({ code: 'BAD_PARAM', message: 'ttlMs must be a number of milliseconds above 0' })
+}
+
+function ttlField(ttlMs: number | undefined): Fields | undefined {
+  return ttlMs === undefined ? undefined : { ttl: ttlOf(ttlMs) }
+}
+
+/** The fields that give a write the expiry of what was read. A new key gets the bucket's default. */
+function sameExpiry({ found, expiresAt }: Read<unknown>): Fields {
+  if (!found) return {}
+  return expiresAt === undefined ? { ttl: 'none' } : { expiresAt: expiresAt.toISOString() }
+}
+
+function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } | undefined {
+  if (versions.some(({ expiresAt }) => expiresAt === undefined)) return undefined
+  return { expiresAt: new Date(Math.max(...versions.map(({ expiresAt }) => expiresAt!.getTime()))) }
+}
 
 export class Bucket<Value> {
   readonly #caller: Caller
@@ -104,34 +140,49 @@ export class Bucket<Value> {
   }
 
   /** Replaces what is there now. Of two at the same moment both stay, as versions. */
-  async set(key: Key, value: Value, { w, ...options }: WriteOptions = {}): Promise<Written> {
-    return await this.#put(key, value, { replace: true, w }, this.#caller.deadline(options))
+  async set(key: Key, value: Value, { w, ttlMs, ...options }: SetOptions = {}): Promise<Written> {
+    const how = { replace: true, w, ...ttlField(ttlMs) }
+    return await this.#put(key, value, how, this.#caller.deadline(options))
   }
 
   /** Replaces what `context` has seen, and nothing else. */
   async put(key: Key, value: Value, options: PutOptions): Promise<Written> {
-    const { context, w, ...rest } = options ?? {}
+    const { context, w, ttlMs, ...rest } = options ?? {}
     if (context === undefined)
       throw new TypeError(
         'put takes { context }: that of what it replaces, or null; set replaces what is there',
       )
-    return await this.#put(key, value, { context: context ?? undefined, w }, this.#caller.deadline(rest))
+    const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
+    return await this.#put(key, value, how, this.#caller.deadline(rest))
   }
 
   /**
    * Builds on what is there: reads, calls `change` once, writes the result with the context of what it was made from. This is no lock: of two updates at the same moment both
-   * results stay, as versions for `merge`, and two that each added 1 may count once.
+   * results stay, as versions for `merge`, and two that each added 1 may count once. Without `ttlMs` the value keeps its expiry.
    */
   async update(
     key: Key,
     change: (value: Value | undefined) => Value | Promise<Value>,
-    { r, w, ...options }: ReadOptions & WriteOptions = {},
+    { r, w, ttlMs, ...options }: ReadOptions & SetOptions = {},
   ): Promise<Updated<Value>> {
+    const ttl = ttlField(ttlMs)
     const deadline = this.#caller.deadline(options)
     const read = this.#one(key, await this.#versions(key, r, deadline))
     const value = await deadline.holds(change(read.value))
-    const { context } = await this.#put(key, value, { context: read.context ?? undefined, w }, deadline)
+    const how = { context: read.context ?? undefined, w, ...(ttl ?? sameExpiry(read)) }
+    const { context } = await this.#put(key, value, how, deadline)
     return { value, context }
+  }
+
+  /**
+   * Extends the life of a value that expires, and resolves with whether the key was there.
+   * It never shortens a life, makes a sibling or undoes a delete. A value that never expires stays so.
+   */
+  async touch(key: Key, options: TouchOptions): Promise<boolean> {
+    const { ttlMs, w, ...rest } = options ?? {}
+    const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
+    const reply = await this.#caller.call(fields, true, this.#caller.deadline(rest))
+    return reply.status === 'written'
   }
 
   /** Removes what `context` has seen; without one, what is there now. */
@@ -160,10 +211,11 @@ export class Bucket<Value> {
   #one(key: Key, { versions, context }: Versions<Value>): Read<Value> {
     const [first, second] = versions
     if (first === undefined) return { found: false, context }
-    if (second === undefined) return { found: true, value: first.value, context: context! }
+    const expiry = lastExpiry(versions)
+    if (second === undefined) return { found: true, value: first.value, context: context!, ...expiry }
     if (this.#merge === undefined) throw new SiblingsError(this.#nameOf(key), versions, context!)
     const values = versions.map(({ value }) => value)
-    return { found: true, value: this.#merge(values, versions), context: context! }
+    return { found: true, value: this.#merge(values, versions), context: context!, ...expiry }
   }
 
   async #put(key: Key, given: Value, how: Fields, deadline: Deadline): Promise<Written> {
@@ -191,7 +243,7 @@ export class Bucket<Value> {
 
   async #decoded(
     key: Key,
-    { value: bytes, contentType, meta, writtenAt }: RawVersion,
+    { value: bytes, contentType, meta, writtenAt, expiresAt }: RawVersion,
     deadline: Deadline,
   ): Promise<Version<Value>> {
     let value: unknown
@@ -208,7 +260,8 @@ export class Bucket<Value> {
       )
     }
     const checked = await this.#checked(key, value, deadline, bytes)
-    return { value: checked, contentType, meta, writtenAt: new Date(writtenAt) }
+    const version = { value: checked, contentType, meta, writtenAt: new Date(writtenAt) }
+    return expiresAt ? { ...version, expiresAt: new Date(expiresAt) } : version
   }
 
   async #checked(key: Key, value: unknown, deadline: Deadline, bytes?: Uint8Array): Promise<Value> {

@@ -56,6 +56,8 @@ export interface Version<Value> {
   readonly meta: Readonly<Record<string, string>>
   /** By the clock of the node that took it: for people, not for order. */
   readonly writtenAt: Date
+  /** Absent if this version never expires. */
+  readonly expiresAt?: Date
 }
 
 /** A read found several versions. Write what they amount to with `context`, and one is left. */

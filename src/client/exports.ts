@@ -8,6 +8,8 @@ export type {
   Quorum,
   Read,
   ReadOptions,
+  SetOptions,
+  TouchOptions,
   Updated,
   Versions,
   WriteOptions,

@@ -36,7 +36,7 @@ function pathOf({ op, bucket, key, prefix }: Fields): string {
 
 function urlOf(address: string, fields: Fields): string {
   const url = new URL(address.replace(/\/$/, '') + pathOf(fields))
-  for (const name of ['r', 'w', 'timeout', 'limit', 'cursor', 'replace'])
+  for (const name of ['r', 'w', 'timeout', 'limit', 'cursor', 'replace', 'ttl', 'expiresAt'])
     if (fields[name] !== undefined) url.searchParams.set(name, String(fields[name]))
   return url.href
 }
@@ -65,6 +65,7 @@ const METHODS: Readonly<Record<string, string>> = {
   get: 'GET',
   list: 'GET',
   put: 'PUT',
+  touch: 'PATCH',
   delete: 'DELETE',
 }
 
@@ -83,7 +84,7 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
   if (status === NO_CONTENT) return { status: 'written', context }
-  if (status === NOT_FOUND && op === 'get') {
+  if (status === NOT_FOUND && (op === 'get' || op === 'touch')) {
     await response.body?.cancel()
     return { status: 'missing', context }
   }
@@ -118,6 +119,7 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
     contentType: textOf(headers.get('Content-Type')),
     meta: Object.fromEntries(meta.map(([name, text]) => [name.slice(META.length), textOf(text)])),
     writtenAt: new Date(headers.get('Last-Modified') ?? 0).toISOString(),
+    expiresAt: headers.get('Rotunda-Expires'),
   }
   return { status: 'value', context, versions: [version] }
 }
@@ -188,7 +190,11 @@ class HttpTarget implements Target {
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
     // Node's types do not know it; browsers would otherwise answer from memory.
     const uncached = { ...request, cache: 'no-store' } as RequestInit
-    return replyOf(await this.#platform.fetch(urlOf(this.address, fields), uncached), fields)
+    const reply = await replyOf(await this.#platform.fetch(urlOf(this.address, fields), uncached), fields)
+    // Builds without expiry refuse the parameter, and keep every value for ever anyway.
+    if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
+      return this.#fetched({ ...fields, ttl: undefined }, signal)
+    return reply
   }
 }
 

@@ -12,6 +12,8 @@ export interface Hello {
   readonly maxFrameBytes: number
   readonly maxInFlight: number
   readonly maxValueBytes: number
+  /** What all members can do. Builds without expiry do not send it. */
+  readonly features?: readonly string[]
 }
 
 export interface LinkEvents {
@@ -181,7 +183,10 @@ export class Link implements Target {
       }
       bytes += size
       request.isSent = true
-      this.#writer.write({ id: request.id, ...request.fields })
+      const message: Record<string, unknown> = { id: request.id, ...request.fields }
+      // Builds without expiry refuse the field, and keep every value for ever anyway.
+      if (message.ttl === 'none' && this.hello!.features === undefined) message.ttl = undefined
+      this.#writer.write(message)
     }
     if (bytes > 0) this.#socket.send(this.#writer.take())
   }

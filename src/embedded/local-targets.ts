@@ -41,7 +41,8 @@ export class LocalTargets implements Connections, Target {
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     let isWanted = true
     const given = 'value' in fields ? { ...fields, value: ownBytes(fields.value) } : fields
-    this.#perform(given, (answer) => {
+    // The node keeps every value for ever, and has no field that says so.
+    this.#perform(given.ttl === 'none' ? { ...given, ttl: undefined } : given, (answer) => {
       const reply = ownReply(answer)
       queueMicrotask(() => {
         if (isWanted) done(reply)
