@@ -42,7 +42,8 @@ export class LocalTargets implements Connections, Target {
     let isWanted = true
     const given = 'value' in fields ? { ...fields, value: ownBytes(fields.value) } : fields
     // The node keeps every value for ever, and has no field that says so.
-    this.#perform(given.ttl === 'none' ? { ...given, ttl: undefined } : given, (answer) => {
+    const { ttl, ...withoutTtl } = given as Fields
+    this.#perform(ttl === 'none' ? withoutTtl : given, (answer) => {
       const reply = ownReply(answer)
       queueMicrotask(() => {
         if (isWanted) done(reply)
