@@ -28,6 +28,14 @@ export const limits = {
   maxTimeoutMs: 60_000,
   listPageKeys: 1_000,
   listPageKeysDefault: 100,
+  /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `requestsAtLeast`. */
+  waveCalls: 64,
+  /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */
+  clearStepKeys: 500,
+  /** Repeats of a failed step within one HTTP request; the pauses add up to six seconds, in which a dead member is noticed. */
+  clearRetries: 6,
+  /** How often a clear over HTTP sends its count. */
+  clearProgressMs: 1_000,
   partitions: 65_536,
   replicas: 15,
   /** Buckets that properties were ever set for, dropped ones included: with a thousand members the gossiped state still fits its frame. */

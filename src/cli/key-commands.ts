@@ -71,6 +71,19 @@ export const KEY_COMMANDS: readonly Command[] = [
     load: async () => (await import('./delete.js')).remove,
   },
   {
+    name: 'clear',
+    alsoCalled: ['flush', 'flushdb', 'truncate', 'empty'],
+    summary: 'Delete all keys of a bucket, or those with a prefix.',
+    operands: [BUCKET],
+    settings: ['prefix', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'It does not ask, and cannot be undone: "rotunda list" with the same arguments shows what would go. The properties of the bucket stay.',
+      'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout holds for each step.',
+    ],
+    examples: ['rotunda clear cache', 'rotunda clear carts --prefix guest-'],
+    load: async () => (await import('./clear.js')).clear,
+  },
+  {
     name: 'list',
     alsoCalled: ['ls', 'keys', 'scan'],
     summary: 'List the keys of a bucket.',

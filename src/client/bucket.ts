@@ -1,4 +1,5 @@
 /** Keys of one bucket, with values of one kind. */
+import { type ClearOptions, clearKeys, type EntriesOptions, entriesOf, forMany, type Many } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { CODECS, type Codec, type CodecName } from './codecs.js'
 import type { Deadline } from './deadline.js'
@@ -199,6 +200,29 @@ export class Bucket<Value> {
   /** Live keys in the order of their bytes, page by page as they are wanted. */
   keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
     return listedKeys(this.#caller, this.#name, options)
+  }
+
+  /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
+  entries(options: EntriesOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
+    return entriesOf(this, options)
+  }
+
+  /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
+  setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
+    return forMany(entries, async (entry) => {
+      if (!Array.isArray(entry)) throw new TypeError('setMany takes [key, value] pairs')
+      await this.set(entry[0], entry[1], options)
+    })
+  }
+
+  /** A `delete` for each key, of any number. Not atomic: after a failure, some are deleted. */
+  deleteMany(keys: Many<Key>, options: WriteOptions = {}): Promise<void> {
+    return forMany(keys, (key) => this.delete(key, options))
+  }
+
+  /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
+  clear(options: ClearOptions = {}): Promise<number> {
+    return clearKeys(this.#caller, this, this.#name, options)
   }
 
   async #versions(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Versions<Value>> {

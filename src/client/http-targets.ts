@@ -29,9 +29,12 @@ function bytesOf(name: unknown): Uint8Array {
 /** In base64url throughout: it reaches every key, and no proxy on the way rewrites it. */
 function pathOf({ op, bucket, key, prefix }: Fields): string {
   if (op === 'ping') return '/health/live'
-  const path = `/v1/kv64/${base64url(bytesOf(bucket))}`
-  if (op !== 'list') return `${path}/${base64url(bytesOf(key))}`
-  return prefix === undefined ? path : `${path}?prefix=${base64url(bytesOf(prefix))}`
+  if (op === 'buckets') return '/v1/buckets'
+  const name = base64url(bytesOf(bucket))
+  if (op !== 'list' && op !== 'clear') return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
+  const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
+  // With a cursor, also an empty one, a clear does one step.
+  return op === 'list' ? `/v1/kv64/${name}${query}` : `/v1/buckets64/${name}/clear${query}&cursor=`
 }
 
 function urlOf(address: string, fields: Fields): string {
@@ -64,6 +67,8 @@ const METHODS: Readonly<Record<string, string>> = {
   ping: 'GET',
   get: 'GET',
   list: 'GET',
+  buckets: 'GET',
+  clear: 'POST',
   put: 'PUT',
   touch: 'PATCH',
   delete: 'DELETE',
@@ -101,6 +106,7 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
     await response.body?.cancel()
     return { status: 'pong' }
   }
+  if (op === 'clear' || op === 'buckets') return { status: 'ok', ...((await response.json()) as object) }
   if (op === 'list') {
     const { keys, cursor } = (await response.json()) as {
       keys: (string | { key64: string })[]

@@ -189,6 +189,7 @@ export class RotundaNode implements Database {
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
+    if (request.precedesWrites && running.mayReadBacklog()) return done(STOOD_STILL)
     running.listing.begin(request, running.enter(), done)
   }
 

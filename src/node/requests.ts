@@ -69,6 +69,8 @@ export interface ListRequest {
   readonly after: Uint8Array | undefined
   /** 1 … limits.listPageKeys */
   readonly limit: number
+  /** The keys will be deleted. Like a named write, it is refused by a node that has just stood still. */
+  readonly precedesWrites?: boolean
   readonly deadlineMs: number
 }
 

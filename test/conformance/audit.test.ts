@@ -35,9 +35,9 @@ function changesCluster(method: string, path: string): boolean {
 test('every route × the audit log: a line for each administrative one, whatever becomes of it, and none for others', async (t) => {
   const edge = await HttpEdge.during(t, { requireAuth: true }, database())
   let administrative = 0
-  for (const { method, path, needs } of ROUTES) {
-    const at = path.replace('{bucket}', 'shop').replace('{key}', 'key')
-    t.is(isAdministrative(needs), changesCluster(method, path), `${method} ${path}`)
+  for (const { method, path, needs, isAudited = false } of ROUTES) {
+    const at = path.replace('{bucket}', path.includes('64/') ? 'c2hvcA' : 'shop').replace('{key}', 'key')
+    t.is(isAdministrative(needs) || isAudited, changesCluster(method, path), `${method} ${path}`)
     const callers = [
       [{}, null, 'UNAUTHENTICATED'],
       [bearer('mistyped'), null, 'UNAUTHENTICATED'],

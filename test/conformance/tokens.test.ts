@@ -24,6 +24,8 @@ const ROUTES_NEED: Readonly<Record<string, Needs>> = {
   'GET /v1/buckets/{bucket}': 'read',
   'PUT /v1/buckets/{bucket}': 'admin',
   'DELETE /v1/buckets/{bucket}': 'admin',
+  'POST /v1/buckets/{bucket}/clear': 'write',
+  'POST /v1/buckets64/{bucket}/clear': 'write',
   'GET /v1/cluster': 'status',
   'GET /v1/cluster/ring': 'status',
   'GET /v1/cluster/plan': 'status',
@@ -57,6 +59,7 @@ const OPERATIONS_NEED: Readonly<Record<string, Needs>> = {
   put: 'write',
   delete: 'write',
   list: 'read',
+  clear: 'write',
   topology: 'status',
   ping: 'nothing',
   auth: 'nothing',
@@ -107,7 +110,7 @@ function expected(needs: Needs, ofBucket: boolean, caller: string | undefined): 
 const REFUSALS = ['UNAUTHENTICATED', 'FORBIDDEN']
 
 async function refusalOf(edge: HttpEdge, { method, path }: RouteAt, headers: Record<string, string>) {
-  const isBase64 = path.startsWith('/v1/kv64')
+  const isBase64 = path.includes('64/')
   const bucket = isBase64 ? Buffer.from('shop-cart').toString('base64url') : 'shop-cart'
   const at = path.replace('{bucket}', bucket).replace('{key}', isBase64 ? 'a2V5' : 'key')
   const sent = method === 'PUT' || method === 'POST' ? { headers, body: '{}' } : { headers }
@@ -155,7 +158,8 @@ test('every operation of a WebSocket × every caller', async (t) => {
       const { code } = await client.ask({ op, ...Object.fromEntries(taken) })
       t.is(
         REFUSALS.includes(code as string) ? code : undefined,
-        expected(needs, known.has('bucket'), caller),
+        expected(needs, known.has('bucket'), caller) ??
+          (op === 'clear' ? expected('read', true, caller) : undefined),
         `${op} by ${caller}`,
       )
     }

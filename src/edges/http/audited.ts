@@ -12,7 +12,8 @@ export function isAdministrative(needs: Needs): boolean {
 
 export class Audited {
   readonly #audit: Audit
-  readonly #isPart: boolean
+  /** One of many requests that make up an act. */
+  isPart: boolean
   readonly #from: string | null
   by: Doer = null
   /** Of its body, nothing that is secret. */
@@ -20,7 +21,7 @@ export class Audited {
 
   constructor(audit: Audit, request: Pick<EdgeRequest, 'socket'>, isPart: boolean) {
     this.#audit = audit
-    this.#isPart = isPart
+    this.isPart = isPart
     // A connection that is cut has no address any more.
     this.#from = request.socket.remoteAddress ?? null
   }
@@ -29,15 +30,19 @@ export class Audited {
     const { by, what } = this
     const bucket = target.path.includes('{bucket}') ? nameOf(target) : undefined
     const act = `${method} ${target.path}`
-    this.#audit.record({ act, by, from: this.#from, bucket, what, outcome }, this.#isPart)
+    this.#audit.record({ act, by, from: this.#from, bucket, what, outcome }, this.isPart)
   }
 }
 
 /** What is no text is shown by its bytes. */
+export function auditedName(name: Uint8Array): string {
+  const bytes = Buffer.from(name)
+  return isUtf8(bytes) ? bytes.toString() : `base64url:${bytes.toString('base64url')}`
+}
+
 function nameOf(target: Target): string | undefined {
   try {
-    const bytes = bucketOf(target)
-    return isUtf8(bytes) ? bytes.toString() : `base64url:${bytes.toString('base64url')}`
+    return auditedName(bucketOf(target))
   } catch {
     return undefined
   }

@@ -263,6 +263,33 @@ export class Exchange implements Turn {
     else response.end(oneCharacterEach(content), 'latin1')
   }
 
+  /** Sends the head of a 200 whose work goes on. Further pieces go to `response`, the last one to `endStream`. */
+  beginStream(headers: HeaderList, first: string): void {
+    // The node may not live to write the line of its end.
+    this.audited?.ended(this.request, this.target, 'begun')
+    // Without this header nginx holds the pieces back.
+    this.response.writeHead(200, [...headers, 'X-Accel-Buffering', 'no'])
+    this.response.write(first)
+  }
+
+  /** After a failure the connection ends without the last chunk, so that no client takes the 200 for a success. */
+  endStream(last: string, failure: ErrorCode | undefined): void {
+    const { edge, request, nodes: response } = this
+    this.audited?.ended(request, this.target, failure ?? 'done')
+    this.audited = undefined
+    this.answered = true
+    this.answeredMs = edge.clock.monotonicMs()
+    edge.measurements.record(
+      this.operation,
+      failure ? ERRORS[failure].status : 200,
+      this.answeredMs - this.startMs,
+    )
+    if (failure === undefined) {
+      response.end(last)
+      this.#turns?.answered(this.isRead)
+    } else response.write(last, () => request.socket.destroySoon())
+  }
+
   /** Has its connection asked for nothing after it? */
   get #isLatest(): boolean {
     return (this.request.socket as EdgeSocket).latestExchange === this

@@ -8,6 +8,7 @@ export const OPERATIONS = [
   'put',
   'delete',
   'list',
+  'clear',
   'explain',
   'bucket',
   'cluster',

@@ -39,6 +39,16 @@ export function afterCursor(edge: Edge, bucket: Uint8Array, prefix: Uint8Array, 
   throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
 }
 
+/** The cursor of the page that begins after `next`; null where there is none. */
+export function cursorAt(
+  edge: Edge,
+  bucket: Uint8Array,
+  prefix: Uint8Array,
+  next: Uint8Array | undefined,
+): string | null {
+  return next === undefined ? null : edge.tokens.seal('cursor', bucket, prefix, '', next)
+}
+
 const PREFIX: Piece = {
   name: 'parameter prefix',
   minBytes: 0,
@@ -48,7 +58,7 @@ const PREFIX: Piece = {
 }
 
 /** The bytes that listed keys begin with: percent-encoded UTF-8, or base64url on a kv64 path. */
-function prefixIn(raw: string, base64: boolean): Uint8Array {
+export function prefixIn(raw: string, base64: boolean): Uint8Array {
   return base64 ? decodeBase64urlPiece(raw, 0, raw.length, PREFIX) : decodePercent(raw, 0, raw.length, PREFIX)
 }
 
@@ -80,7 +90,7 @@ export const listKeys = control({
     exchange.ask<Listed>(
       (done) => edge.database.list(request, done),
       ({ keys, next }) => {
-        const cursor = next === undefined ? null : edge.tokens.seal('cursor', bucket, prefix, '', next)
+        const cursor = cursorAt(edge, bucket, prefix, next)
         sendJson(exchange, { keys: keys.map(keyEntry), cursor })
       },
     )

@@ -97,7 +97,7 @@ const MOST_BYTES: Readonly<Record<string, number>> = { bucket: limits.bucketByte
 
 /** A bucket or a key in a path. */
 function pieceOf(name: string, path: string): Json {
-  const inBase64 = path.startsWith('/v1/kv64/')
+  const inBase64 = path.includes('64/{bucket}')
   const bytes = inBase64
     ? 'any kind in base64url without padding.'
     : 'UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers swallow "." and "..": those are for kv64.'

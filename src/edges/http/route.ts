@@ -32,6 +32,8 @@ interface Described {
   readonly besideErrors?: Readonly<Record<number, { readonly headers?: Json; readonly schema?: Schema }>>
   /** What people do with it takes many of these requests, such as a backup: alike ones are one line of the audit log. */
   readonly isPart?: boolean
+  /** It goes into the audit log although it needs no scope admin. */
+  readonly isAudited?: boolean
   /** It takes one of the places for requests in flight, and is shed when there is none. */
   readonly admits?: boolean
 }

@@ -1,6 +1,7 @@
 /** The one list of paths, each with the routes that its methods take. What a route is stands in its own file (route.ts says how). */
 import { dropBucket, putBucket, showBucket } from './buckets.js'
 import { copies, leave, remove, replace, split, weight, zone } from './changes.js'
+import { clearBucket } from './clear.js'
 import { showCluster } from './cluster.js'
 import { showCopy, takeRows } from './copies.js'
 import { explainKey } from './explain.js'
@@ -17,6 +18,8 @@ import type { Json } from './schema.js'
 import {
   BUCKET_PATH,
   BUCKET64_PATH,
+  CLEAR_PATH,
+  CLEAR64_PATH,
   EXPLAIN_PATH,
   PROPERTIES_PATH,
   SOCKET_PATH,
@@ -63,6 +66,8 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [BUCKET64_PATH]: [listKeys],
   [EXPLAIN_PATH]: [explainKey],
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
+  [CLEAR_PATH]: [clearBucket],
+  [CLEAR64_PATH]: [clearBucket],
   '/v1/cluster': [showCluster],
   '/v1/cluster/ring': [showRing],
   '/v1/cluster/plan': [showPlan],

@@ -52,13 +52,14 @@ type Serve = (request: EdgeRequest | WholeRequest, response: Answer) => void
 interface Served extends Guarded {
   readonly operation: Operation
   readonly isPart?: boolean
+  readonly isAudited?: boolean
   readonly answer: (exchange: Exchange) => void
 }
 
 /** Runs one route, or the answer for none. */
 function serve(edge: Edge, served: Served): Serve {
   const { operation, answer, isPart = false } = served
-  const isAudited = isAdministrative(served.needs)
+  const isAudited = isAdministrative(served.needs) || served.isAudited === true
   const work = (exchange: Exchange): void => begin(exchange, served, answer)
   return (request, response) => {
     const exchange = new Exchange(edge, request, response, operation)

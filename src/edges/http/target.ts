@@ -13,6 +13,8 @@ export const BUCKET_PATH = '/v1/kv/{bucket}'
 export const BUCKET64_PATH = '/v1/kv64/{bucket}'
 export const EXPLAIN_PATH = '/v1/explain/{bucket}/{key}'
 export const PROPERTIES_PATH = '/v1/buckets/{bucket}'
+export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
+export const CLEAR64_PATH = '/v1/buckets64/{bucket}/clear'
 export const SOCKET_PATH = '/v1/ws'
 
 /** A request target that was looked at, but whose bucket and key are not yet decoded. */
@@ -63,6 +65,8 @@ interface Prefix {
   readonly text: string
   readonly keyed: string
   readonly bare: string
+  /** The route where `/clear` follows the bucket. */
+  readonly clear?: string
 }
 
 /** No method takes what follows the bucket's name here: it is no route. */
@@ -70,9 +74,16 @@ const BEYOND_PROPERTIES = `${PROPERTIES_PATH}/`
 
 const VALUES: Prefix = { text: '/v1/kv/', keyed: VALUE_PATH, bare: BUCKET_PATH }
 const VALUES64: Prefix = { text: '/v1/kv64/', keyed: VALUE64_PATH, bare: BUCKET64_PATH }
+const BUCKETS64: Prefix = {
+  text: '/v1/buckets64/',
+  keyed: BEYOND_PROPERTIES,
+  bare: BEYOND_PROPERTIES,
+  clear: CLEAR64_PATH,
+}
 const OTHERS: readonly Prefix[] = [
   { text: '/v1/explain/', keyed: EXPLAIN_PATH, bare: EXPLAIN_PATH },
-  { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH },
+  { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH, clear: CLEAR_PATH },
+  BUCKETS64,
 ]
 
 function prefixOf(url: string): Prefix | undefined {
@@ -108,9 +119,19 @@ export function classify(raw: string): Target {
   const bucketAt = prefix.text.length
   const slash = url.indexOf('/', bucketAt)
   const hasKey = slash !== -1 && slash < pathEnd
-  const path = pathAfter(prefix, hasKey, bucketAt === pathEnd)
+  const clears = prefix.clear !== undefined && hasKey && url.slice(slash, pathEnd) === '/clear'
+  const path = clears ? prefix.clear! : pathAfter(prefix, hasKey, bucketAt === pathEnd)
   const bucketEnd = hasKey ? slash : pathEnd
-  return { path, url, pathEnd, bucketAt, bucketEnd, base64: prefix === VALUES64, core, authority }
+  return {
+    path,
+    url,
+    pathEnd,
+    bucketAt,
+    bucketEnd,
+    base64: prefix === VALUES64 || prefix === BUCKETS64,
+    core,
+    authority,
+  }
 }
 
 /** The bucket's bytes; throws BAD_KEY. */

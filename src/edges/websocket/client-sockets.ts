@@ -115,7 +115,13 @@ export class ClientSockets {
   #open(request: EdgeRequest, socket: Duplex, head: Buffer, caller: Caller): void {
     this.#upgrades.handleUpgrade(request.withAllHeaders(), socket, head, (webSocket) => {
       const format = webSocket.protocol === 'rotunda.v1' ? new BinaryFormat() : new JsonFormat()
-      const connection = new ClientConnection(this.#edge, webSocket, format, caller)
+      const connection = new ClientConnection(
+        this.#edge,
+        webSocket,
+        format,
+        caller,
+        request.socket.remoteAddress,
+      )
       this.#connections.add(connection)
       webSocket.on('close', () => {
         this.#connections.delete(connection)

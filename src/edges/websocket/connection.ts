@@ -33,6 +33,8 @@ export class ClientConnection {
   readonly #socket: WebSocket
   readonly #format: Format
   readonly #caller: Caller
+  /** The client's address, for the audit log. */
+  readonly #from: string | null
   /** Since when nobody is known to be there who may ask for anything. */
   #strangeSinceMs: number | undefined
   /** Ids of requests that are not answered yet. */
@@ -49,11 +51,12 @@ export class ClientConnection {
   wantsTopology = false
   lastHeardMs: number
 
-  constructor(edge: Edge, socket: WebSocket, format: Format, caller: Caller) {
+  constructor(edge: Edge, socket: WebSocket, format: Format, caller: Caller, from: string | null = null) {
     this.#edge = edge
     this.#socket = socket
     this.#format = format
     this.#caller = caller
+    this.#from = from
     this.lastHeardMs = edge.clock.monotonicMs()
     socket.on('message', (frame: Buffer, isBinary: boolean) => this.#received(frame, isBinary))
     socket.on('pong', () => this.#heard())
@@ -161,10 +164,11 @@ export class ClientConnection {
     this.#underWay.add(id)
     const fields = request as Fields
     if (fields.op === 'topology') this.wantsTopology = true
-    perform(this.#edge, this.#caller, fields, (answer) => {
+    const answered = (answer: Answer): void => {
       this.#underWay.delete(id)
       this.#answer(id, fields, answer)
-    })
+    }
+    perform(this.#edge, this.#caller, fields, answered, this.#from)
   }
 
   #busy(): string {

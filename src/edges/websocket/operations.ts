@@ -5,13 +5,16 @@ import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/inde
 import { limits } from '../../limits.js'
 import type { Found, Listed, WriteRequest, Written } from '../../node/requests.js'
 import type { Caller, Needs } from '../access.js'
+import { type Cleared, clearStep } from '../clear.js'
 import type { Edge } from '../edge.js'
+import { auditedName } from '../http/audited.js'
 import { asText } from '../http/header-text.js'
 import type { Operation } from '../http/http-measurements.js'
-import { afterCursor } from '../http/listing.js'
+import { afterCursor, cursorAt } from '../http/listing.js'
 import { contextOf } from '../http/request-head.js'
 import { BOTH } from '../http/values.js'
 import { attributesOf, versionsOf } from '../versions.js'
+import { asCall } from '../waves.js'
 import {
   attributesField,
   bucketField,
@@ -95,6 +98,15 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       run: list,
     },
   ],
+  [
+    'clear',
+    {
+      operation: 'clear',
+      needs: 'write',
+      fields: fieldsOf('bucket', 'prefix', 'cursor', 'w', 'timeout'),
+      run: clear,
+    },
+  ],
   ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
   [
     'ping',
@@ -112,7 +124,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
 const LATER: ReadonlySet<unknown> = new Set(['watch', 'unwatch'])
 
 export function isWrite(op: unknown): boolean {
-  return op === 'put' || op === 'delete'
+  return op === 'put' || op === 'delete' || op === 'clear'
 }
 
 /** The answer for an error of the table. A failed write says whether it may have happened. */
@@ -146,13 +158,20 @@ function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
   }
 }
 
-/** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. */
-export function perform(edge: Edge, caller: Caller, fields: Fields, answer: (answer: Answer) => void): void {
+/** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. `from`: the client's address. */
+export function perform(
+  edge: Edge,
+  caller: Caller,
+  fields: Fields,
+  answer: (answer: Answer) => void,
+  from: string | null = null,
+): void {
   const startMs = edge.clock.monotonicMs()
   let operation: Operation = 'other'
   const answerOnce = (given: Answer): void => {
     const status = given.status === 'error' ? ERRORS[given.code as ErrorCode].status : 200
     edge.socketMeasurements.record(operation, status, edge.clock.monotonicMs() - startMs)
+    if (operation === 'clear') auditClear(edge, caller, from, fields, given)
     answer(given)
   }
   try {
@@ -342,10 +361,45 @@ function list(asked: Asked): void {
     asked,
     (done) => edge.database.list({ bucket, prefix, after, limit, deadlineMs }, done),
     ({ keys, next }) => {
-      const more = next === undefined ? null : edge.tokens.seal('cursor', bucket, prefix, '', next)
+      const more = cursorAt(edge, bucket, prefix, next)
       return { status: 'ok', keys: keys.map(textOrBytes), cursor: more }
     },
   )
+}
+
+/** One step; the client asks for the next one with the cursor. */
+function clear(asked: Asked): void {
+  const { edge, caller, fields, startMs } = asked
+  const bucket = bucketField(fields)
+  // Counts and cursors tell which keys exist.
+  if (!edge.access.isOpenTo(caller.certificate)) edge.access.demand(caller, 'read', bucket)
+  const prefix = prefixField(fields)
+  const cursor = textField(fields, 'cursor')
+  const after = cursor ? afterCursor(edge, bucket, prefix, cursor) : undefined
+  const step = {
+    bucket,
+    prefix,
+    after,
+    w: quorumField(fields, 'w'),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  ask<Cleared>(
+    asked,
+    asCall(edge, 'clear', () => clearStep(edge, step)),
+    ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(edge, bucket, prefix, next) }),
+  )
+}
+
+/** Also of a clear that was refused, whose fields may hold anything. */
+function auditClear(edge: Edge, caller: Caller, from: string | null, fields: Fields, answer: Answer): void {
+  const [bucket, prefix] = [fields.bucket, fields.prefix ?? ''].map((name) =>
+    typeof name === 'string' || name instanceof Uint8Array
+      ? auditedName(Buffer.from(name.slice(0, limits.keyBytes)))
+      : undefined,
+  )
+  const outcome = String(answer.code ?? 'done')
+  const act = { act: 'clear', by: edge.access.doerOf(caller), from, bucket, what: { prefix }, outcome }
+  edge.audit.record(act, Boolean(fields.cursor))
 }
 
 /** Text where the key is UTF-8. */

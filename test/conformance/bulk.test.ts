@@ -1,0 +1,227 @@
+/** Calls for many keys, over the database in memory: clear, entries, setMany and deleteMany. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
+import test from 'ava'
+import { Client } from '../../src/client/client.js'
+import { nodePlatform } from '../../src/client/node-platform.js'
+import { hashOf } from '../../src/edges/access.js'
+import { LocalTargets } from '../../src/embedded/local-targets.js'
+import { limits } from '../../src/limits.js'
+import { type Scope, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { HttpEdge } from '../model/http-edge.js'
+import { connected, opened, rejection, until, urlOf } from './client-world.js'
+
+const STEP = limits.clearStepKeys
+const CLEAR = '/v1/buckets/b/clear'
+
+function pairs(count: number, prefix = 'k'): [string, number][] {
+  return Array.from({ length: count }, (_, index) => [`${prefix}${String(index).padStart(4, '0')}`, index])
+}
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+/** The bucket `b` with this many keys, reached without a network or a token. */
+async function filled(edge: HttpEdge, count: number) {
+  const bucket = new Client(nodePlatform, new LocalTargets(edge.api.perform), { timeoutMs: 60_000 }).bucket(
+    'b',
+  )
+  await bucket.setMany(pairs(count))
+  return bucket
+}
+
+for (const transport of ['websocket', 'http', 'in-process'] as const) {
+  test(`${transport}: clear deletes a prefix in steps, with siblings and binary keys, and nothing else`, async (t) => {
+    const { edge, db } = await opened(t, { transport })
+    await filled(edge, STEP + 1)
+    const bucket = db.bucket('b')
+    await bucket.setMany([
+      ['j', 1],
+      ['l', 2],
+      [Uint8Array.of(0x6b, 0xff), 3],
+    ])
+    await bucket.put('k0000', 'sibling', { context: null })
+    const other = db.bucket(Uint8Array.of(0xff))
+    await other.set('k', 1)
+    const counts: number[] = []
+    t.is(await bucket.clear({ prefix: 'k', onProgress: (count) => counts.push(count) }), STEP + 2)
+    t.deepEqual(counts, [STEP, STEP + 2])
+    t.deepEqual(await all(bucket.keys()), ['j', 'l'])
+    t.like(edge.acts[0], {
+      bucket: 'b',
+      what: { prefix: 'k' },
+      outcome: 'done',
+      from: transport === 'in-process' ? null : '127.0.0.1',
+    })
+    t.deepEqual([await bucket.clear(), await bucket.clear(), await other.clear()], [2, 0, 1])
+  })
+
+  test(`${transport}: entries, setMany and deleteMany take each other's results`, async (t) => {
+    const { db } = await opened(t, { transport })
+    const [from, to] = [db.bucket<number>('from'), db.bucket<number>('to')]
+    await from.setMany(new Map([...pairs(101), ...pairs(2, 'x')]))
+    await to.setMany(from.entries({ prefix: 'k' }))
+    await from.deleteMany(to.keys())
+    t.deepEqual(await all(to.entries()), pairs(101))
+    t.deepEqual(await all(from.entries()), pairs(2, 'x'))
+  })
+}
+
+test('entries leaves out a key that is deleted after it was listed', async (t) => {
+  const bucket = await filled(await HttpEdge.during(t), 102)
+  const entries = bucket.entries()
+  await entries.next()
+  await bucket.delete('k0101')
+  t.deepEqual((await all(entries)).at(-1), ['k0100', 100])
+})
+
+test('setMany finishes its batch after a failure, and begins no other', async (t) => {
+  const bucket = await filled(await HttpEdge.during(t), 0)
+  t.is((await rejection(bucket.setMany([['bad', 1n], ...pairs(300)]))).code, 'CODEC')
+  t.is((await all(bucket.keys())).length, 99)
+})
+
+test('mistaken arguments and foreign pages delete nothing', async (t) => {
+  const edge = await HttpEdge.during(t)
+  const bucket = await filled(edge, 1)
+  for (const mistake of ['x', 7, ['x'], { prefx: 'x' }, { prefix: null }, { prefix: 7 }])
+    await t.throwsAsync(bucket.clear(mistake as never))
+  await t.throwsAsync(bucket.deleteMany('k0000'), { message: /array/ })
+  await t.throwsAsync(bucket.setMany({ a: 1 } as never), { message: /array/ })
+  await t.throwsAsync(bucket.setMany(['ab'] as never), { message: /pairs/ })
+  for (const query of ['prefx=x', 'cursor=x', 'w=4'])
+    t.is((await edge.post(`${CLEAR}?${query}`, '')).status, 400)
+  t.is((await edge.post(CLEAR, '{"prefix":"x"}')).status, 400)
+  t.is((await edge.get(CLEAR)).status, 405)
+  t.is((await edge.post(`${CLEAR}/x`, '')).status, 404)
+  t.is(
+    (await edge.send('POST', CLEAR, { headers: { origin: 'https://shop.example' }, body: '' })).status,
+    403,
+  )
+  t.deepEqual(await all(bucket.keys()), ['k0000'])
+})
+
+const TOKEN = `rotunda_${'t'.repeat(43)}`
+
+function grant({ database }: HttpEdge, ...scopes: Scope[]): void {
+  const grants = scopes.map((scope) => ({ scope, prefix: 'b' }))
+  database.tokenBook = new TokenBook([
+    { hash: hashOf(TOKEN), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants },
+  ])
+}
+
+for (const transport of ['websocket', 'http'] as const)
+  test(`${transport}: clear needs read and write, and refusals are audited`, async (t) => {
+    const edge = await HttpEdge.during(t, { requireAuth: true })
+    await filled(edge, 1)
+    grant(edge, 'read')
+    const bucket = (await connected(t, urlOf(edge), { transport, token: TOKEN })).bucket('b')
+    for (const scope of ['read', 'write'] as const) {
+      grant(edge, scope)
+      t.is((await rejection(bucket.clear())).code, 'FORBIDDEN')
+      t.like(edge.acts.pop(), { by: { token: 'app' }, bucket: 'b', outcome: 'FORBIDDEN' })
+    }
+    grant(edge, 'read', 'write')
+    t.is(await bucket.clear(), 1)
+  })
+
+test('steps that meet a build without clear go key by key', async (t) => {
+  const edge = await HttpEdge.during(t)
+  const bucket = await filled(edge, STEP + 150)
+  let steps = 0
+  const mixed = new LocalTargets((fields, answer) =>
+    edge.api.perform(fields.op === 'clear' && ++steps !== 2 ? { op: 'unknown' } : fields, answer),
+  )
+  t.is(await new Client(nodePlatform, mixed, { timeoutMs: 60_000 }).bucket('b').clear(), STEP + 150)
+  t.is(steps, 3)
+  t.deepEqual(await all(bucket.keys()), [])
+})
+
+test('one request outlasts its timeout and failed deletes, with a bounded number under way', async (t) => {
+  let nowMs = 0
+  const edge = await HttpEdge.during(t, { clock: { monotonicMs: () => nowMs, wallMs: Date.now } })
+  const bucket = await filled(edge, 600)
+  const write = edge.database.write.bind(edge.database)
+  let [underWay, most] = [0, 0]
+  edge.database.write = (request, done) => {
+    if (nowMs++ % 200 === 0) return done({ status: 'error', code: 'OVERLOADED' })
+    most = Math.max(most, ++underWay)
+    write(request, (outcome) => {
+      underWay--
+      done(outcome)
+    })
+  }
+  t.like((await edge.post(`${CLEAR}?timeout=150`, '')).json, { deleted: 600 })
+  t.is(most, limits.waveCalls)
+  t.deepEqual(await all(bucket.keys()), [])
+})
+
+/** A clear of three steps that waits in its second one, and has sent its count twice. */
+async function halfDone(edge: HttpEdge) {
+  const bucket = await filled(edge, 2 * STEP + 1)
+  const { database } = edge
+  const list = database.list.bind(database)
+  let steps = 0
+  database.list = (request, done) => {
+    database.paused = ++steps === 2
+    list(request, done)
+  }
+  const left = new AbortController()
+  const headers = { authorization: `Bearer ${TOKEN}` }
+  const response = await fetch(`${urlOf(edge)}${CLEAR}?timeout=60000`, {
+    method: 'POST',
+    headers,
+    signal: left.signal,
+  })
+  let text = ''
+  const read = async () => {
+    for await (const piece of response.body!) text += Buffer.from(piece)
+    return true
+  }
+  const isWhole = read().catch(() => false)
+  await until(() => text.includes(`${STEP},\n${STEP}`))
+  return { bucket, left, isWhole, json: () => JSON.parse(text) }
+}
+
+test('a long clear counts while it works, within one JSON object', async (t) => {
+  const edge = await HttpEdge.during(t)
+  const { isWhole, json } = await halfDone(edge)
+  edge.database.resume()
+  t.true(await isWhole)
+  t.is(json().deleted, 2 * STEP + 1)
+  t.like(edge.acts, [{ outcome: 'begun' }, { outcome: 'done', what: { deleted: 2 * STEP + 1 } }])
+})
+
+test('revoking its token stops a clear, whose answer then breaks off', async (t) => {
+  const edge = await HttpEdge.during(t, { requireAuth: true })
+  grant(edge, 'read', 'write')
+  const { bucket, isWhole } = await halfDone(edge)
+  edge.database.tokenBook = new TokenBook()
+  edge.database.resume()
+  t.false(await isWhole)
+  t.like(edge.acts[1], { outcome: 'UNAUTHENTICATED', what: { deleted: 2 * STEP } })
+  t.is((await all(bucket.keys())).length, 1)
+})
+
+test('a clear stops when its connection is closed', async (t) => {
+  const edge = await HttpEdge.during(t)
+  let isClosed = false
+  const accepted = (message: unknown): void => {
+    const { socket } = message as { socket: Socket }
+    if (socket.localPort !== edge.port) return
+    socket.on('close', () => {
+      isClosed ||= socket.bytesRead > 0
+    })
+  }
+  subscribe('net.server.socket', accepted)
+  t.teardown(() => void unsubscribe('net.server.socket', accepted))
+  const { bucket, left } = await halfDone(edge)
+  left.abort()
+  await until(() => isClosed)
+  edge.database.resume()
+  await until(() => edge.acts.length === 2)
+  t.is((await all(bucket.keys())).length, 1)
+})
