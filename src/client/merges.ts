@@ -2,6 +2,8 @@
  * Ready-made merges for buckets. Each is a function of a set of values: associative, commutative and idempotent, so that whoever merges, in whatever order
  * and however often, ends with the same value. (`newest` is so by time and then by the value itself.)
  */
+
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
 import type { Version } from './errors.js'
 import { jsonText } from './json-text.js'
 
@@ -12,7 +14,7 @@ export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]
 function nameOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
   if (Array.isArray(value)) return `[${value.map(nameOf).join()}]`
-  if (Object.getPrototypeOf(value) !== Object.prototype) return jsonNameOf(value)
+  if (!isPlainObject(value)) return jsonNameOf(value)
   return `{${Object.keys(value)
     .sort()
     .map((name) => `${JSON.stringify(name)}:${nameOf((value as Record<string, unknown>)[name])}`)
@@ -20,9 +22,9 @@ function nameOf(value: unknown): string {
 }
 
 function jsonNameOf(value: object): string {
-  if (value instanceof Date) return `Date ${value.getTime()}`
-  if (value instanceof Map || value instanceof Set) return `${value.constructor.name} ${nameOf([...value])}`
-  if (value instanceof Uint8Array) return `bytes ${value.join()}`
+  if (isDate(value)) return `Date ${value.getTime()}`
+  if (isMap(value) || isSet(value)) return `${value.constructor.name} ${nameOf([...value])}`
+  if (isBytes(value)) return `bytes ${value.join()}`
   return jsonText({ ...value })
 }
 
@@ -34,15 +36,25 @@ export function newest<Value>(_values: Value[], versions: readonly Version<Value
   }).value
 }
 
-/** All members of lists, each once, in an order that does not depend on who had them. Nothing that one of them removed at the same time stays removed. */
-export function union<Member>(lists: Member[][]): Member[] {
+/** All members of lists, each once, in an order that does not depend on who had them. A member that one writer removed comes back if another version still has it. */
+export function union<Member>(lists: readonly (readonly Member[])[]): Member[] {
   const byName = new Map(lists.flat().map((member) => [nameOf(member), member]))
   return [...byName].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, member]) => member)
 }
 
 /** The greatest number, text, date or bigint. */
-export function maximum<Value extends number | string | bigint | Date>(values: Value[]): Value {
+export function maximum<Value extends number | string | bigint | Date>(values: readonly Value[]): Value {
   return values.reduce((best, value) => (value > best ? value : best))
+}
+
+/** A total order of named values: two numbers, bigints or dates by size, all others by name. Names begin with the type, so the two rules agree. */
+function ascending([name, one]: [string, unknown], [otherName, other]: [string, unknown]): number {
+  const isNumeric = typeof one === 'number' || typeof one === 'bigint'
+  if (isNumeric ? typeof other === typeof one : isDate(one) && isDate(other)) {
+    if ((one as number) < (other as number)) return -1
+    if ((one as number) > (other as number)) return 1
+  }
+  return name < otherName ? -1 : 1
 }
 
 type FieldMerges<Value extends object> = {
@@ -51,7 +63,7 @@ type FieldMerges<Value extends object> = {
 
 /**
  * Objects field by field: `perField({ items: union, seenAt: maximum })`. A field that no version lacks and all have alike stays; one that is named here is merged by its
- * function; of any other the greatest by name is taken. A field that one version lacks is kept.
+ * function; of any other the greatest is taken (numbers and dates by size, other values as text). A field that one version lacks is kept.
  */
 export function perField<Value extends object>(merges: FieldMerges<Value> = {}): (values: Value[]) => Value {
   return (values) => {
@@ -59,9 +71,7 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       string)[]
     const merged = names.map((name) => {
       const found = values.filter((value) => value[name] !== undefined).map((value) => value[name])
-      const distinct = [...new Map(found.map((one) => [nameOf(one), one])).entries()].sort(([a], [b]) =>
-        a < b ? -1 : 1,
-      )
+      const distinct = [...new Map(found.map((one) => [nameOf(one), one])).entries()].sort(ascending)
       const alternatives = distinct.map(([, one]) => one)
       const merge = merges[name]
       return [

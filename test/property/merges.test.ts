@@ -55,6 +55,26 @@ holds(
   perField<Profile>({ tags: (lists) => union(lists as string[][]), seen: (all) => maximum(all as number[]) }),
 )
 
+holds(
+  'perField without a merge for the field',
+  fc.record({
+    n: fc.constantFrom<unknown>(-2, -1, 9, 10, Number.NaN, 9n, 10n, '9', null, new Date(9), new Date(10)),
+  }),
+  perField(),
+)
+
+test('perField takes the greatest number, bigint or date by size', (t) => {
+  const small = { count: 9, debt: -2, id: 9n, at: new Date(9) }
+  const large = { count: 10, debt: -1, id: 10n, at: new Date(10) }
+  t.deepEqual(perField()([small, large]), large)
+})
+
+test('union takes readonly lists', (t) => {
+  const merge: Merge<{ readonly tags: readonly string[] }> = perField({ tags: union })
+  const values = [{ tags: ['b'] }, { tags: ['a'] }] as const
+  t.deepEqual(merge([...values], []), { tags: ['a', 'b'] })
+})
+
 test('newest: the same one in whatever order the versions come', (t) => {
   const some = fc.array(fc.tuple(profiles, fc.integer({ min: 0, max: 2 })), { minLength: 2, maxLength: 6 })
   fc.assert(

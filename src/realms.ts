@@ -1,0 +1,34 @@
+/**
+ * Type checks that hold across realms. Jest, jsdom and iframes have their own `Uint8Array`, `Date` and so on, and fake timers replace `Date`:
+ * there, `instanceof Uint8Array` is false even for a Buffer.
+ */
+
+function hasTag(value: unknown, tag: string): boolean {
+  return typeof value === 'object' && Object.prototype.toString.call(value) === tag
+}
+
+export function isBytes(value: unknown): value is Uint8Array {
+  return value instanceof Uint8Array || (ArrayBuffer.isView(value) && hasTag(value, '[object Uint8Array]'))
+}
+
+export function isDate(value: unknown): value is Date {
+  return value instanceof Date || hasTag(value, '[object Date]')
+}
+
+export function isMap(value: unknown): value is Map<unknown, unknown> {
+  return value instanceof Map || hasTag(value, '[object Map]')
+}
+
+export function isSet(value: unknown): value is Set<unknown> {
+  return value instanceof Set || hasTag(value, '[object Set]')
+}
+
+export function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
+  return typeof (value as Partial<Promise<T>> | undefined)?.then === 'function'
+}
+
+/** True for object literals, and for objects without a prototype. */
+export function isPlainObject(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
