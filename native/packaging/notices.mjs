@@ -3,7 +3,7 @@
 const RULE = '='.repeat(80)
 
 const OPENING = `Rotunda is under the MIT licence, which is in the file LICENSE. This package also holds code of others: compiled
-into its binaries, or below node_modules. These are their licences. Where they leave a choice, the one whose text is here is chosen.
+into its binaries or its client, or below node_modules. These are their licences. Where they leave a choice, the one whose text is here is chosen.
 sbom.cdx.json names the same and what npm installs beside them, with versions, for programs to read.
 `
 

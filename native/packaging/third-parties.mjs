@@ -43,7 +43,8 @@ function npmPackages() {
     Object.keys(locked[place].dependencies ?? {}).map((name) => placeOf(locked, place, name))
   const purlOf = (place) => npmUrl(nameOf(place), locked[place].version)
   const inTarball = reachedFrom(
-    locked[''].bundleDependencies.map((name) => `node_modules/${name}`),
+    // The client holds a copy of ws.
+    [...locked[''].bundleDependencies, 'ws'].map((name) => `node_modules/${name}`),
     needsOf,
   )
   const parts = [...reachedFrom(needsOf(''), needsOf)].map((place) => ({

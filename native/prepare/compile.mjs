@@ -10,6 +10,7 @@ const SOURCES = [
   'bench',
   'tsconfig.json',
   'package-lock.json',
+  'native/prepare',
   'native/load.d.cts',
   'native/kernel/index.d.ts',
 ]
@@ -23,6 +24,8 @@ export async function compile() {
   const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'tsconfig.json')])
   if (code !== 0) throw new Impossible('The TypeScript sources do not compile; the errors are above.')
   await makePage()
+  // Loaded here, where the development dependencies are known to be installed.
+  await (await import('./inline-ws.mjs')).inlineWs()
   writeFileSync(STAMP, wanted)
 }
 

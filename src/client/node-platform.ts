@@ -1,8 +1,10 @@
 /** What Node gives a client. Sockets and background timers never keep the process alive; a call that is under way does. */
-import { WebSocket } from 'ws'
+
 import { coreIn, coreProtocol } from '../core-address.js'
+import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
 import type { Platform, PlatformSocket, TracedCall } from './platform.js'
 import { refusedSocket } from './refused-socket.js'
+import { WebSocket } from './ws.js'
 
 /** Nobody stands between it and its node: the connection is encrypted, or does not leave this machine. */
 function isDirect(url: string): boolean {
