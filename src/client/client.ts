@@ -1,6 +1,8 @@
 // For those who use it: their settings may know no Symbol.asyncDispose.
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A client of one cluster: calls, each with its deadline, and the buckets that make them. */
+
+import { isBytes } from '../realms.js'
 import { Bucket, type BucketOptions } from './bucket.js'
 import { Call, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
@@ -154,7 +156,7 @@ export class Client implements Caller {
 function canBeSent(value: unknown, isMap = false): boolean {
   if (isMap) return Object.values(value ?? {}).every((text) => canBeSent(text))
   if (typeof value === 'string') return !/\p{Surrogate}/u.test(value)
-  return ['undefined', 'number', 'boolean'].includes(typeof value) || value instanceof Uint8Array
+  return ['undefined', 'number', 'boolean'].includes(typeof value) || isBytes(value)
 }
 
 function refusal(code: ClientErrorCode, message: string, isRetryable: boolean): Outcome {

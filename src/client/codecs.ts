@@ -1,5 +1,6 @@
 /** From values to bytes and back. The codec belongs to the bucket and is never guessed from bytes. */
 import { type Extension, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS, type Texts } from '../msgpack.js'
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
 import { jsonText } from './json-text.js'
 
 /** What it throws becomes the cause of a CodecError. */
@@ -39,7 +40,7 @@ const text: Codec = {
 const bytes: Codec = {
   contentType: 'application/octet-stream',
   encode(value) {
-    if (value instanceof Uint8Array) return value
+    if (isBytes(value)) return value
     throw new TypeError('the value is no Uint8Array')
   },
   decode: (value) => value,
@@ -78,7 +79,7 @@ function unpacked(value: Uint8Array): unknown {
 const dates: Extension = {
   type: -1,
   write(value) {
-    if (!(value instanceof Date)) return undefined
+    if (!isDate(value)) return undefined
     const ms = value.getTime()
     if (Number.isNaN(ms)) throw new TypeError('an invalid Date')
     const content = new DataView(new ArrayBuffer(12))
@@ -112,7 +113,7 @@ function listIn(value: Uint8Array): unknown[] {
 /** Types of JavaScript that MessagePack has no word for; other languages see an extension of this number with MessagePack in it. */
 const maps: Extension = {
   type: 1,
-  write: (value) => (value instanceof Map ? packed([...value].flat(1)) : undefined),
+  write: (value) => (isMap(value) ? packed([...value].flat(1)) : undefined),
   read(value) {
     const flat = listIn(value)
     if (flat.length % 2 > 0) throw new TypeError('a Map whose last key has no value')
@@ -124,7 +125,7 @@ const maps: Extension = {
 
 const sets: Extension = {
   type: 2,
-  write: (value) => (value instanceof Set ? packed([...value]) : undefined),
+  write: (value) => (isSet(value) ? packed([...value]) : undefined),
   read: (value) => new Set(listIn(value)),
 }
 
@@ -139,9 +140,7 @@ const others: Extension = {
   type: 127,
   write(value) {
     if (value === undefined) throw new TypeError('undefined within a list would come back as null')
-    if (typeof value !== 'object' || value === null) return undefined
-    const prototype = Object.getPrototypeOf(value)
-    if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined
+    if (typeof value !== 'object' || value === null || isPlainObject(value)) return undefined
     throw new TypeError(`an instance of ${value.constructor.name} would come back as something else`)
   },
   read() {

@@ -1,4 +1,6 @@
 /** The time that one call of the application has, over everything that it does: waiting, all attempts, and what the application itself computes within it. */
+
+import { isPromise } from '../realms.js'
 import { RotundaError } from './errors.js'
 import type { Platform } from './platform.js'
 
@@ -28,7 +30,7 @@ export class Deadline {
 
   /** What the application computes within a call, as long as the call's time lasts. Nothing has been written when that is over. */
   async holds<T>(work: T | Promise<T>): Promise<T> {
-    const result = work instanceof Promise ? await this.#firstOf(work) : work
+    const result = isPromise(work) ? await this.#firstOf(work) : work
     if (this.leftMs <= 0) throw this.#tooLate()
     return result
   }

@@ -11,6 +11,6 @@ export function refusedSocket(reason: string): PlatformSocket {
     close: nothing,
     cut: nothing,
   }
-  setTimeout(() => (socket as PlatformSocket).closed(1006, reason))
+  void Promise.resolve().then(() => (socket as PlatformSocket).closed(1006, reason))
   return socket
 }

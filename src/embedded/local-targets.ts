@@ -2,10 +2,11 @@
 import type { Connections } from '../client/client.js'
 import type { Fields, Lost, Reply, Target } from '../client/target.js'
 import type { Api } from '../edges/api.js'
+import { isBytes } from '../realms.js'
 
 /** Bytes that belong to whoever gets them: the other side uses its own again. */
 function ownBytes<Value>(value: Value): Value {
-  return value instanceof Uint8Array ? (Uint8Array.from(value) as Value) : value
+  return isBytes(value) ? (Uint8Array.from(value) as Value) : value
 }
 
 function ownReply(answer: Reply): Reply {
@@ -45,7 +46,8 @@ export class LocalTargets implements Connections, Target {
     const { ttl, ...withoutTtl } = given as Fields
     this.#perform(ttl === 'none' ? withoutTtl : given, (answer) => {
       const reply = ownReply(answer)
-      queueMicrotask(() => {
+      // Fake timers replace queueMicrotask.
+      void Promise.resolve().then(() => {
         if (isWanted) done(reply)
       })
     })

@@ -3,7 +3,6 @@
  * process) is up to the program here: `ended` tells it.
  */
 import { rmSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type ComposedNode, composeNode, endAudit } from '../cli/compose.js'
 import { prepareDataDirectory } from '../cli/data-directory.js'
 import type { NodeConfig } from '../cli/node-config.js'
@@ -20,6 +19,7 @@ import type { Secret } from '../io/secret.js'
 import { limits } from '../limits.js'
 import type { StartFailure } from '../node/options.js'
 import type { Log } from '../ports/log.js'
+import { performance, sleep } from '../real-timers.js'
 import { LocalTargets } from './local-targets.js'
 import { type NodeSettings, planOf } from './settings.js'
 

@@ -9,6 +9,7 @@ import { appendFile } from 'node:fs/promises'
 import { limits } from '../limits.js'
 import type { Act, Audit } from '../ports/audit.js'
 import type { Log } from '../ports/log.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../real-timers.js'
 import { plainJson } from './plain-json.js'
 import { whyUnreadable } from './text-file.js'
 

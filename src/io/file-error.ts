@@ -1,4 +1,5 @@
 import { type Completion, EngineError, type EngineErrorKind } from '../ports/engine.js'
+import { setImmediate } from '../real-timers.js'
 
 const CODES: Readonly<Record<string, EngineErrorKind>> = {
   ENOSPC: 'full',

@@ -4,6 +4,7 @@
  */
 import { write, writeSync } from 'node:fs'
 import { limits } from '../limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 /** A full pipe is tried again after so long. */
 const AGAIN_MS = 100

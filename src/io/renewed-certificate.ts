@@ -5,6 +5,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { limits } from '../limits.js'
 import type { Log } from '../ports/log.js'
+import { clearInterval, setInterval } from '../real-timers.js'
 import {
   type Certificate,
   type CertificateBytes,

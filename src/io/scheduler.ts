@@ -1,4 +1,5 @@
 import type { Scheduler } from '../ports/scheduler.js'
+import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 /** A longer delay makes Node's timers fire at once instead (they count in 31 bits). */
 const LONGEST_DELAY_MS = 2 ** 31 - 1

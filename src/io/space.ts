@@ -1,10 +1,10 @@
 import { randomFillSync } from 'node:crypto'
 import { type FileHandle, open, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { allocateBlocks, fragmentBytes } from '../kernel/index.js'
 import type { Completion } from '../ports/engine.js'
 import type { Space } from '../ports/space.js'
+import { nextTurn } from '../real-timers.js'
 import { settle } from './file-error.js'
 
 const CHUNK_BYTES = 1024 * 1024

@@ -1,6 +1,7 @@
 /** How the HTTP edge ends: requests in flight first, then the connections. */
 import type { FastifyInstance } from 'fastify'
 import { limits } from '../../limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
 import { isBusy } from '../connections.js'
 import type { Edge } from '../edge.js'
 

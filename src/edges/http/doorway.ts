@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
+import { setTimeout } from '../../real-timers.js'
 import type { Edge } from '../edge.js'
 
 const LOOK_MS = 25

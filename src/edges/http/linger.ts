@@ -3,6 +3,8 @@
  * never see why it was refused (RFC 9112, section 9.6). So the answer goes out, what still comes is thrown away within bounds, and
  * only then is the exchange over.
  */
+
+import { clearTimeout, setTimeout } from '../../real-timers.js'
 import type { EdgeRequest } from './edge-request.js'
 import type { Exchange } from './exchange.js'
 

@@ -2,6 +2,8 @@
  * The body of a long answer: made and written piece by piece, as its client takes it. So a list of versions costs no more memory than the object that it shows, however
  * many ask for it, and no other request waits for all of it.
  */
+
+import { isBytes } from '../../realms.js'
 import type { Answer } from './exchange.js'
 
 /** Bytes as they are, or a value that is written as base64. */
@@ -22,7 +24,7 @@ export class LongBody {
   /** Text is ASCII. */
   *pieces(): Generator<Uint8Array | string, void> {
     for (const part of this.#parts) {
-      if (part instanceof Uint8Array) yield part
+      if (isBytes(part)) yield part
       else {
         const { buffer, byteOffset, length } = part.base64Of
         const bytes = Buffer.from(buffer, byteOffset, length)
@@ -59,5 +61,5 @@ export class LongBody {
 }
 
 function lengthOf(part: Part): number {
-  return part instanceof Uint8Array ? part.length : Math.ceil(part.base64Of.length / 3) * 4
+  return isBytes(part) ? part.length : Math.ceil(part.base64Of.length / 3) * 4
 }

@@ -3,6 +3,7 @@
  * those before it have been answered, and only reads go on beside reads (RFC 9112, section 9.3.2).
  */
 import { limits } from '../../limits.js'
+import { setImmediate } from '../../real-timers.js'
 
 /** One request that takes its turn. */
 export interface Turn {

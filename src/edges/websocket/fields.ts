@@ -3,6 +3,7 @@ import { type ErrorCode, RotundaError } from '../../errors.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
+import { isBytes } from '../../realms.js'
 
 /** Stands where a field of bytes was to be base64 and is not. */
 export const NOT_BASE64 = Symbol('not base64')
@@ -20,7 +21,7 @@ function bytesOf(value: unknown, name: string, code: ErrorCode): Uint8Array | un
     if (!value.isWellFormed()) refuse(name, 'text without halves of surrogate pairs', code)
     return Buffer.from(value, 'utf8')
   }
-  if (value === undefined || value instanceof Uint8Array) return value
+  if (value === undefined || isBytes(value)) return value
   if (value === NOT_BASE64) refuse(name, 'base64', code)
   return refuse(name, 'text or bytes', code)
 }
@@ -119,12 +120,7 @@ function headerText(value: unknown, name: string): string {
 
 function metaOf(value: unknown): [name: string, value: string][] {
   if (value === undefined || value === null) return []
-  if (
-    typeof value !== 'object' ||
-    Array.isArray(value) ||
-    value instanceof Uint8Array ||
-    value instanceof Map
-  )
+  if (typeof value !== 'object' || Array.isArray(value) || isBytes(value) || value instanceof Map)
     refuse('meta', 'a map from names to texts')
   return Object.entries(value).map(([name, text]) => {
     if (!META_NAME.test(name))

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../../limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../msgpack.js'
+import { isBytes } from '../../realms.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
 import type { Answer } from './operations.js'
 
@@ -162,6 +163,6 @@ function versionWithBase64(version: Fields): Message {
 }
 
 function keyWithBase64(key: unknown): unknown {
-  if (!(key instanceof Uint8Array)) return key
+  if (!isBytes(key)) return key
   return { key64: Buffer.from(key.buffer, key.byteOffset, key.length).toString('base64url') }
 }

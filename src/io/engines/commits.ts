@@ -1,4 +1,5 @@
 import type { BatchOperation, Completion, EngineError } from '../../ports/engine.js'
+import { setImmediate } from '../../real-timers.js'
 import type { Gate } from './gate.js'
 
 interface Waiting {

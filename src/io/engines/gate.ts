@@ -1,4 +1,5 @@
 import { type Completion, EngineError } from '../../ports/engine.js'
+import { setImmediate } from '../../real-timers.js'
 
 /**
  * Lets calls through while the engine is open, counts those under way, and holds a close back until the last has ended. The

@@ -8,6 +8,7 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
+import { performance, setImmediate } from '../../real-timers.js'
 import { settle } from '../file-error.js'
 import { DiskSpace } from '../space.js'
 import { Commits } from './commits.js'

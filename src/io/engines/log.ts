@@ -9,6 +9,7 @@ import type {
   ScanResult,
   ScanRow,
 } from '../../ports/engine.js'
+import { setImmediate } from '../../real-timers.js'
 import { settle } from '../file-error.js'
 import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'

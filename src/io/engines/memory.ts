@@ -9,6 +9,7 @@ import {
 } from '../../ports/engine.js'
 import type { SideFile } from '../../ports/side-file.js'
 import type { Space } from '../../ports/space.js'
+import { setImmediate } from '../../real-timers.js'
 import { Gate } from './gate.js'
 import { HEAD_BYTES, RowArena } from './row-arena.js'
 import { PLACE_BYTES, SortedPlaces } from './sorted-places.js'

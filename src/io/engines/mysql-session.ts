@@ -1,4 +1,5 @@
 import { EngineError } from '../../ports/engine.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
 import { loadMysql, type MysqlConnection, type MysqlRows } from './mysql-binding.js'
 import { mysqlError } from './mysql-errors.js'
 

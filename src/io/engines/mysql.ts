@@ -8,6 +8,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import type { Space } from '../../ports/space.js'
+import { performance, setImmediate } from '../../real-timers.js'
 import { settle } from '../file-error.js'
 import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'

@@ -1,3 +1,5 @@
+import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
+
 /**
  * Compacts what many deletions leave behind. RocksDB does so by itself only where enough is written anew: until then an iterator
  * passes over every deleted row, also over those behind the end of its range (the binding knows no upper bound for iterators),

@@ -9,6 +9,7 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
+import { setImmediate } from '../../real-timers.js'
 import { settle } from '../file-error.js'
 import { flushDrive, NEEDS_FLUSH } from '../flush-drive.js'
 import { DiskSpace } from '../space.js'

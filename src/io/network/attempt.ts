@@ -1,5 +1,6 @@
 import type { Channel, Hello, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
+import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { WireError } from '../../wire/bytes.js'
 import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
 import type { ConnectionOptions } from './connection.js'

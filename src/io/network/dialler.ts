@@ -1,5 +1,6 @@
 import type { Clock } from '../../ports/clock.js'
 import type { NamedPeer } from '../../ports/network.js'
+import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { Attempt, type Outcome, type Surroundings } from './attempt.js'
 import { Backoff } from './backoff.js'
 

@@ -1,4 +1,5 @@
 import type { Channel, Hello, SendResult } from '../../ports/network.js'
+import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { Connection, type ConnectionOptions } from './connection.js'
 import type { HeldLink } from './link-rule.js'
 import type { EndCause, Ending, PeerSocket } from './peer-socket.js'

@@ -13,6 +13,7 @@
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
 import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../../ports/network.js'
+import { clearInterval, setInterval } from '../../real-timers.js'
 import { Acceptance, type Refusal } from './acceptance.js'
 import type { Outcome, Surroundings } from './attempt.js'
 import { Dialler, type DiallerListener } from './dialler.js'

@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type TreePage, Trees } from '../../protocol/entropy/trees.js'
+import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
@@ -32,7 +33,7 @@ const UNITS = 8
 export const INDEX_HAS_GAPS = Uint8Array.of(0)
 
 export function saysIndexHasGaps(record: RowRead): boolean {
-  return record instanceof Uint8Array && Buffer.compare(record, INDEX_HAS_GAPS) === 0
+  return isBytes(record) && Buffer.compare(record, INDEX_HAS_GAPS) === 0
 }
 
 /** What a clean stop says of the pages that it wrote. */
@@ -54,7 +55,7 @@ export function loadTrees(
   record: RowRead,
   done: (trees: Trees) => void,
 ): void {
-  const mark = record instanceof Uint8Array ? decoded(record, decodeMark) : undefined
+  const mark = isBytes(record) ? decoded(record, decodeMark) : undefined
   const good =
     mark?.commit === report.lastCommit - 1 && isSplitOf(mark.partitions, partitions) && report.clean
   if (mark === undefined || !good || report.lost !== 'nothing') {
@@ -89,7 +90,7 @@ function readPages(
     let left = asked.length
     for (const first of asked) {
       guard.readRecord('tree', pageKey(first), (value) => {
-        const page = value instanceof Uint8Array ? decoded(value, decodePage) : undefined
+        const page = isBytes(value) ? decoded(value, decodePage) : undefined
         if (page?.base === mark.base) pages.push({ ...page, first })
         if (--left === 0) next(from + PAGES_AT_ONCE)
       })

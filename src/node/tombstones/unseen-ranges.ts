@@ -7,6 +7,8 @@
  * A clean stop writes down which ranges hold tombstones, in the same commit as the mark of the hash trees (tree-keeper.ts) and good under the same condition. So
  * the next start looks at those alone. After any other end all rows are read anyway, for the trees, and the search reads along.
  */
+
+import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { OpenReport, RowRead } from '../storage/index.js'
 
@@ -101,7 +103,7 @@ export class UnseenRanges {
 
   /** As the last stop wrote it, if nothing was committed since but the mark of this start; else all ranges that may hold rows. */
   static resume(record: RowRead, { lastCommit, clean, lost, hasRows }: OpenReport): UnseenRanges {
-    const isGood = clean && lost === 'nothing' && record instanceof Uint8Array
+    const isGood = clean && lost === 'nothing' && isBytes(record)
     const bits = isGood ? bitsOf(record, lastCommit - 1) : undefined
     if (bits === undefined) return new UnseenRanges(!hasRows)
     const ranges = new UnseenRanges(true)
