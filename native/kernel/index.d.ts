@@ -178,8 +178,17 @@ export declare function siblingStandings(object: Uint8Array, out: Buffer): numbe
 /** How many entries of the object's clock are of actors of whom no sibling is left. */
 export declare function spareEntries(object: Uint8Array): number
 
+/** The object with its ends raised, into `out`. */
+export declare function touchObject(object: Uint8Array, nowMs: number, endMs: number, out: Buffer): number
+
 /** The digest of clock and surviving dots into `out`. */
 export declare function versionDigest(object: Uint8Array, out: Buffer): number
+
+/** The object as readers see it at this time, into `out`. */
+export declare function visibleObject(object: Uint8Array, nowMs: number, newest: boolean, out: Buffer): number
+
+/** The object without the values that had ended at this time, into `out`. */
+export declare function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean, out: Buffer): number
 
 /** The context that a write is answered with, into `out`. */
 export declare function writtenContext(object: Uint8Array, actor: Uint8Array, counter: number, out: Buffer): number

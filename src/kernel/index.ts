@@ -27,6 +27,7 @@ export {
 export { CODES, KernelError, type KernelErrorCode } from './codes.js'
 export { crc32c, DIGEST_BYTES, digestOf, objectDigest, versionDigest } from './digest.js'
 export { allocateBlocks, fragmentBytes } from './disk.js'
+export { touchObject, visibleObject, withoutEnded } from './expiry.js'
 export { holdFile, letGo } from './hold.js'
 export { keyHash, makeRowKey, partitionOf, sealRowKey, splitRowKey } from './key.js'
 export {
@@ -56,6 +57,7 @@ export {
   coversContext,
   type DecodedObject,
   decodeObject,
+  earliestEndMs,
   FINGERPRINT_BYTES,
   fingerprintBytes,
   isExtended,
@@ -92,6 +94,7 @@ export {
   ROW_FLAGS,
   rowActor,
   rowCommit,
+  rowEndMs,
   rowFlags,
   rowObject,
   type Settled,

@@ -18,7 +18,7 @@ const NOTHING = new Uint8Array(0)
 export interface Sibling {
   readonly dot: Dot
   readonly tombstone: boolean
-  /** The coordinator's wall time of the write, in milliseconds; for people, never for order. */
+  /** The coordinator's wall time of the write, in milliseconds; it orders versions only in buckets with `resolve: newest`. */
   readonly wallMs: number
   /** 0 to 64 bytes. */
   readonly operation: Uint8Array
@@ -50,13 +50,13 @@ export function mergeObjectsBound(a: Uint8Array, b: Uint8Array): number {
   return a.length + b.length
 }
 
-/** One of RELATION, by clock and surviving dots, or CODES.BAD_OBJECT. */
+/** One of RELATION, by clock, surviving dots and their ends, or CODES.BAD_OBJECT. */
 export function compareObjects(a: Uint8Array, b: Uint8Array): number {
   return outcome(binding.compareObjects(a, b))
 }
 
 /**
- * Clock and surviving dots of an object without its values, into `out`, which has room for the object: enough for compareSkeleton, and no
+ * Clock, surviving dots and their ends of an object without its values, into `out`, which has room for the object: enough for compareSkeleton, and no
  * object to anybody else. Its length, or CODES.BAD_OBJECT.
  */
 export function objectSkeleton(object: Uint8Array, out: Uint8Array): number {
@@ -214,6 +214,27 @@ export function liveFrom(bytes: Uint8Array, at: number): number {
     reader.skip(length - 1)
   }
   return live
+}
+
+/** When the first version ends, in wall milliseconds; 0 if none has an end. The object begins at `at`. */
+export function earliestEndMs(bytes: Uint8Array, at = 0): number {
+  const reader = pastClock(bytes, at)
+  let earliest = 0
+  for (let left = countOf(reader); left > 0; left--) {
+    const length = reader.varint()
+    const next = reader.at + length
+    if ((reader.byte() & (EXPIRY | TOMBSTONE)) === EXPIRY) {
+      reader.skip(ACTOR_BYTES)
+      reader.varint()
+      reader.u48()
+      reader.skip(reader.byte())
+      const endMs = Math.max(1, reader.u48())
+      if (earliest === 0 || endMs < earliest) earliest = endMs
+    }
+    if (reader.at > next) reader.fail('A sibling is longer than it says')
+    reader.skip(next - reader.at)
+  }
+  return earliest
 }
 
 /** One for all that look at an object without keeping anything of it: every put does so on every node. */

@@ -2,7 +2,7 @@
 import { binding } from './binding.js'
 import { ACTOR_BYTES } from './clock.js'
 import { KernelError, outcome, wholeNumber } from './codes.js'
-import { liveFrom } from './object.js'
+import { earliestEndMs, liveFrom } from './object.js'
 
 /** Bits of a row's flags. */
 export const ROW_FLAGS = { HAS_ACTOR: 1, INCOMPLETE: 2, HAS_OPERATIONS: 4 } as const
@@ -157,6 +157,11 @@ export function rowActor(row: Uint8Array): Uint8Array | undefined {
 /** Whether a row holds any value: one that holds none is all tombstones. */
 export function isLiveRow(row: Uint8Array): boolean {
   return liveFrom(row, objectAt(row)) > 0
+}
+
+/** When the first version of a row ends, in wall milliseconds; 0 if none has an end. */
+export function rowEndMs(row: Uint8Array): number {
+  return earliestEndMs(row, objectAt(row))
 }
 
 /** How many actors the clock of a row's object names; from 128 on, some number above 127. Looks at one byte. */

@@ -6,7 +6,7 @@ use napi_derive::napi;
 use rotunda_kernel::Fault;
 use rotunda_kernel::clock::Dot;
 use rotunda_kernel::object::context::{self, Context};
-use rotunda_kernel::object::{self, Object, attempts, compare, merge, skeleton, version};
+use rotunda_kernel::object::{self, Object, attempts, compare, expiry, merge, skeleton, version};
 
 /// Joins two objects into `out`.
 #[napi(catch_unwind)]
@@ -100,6 +100,33 @@ pub fn shed_object(object: &[u8], mut out: BufferSlice) -> i32 {
 #[napi(catch_unwind)]
 pub fn spare_entries(object: &[u8]) -> i32 {
     length_or_code(object::spare_entries(object))
+}
+
+/// The object as readers see it at this time, into `out`.
+#[napi(catch_unwind)]
+pub fn visible_object(object: &[u8], now_ms: f64, newest: bool, mut out: BufferSlice) -> i32 {
+    if overlaps(&out, &[object]) {
+        return Fault::OutTooSmall.code();
+    }
+    length_or_code(expiry::visible(object, now_ms as u64, newest, &mut out))
+}
+
+/// The object without the values that had ended at this time, into `out`.
+#[napi(catch_unwind)]
+pub fn without_ended(object: &[u8], now_ms: f64, newest: bool, mut out: BufferSlice) -> i32 {
+    if overlaps(&out, &[object]) {
+        return Fault::OutTooSmall.code();
+    }
+    length_or_code(expiry::without_ended(object, now_ms as u64, newest, &mut out))
+}
+
+/// The object with its ends raised, into `out`.
+#[napi(catch_unwind)]
+pub fn touch_object(object: &[u8], now_ms: f64, end_ms: f64, mut out: BufferSlice) -> i32 {
+    if overlaps(&out, &[object]) {
+        return Fault::OutTooSmall.code();
+    }
+    length_or_code(expiry::touch(object, now_ms as u64, end_ms as u64, &mut out))
 }
 
 /// 0 if the bytes are a canonical object.

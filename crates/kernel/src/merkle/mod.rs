@@ -318,7 +318,7 @@ impl Tree {
 /// Bytes of a sibling that the trees look at: its dot, times and operation, and the beginning of its value.
 const SIBLING_HEAD_BYTES: usize = 64;
 
-/// What an object is in the trees: its clock, and the length and head of each sibling. A dot has one value, so this tells objects apart
+/// What an object is in the trees: its clock, and the length, head and end of each sibling. A dot has one value, so this tells objects apart
 /// as well as all of their bytes would, and costs a put a tenth: a value is not read again from memory that has gone cold.
 /// Bytes that are no object count as a whole.
 pub fn tree_digest(object: &[u8]) -> Digest {
@@ -327,6 +327,10 @@ pub fn tree_digest(object: &[u8]) -> Digest {
     for sibling in &decoded.siblings {
         bytes.extend_from_slice(&sibling.bytes.len().to_le_bytes());
         bytes.extend_from_slice(&sibling.bytes[..sibling.bytes.len().min(SIBLING_HEAD_BYTES)]);
+        // A touch changes only the end, which a long operation pushes out of the head.
+        if let Some(end) = sibling.expiry_ms {
+            bytes.extend_from_slice(&end.to_le_bytes());
+        }
     }
     let (flags, extensions) = decoded.carried();
     bytes.push(flags);

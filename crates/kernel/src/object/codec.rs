@@ -41,7 +41,7 @@ impl<'a> Object<'a> {
         Object::read(bytes, OBJECT_VERSION).ok_or(Fault::BadObject)
     }
 
-    /// Reads a skeleton (see [`skeleton`]): clock and dots are those of its object, and nothing else is.
+    /// Reads a skeleton (see [`skeleton`]): clock, dots and ends are those of its object, and nothing else is.
     pub(super) fn decode_skeleton(bytes: &'a [u8]) -> Result<Self, Fault> {
         Object::read(bytes, SKELETON_VERSION).ok_or(Fault::BadObject)
     }
@@ -125,7 +125,7 @@ pub(crate) fn write_parts(parts: &Parts<'_, '_>, writer: &mut Writer<'_>) {
     }
 }
 
-/// Writes clock and surviving dots of an object, and none of its values, into `out`, which has room for the object; the number of bytes.
+/// Writes clock, surviving dots and their ends of an object, and none of its values, into `out`, which has room for the object; the number of bytes.
 /// Enough for comparing, useless for merging, and no object to anybody who takes it for one.
 pub fn skeleton(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
@@ -141,7 +141,7 @@ pub fn skeleton(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
             operation_is_clients: false,
             wall_ms: 0,
             operation: &[],
-            expiry_ms: None,
+            expiry_ms: sibling.expiry_ms,
             attributes: &[],
             extensions: &[],
             value: &[],

@@ -1,6 +1,6 @@
-//! Which of two objects is the newer one, by clock and surviving dots.
+//! Which of two objects is the newer one, by clock, surviving dots and their ends.
 
-use super::Object;
+use super::{Object, Sibling};
 use crate::digest::{Digest, digest};
 use crate::fault::Fault;
 
@@ -17,13 +17,16 @@ pub enum Relation {
     Concurrent = 3,
 }
 
-/// Whether joining `b` into `a` would leave `a` as it is: it has seen all of b, and holds nothing that b has replaced.
+/// Whether joining `b` into `a` would leave `a` as it is: it has seen all of b, and holds nothing that b has replaced or touched.
 fn includes(a: &Object<'_>, b: &Object<'_>) -> bool {
-    let replaced = |dot| b.clock.contains(dot) && b.siblings.binary_search_by(|s| s.dot.cmp(&dot)).is_err();
-    a.clock.covers(&b.clock) && !a.siblings.iter().any(|sibling| replaced(sibling.dot))
+    let is_behind = |own: &Sibling<'_>| match b.siblings.binary_search_by(|s| s.dot.cmp(&own.dot)) {
+        Ok(at) => b.siblings[at].expiry_ms > own.expiry_ms,
+        Err(_) => b.clock.contains(own.dot),
+    };
+    a.clock.covers(&b.clock) && !a.siblings.iter().any(is_behind)
 }
 
-/// Compares two encoded objects by clock and surviving dots (values of one dot are taken to be equal).
+/// Compares two encoded objects by clock, surviving dots and their ends (values of one dot are taken to be equal).
 pub fn compare(a: &[u8], b: &[u8]) -> Result<Relation, Fault> {
     let left = Object::decode(a)?;
     if a == b {
@@ -46,7 +49,7 @@ fn relation(a: &Object<'_>, b: &Object<'_>) -> Relation {
     }
 }
 
-/// A digest over clock and surviving dots only: the same on every node that knows the same versions.
+/// A digest over clock and surviving dots only: the same on every node that knows the same versions. A touch does not change it.
 pub fn version_digest(object: &[u8]) -> Result<Digest, Fault> {
     let object = Object::decode(object)?;
     let mut bytes = object.clock_bytes.to_vec();

@@ -18,6 +18,7 @@ pub mod attempts;
 mod codec;
 pub mod compare;
 pub mod context;
+pub mod expiry;
 pub mod extensions;
 pub mod merge;
 mod shed;

@@ -5,11 +5,12 @@
 //!
 //! ```text
 //!   the same operation                          one write, whatever each of them holds
-//!   the same value, attributes and expiry       one version, unless clients gave them different names
+//!   the same value and attributes               one version, unless clients gave them different names
 //! ```
 //!
 //! Two who each counted from 1 to 2 are two, and give their writes a name ("operation") to say so. One without a name has nothing to say that an equal one
-//! does not say as well: that one *stands for* it.
+//! does not say as well: that one *stands for* it. Each attempt works out an end of its own, so the later end stands for the earlier one.
+//! A version with an end and one without are never equal.
 //!
 //! Merging knows nothing of this, or it would not be associative. Only a coordinator uses it, at the instant at which it mints
 //! a dot: a new version can take the place of those that it stands for, because whoever has heard of the new dot has heard of the value.
@@ -71,14 +72,14 @@ impl Version<'_> {
 
     /// An order in which versions of equal content lie side by side. Lengths first: most contents differ there.
     fn by_content(&self, other: &Self) -> Ordering {
-        let rest = |version: &Self| (version.attributes.len(), version.expiry_ms);
+        let rest = |version: &Self| (version.attributes.len(), version.expiry_ms.is_some());
         let lengths = (self.value.len(), rest(self)).cmp(&(other.value.len(), rest(other)));
         lengths.then_with(|| (self.value, self.attributes).cmp(&(other.value, other.attributes)))
     }
 
     /// Whether it says all that `other` does: whoever knows this one lacks nothing without that one.
     pub fn stands_for(&self, other: &Version<'_>) -> bool {
-        !other.is_named && self.by_content(other) == Ordering::Equal
+        !other.is_named && self.expiry_ms >= other.expiry_ms && self.by_content(other) == Ordering::Equal
     }
 
     /// Whether both are attempts of one operation.
@@ -93,7 +94,7 @@ impl Version<'_> {
 }
 
 /// How each of the versions of a key stands, in their order. The same for the same versions, in whatever order they come: of an operation the smallest dot is
-/// shown; of equal versions all that clients named, or else the one written last.
+/// shown; of equal versions all that clients named, or else the one that ends last, or was written last.
 pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
     let mut standings = vec![Standing::Shown; versions.len()];
     if versions.len() < 2 {
@@ -109,7 +110,7 @@ pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
     order.retain(|&at| standings[at] == Standing::Shown);
     order.sort_unstable_by(|&a, &b| {
         let (a, b) = (&versions[a], &versions[b]);
-        let latest = (b.is_named, b.wall_ms).cmp(&(a.is_named, a.wall_ms));
+        let latest = (b.expiry_ms, b.is_named, b.wall_ms).cmp(&(a.expiry_ms, a.is_named, a.wall_ms));
         a.by_content(b).then(latest).then_with(|| a.dot.cmp(&b.dot))
     });
     for equal in order.chunk_by(|&a, &b| versions[a].by_content(&versions[b]) == Ordering::Equal) {
