@@ -301,6 +301,10 @@ export const limits = {
   background: { least: 100, most: 20_000, windowMs: 500, longestMs: 5_000 },
   /** Metrics name each partition's last exchange up to this many partitions; beyond it only the oldest. */
   exchangeAges: 256,
+  /** The longest time to live: ten years, with their leap days. */
+  ttlSeconds: 3_653 * 24 * 3_600,
+  /** An expired value stays on the disks this long: twice as long as a touch may be under way (`maxTimeoutMs`). */
+  expiryGraceMs: 120_000,
   /** How often a node that has tombstones to let go of tries to, about. */
   reapEveryMs: 5_000,
   /** A tombstone is left alone for so long: a client that repeats a write meanwhile is recognised by what the row remembers. */

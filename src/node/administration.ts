@@ -12,6 +12,10 @@ export interface BucketView {
   readonly r: QuorumChoice
   readonly w: QuorumChoice
   readonly sloppy: boolean
+  /** `resolve: newest`. */
+  readonly newest?: boolean
+  /** The time to live of puts that name none. */
+  readonly ttlMs?: number
 }
 
 export interface BucketRequest {

@@ -111,6 +111,8 @@ function reapingMeasurements({ reaper, requests: { replica } }: RunningNode, out
   out.set('reaping_rounds_total', rounds)
   out.set('reaping_rounds_stopped_total', stopped)
   out.set('tombstones_reaped_total', reaped)
+  out.set('expired_keys_total', reaper.counts.expired)
+  out.set('expiry_lag_seconds', reaper.expiredRows.lagMs / 1_000)
   out.set('clocks_crowded', replica.tombstones.crowded)
   out.set('clocks_shed_total', shed)
   out.set('reaping_stopped_by', reaper.stoppedBy.length)

@@ -94,6 +94,8 @@ export const METRICS = {
     'Anti-entropy: the longest time since a partition was found equal on its replicas',
   exchange_age_seconds: 'Anti-entropy: time since the partition was found equal on its replicas',
   tombstones: 'Keys of which this node holds nothing but tombstones',
+  expired_keys_total: 'Expiry: keys whose expired values were removed in rounds that this node led',
+  expiry_lag_seconds: 'Expiry: how long the next expired value has been waiting for its removal',
   reaping_rounds_total: 'Tombstone GC: rounds started',
   reaping_rounds_stopped_total: 'Tombstone GC: rounds that could not finish because of another member',
   tombstones_reaped_total: 'Tombstone GC: tombstones removed',

@@ -34,6 +34,7 @@ import { Joiner } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeApart, RECORDS } from './records.js'
+import { NO_EXPIRY } from './requests/refusals.js'
 import type {
   Database,
   Failure,
@@ -221,6 +222,8 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
+    const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
+    if (needsExpiry && !running.keeper.versions.hasExpiry) return done(NO_EXPIRY)
     running.buckets.put(request, done)
   }
 

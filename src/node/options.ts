@@ -71,6 +71,8 @@ export interface NodeOptions {
   readonly reapEveryMs?: number
   /** A tombstone is left alone for so long; default `limits.reapAfterMs`. */
   readonly reapAfterMs?: number
+  /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
+  readonly expiryGraceMs?: number
   /** Entries of a clock that are left alone, although nothing is left of their actors; default `limits.spareEntries`. */
   readonly spareEntries?: number
   /** A key whose clock has more of them is left alone for so long; default `limits.shedAfterMs`. */
@@ -128,6 +130,7 @@ export type RunningOptions = Pick<
   | 'tombstoneBytes'
   | 'reapEveryMs'
   | 'reapAfterMs'
+  | 'expiryGraceMs'
   | 'shownWholeBytes'
   | 'steadyMs'
   | 'spareEntries'

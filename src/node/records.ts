@@ -10,6 +10,8 @@ export const RECORDS = {
   /** Where tombstones are, for the next start; written with the mark of the trees. Earlier builds pass it over. */
   tombstones: 'tombstones',
   reaped: 'reaped',
+  /** The history of tombstone GC by bucket. Earlier builds pass it over. */
+  reapedBuckets: 'reaped-buckets',
   /** Whether a cluster of its own was meant, where others know the node of this directory as their member. Earlier builds pass it over. */
   apart: 'apart',
   /** API tokens. Earlier builds pass it over. */

@@ -22,7 +22,7 @@ export interface GetRequest {
 
 export interface Found {
   readonly status: 'ok'
-  /** The merged object, or undefined when no replica asked has ever heard of the key. It may hold only tombstones, or nothing but a clock. */
+  /** The merged object without the versions that readers do not see (expired, or not the newest), or undefined when no replica asked has ever heard of the key. It may hold only tombstones, or nothing but a clock. */
   readonly object: Uint8Array | undefined
   /** The node that answered this read fastest ('' unknown): the hint that a context carries for the next write. */
   readonly fastest: string
@@ -40,8 +40,12 @@ export interface WriteRequest {
   readonly value: Uint8Array
   /** encodeAttributes of the kernel's face. */
   readonly attributes: Uint8Array
-  /** Wall time of acceptance, for people. */
+  /** Wall time of acceptance. */
   readonly wallMs: number
+  /** When the value ends, in wall milliseconds; 0: never. Default: by the bucket's time to live. */
+  readonly expiryMs?: number | undefined
+  /** A touch: raises the ends of live versions to `expiryMs`. With `returnObject` the outcome has an object only if one was live. */
+  readonly touches?: boolean | undefined
   /** The client's own operation id (1–64 bytes), or undefined. */
   readonly operation: Uint8Array | undefined
   readonly w?: QuorumChoice | undefined

@@ -124,7 +124,8 @@ export class RunningNode implements Neighbours {
     this.entropy = entropy
     const completed = () => keeper.describeSelf({ incomplete: false })
     this.rebuilder = new Rebuilder({ ...common, mayCompare: () => entropy.mayCompare, completed }, started)
-    this.reaper = new Reaper({ ...common, ...reapingTimes(options), begun: history })
+    const hasExpiry = () => keeper.versions.hasExpiry
+    this.reaper = new Reaper({ ...common, ...reapingTimes(options), begun: history, hasExpiry })
     const passing = new Passing({ ...common, wireWith, answer: (...asked) => this.backups.answer(...asked) })
     this.backups = new Backups({ ...ports, condition }, guard, this, passing)
 

@@ -132,7 +132,7 @@ export class Startup {
       RECORDS.trees,
       RECORDS.tombstones,
     ]
-    if (this.#options.reapHistory) names.push(RECORDS.reaped)
+    if (this.#options.reapHistory) names.push(RECORDS.reaped, RECORDS.reapedBuckets)
     const records: RowRead[] = []
     const next = (): void => {
       const name = names[records.length]
@@ -146,11 +146,19 @@ export class Startup {
     next()
   }
 
-  #decide([identity, membership, rebuild, trees, tombstones, reaped]: readonly RowRead[]): void {
+  #decide([
+    identity,
+    membership,
+    rebuild,
+    trees,
+    tombstones,
+    reaped,
+    reapedBuckets,
+  ]: readonly RowRead[]): void {
     const report = this.#report!
     this.#treesRecord = trees
     this.#tombstonesRecord = tombstones
-    this.#history = report.lost === 'nothing' ? knownHistory(reaped, report) : undefined
+    this.#history = report.lost === 'nothing' ? knownHistory(reaped, reapedBuckets, report) : undefined
     this.#indexHasGaps = saysIndexHasGaps(trees)
     if (identity === 'unreadable' || membership === 'unreadable') return this.#fail(this.#nobody())
     if (identity !== undefined && membership !== undefined) {
@@ -352,10 +360,10 @@ export class Startup {
 }
 
 /** One that cannot be read is none: the next one has another name, and vouches for nothing that was before. */
-function knownHistory(bytes: RowRead, { boot }: OpenReport): ReapHistory | undefined {
+function knownHistory(bytes: RowRead, buckets: RowRead, { boot }: OpenReport): ReapHistory | undefined {
   if (bytes === undefined || bytes === 'unreadable') return undefined
   try {
-    return ReapHistory.resume(bytes, boot)
+    return ReapHistory.resume(bytes, boot, buckets === 'unreadable' ? undefined : buckets)
   } catch (error) {
     if (!(error instanceof WireError)) throw error
     return undefined

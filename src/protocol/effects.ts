@@ -26,6 +26,8 @@ export interface Placement {
 export interface WriteFields {
   readonly tombstone: boolean
   readonly wallMs: number
+  /** When the value ends, in wall milliseconds; absent or 0: never. */
+  readonly expiryMs?: number
   readonly operation: Uint8Array
   readonly attributes: Uint8Array
   readonly value: Uint8Array

@@ -2,7 +2,7 @@
 import { limits } from '../limits.js'
 import { ByteReader, WireError } from './bytes.js'
 import { decodeEntropy } from './entropy.js'
-import { BIRTH_WORDS, readDigest64, readFailure, readRowKey, readStatus } from './fields.js'
+import { BIRTH_WORDS, readDigest64, readEnd, readFailure, readRowKey, readStatus } from './fields.js'
 import {
   type ForwardRead,
   type ForwardReadDone,
@@ -123,6 +123,7 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
     case 'birth':
       return membership(type, id, body)
     case 'reapAsk':
+    case 'expiryAsk':
     case 'reapAnswer':
     case 'reapAgree':
     case 'reapDrop':
@@ -242,8 +243,11 @@ function forwardWrite(id: number, body: ByteReader): ForwardWrite {
   const leftMs = body.u32()
   const w = body.u8()
   const flags = body.u8()
-  if (flags > 31) throw new WireError('an unknown flag is set')
-  return {
+  if (flags > 127) throw new WireError('an unknown flag is set')
+  const expiryMs = (flags & 32) === 0 ? 0 : readEnd(body)
+  const touches = (flags & 64) !== 0
+  if (touches && expiryMs === 0) throw new WireError('a touch names an end')
+  const write: ForwardWrite = {
     type: 'forwardWrite',
     id,
     leftMs,
@@ -260,6 +264,7 @@ function forwardWrite(id: number, body: ByteReader): ForwardWrite {
     attributes: bounded(body.bytes(), limits.attributesBytes),
     value: bounded(rest(body), limits.valueBytesCeiling),
   }
+  return expiryMs === 0 ? write : { ...write, expiryMs, touches }
 }
 
 function rangeRead(id: number, body: ByteReader): Message {

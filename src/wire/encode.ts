@@ -107,6 +107,7 @@ function encodeBody(writer: ByteWriter, message: Message): void {
     case 'birth':
       return birthWord(writer, message)
     case 'reapAsk':
+    case 'expiryAsk':
     case 'reapAnswer':
     case 'reapAgree':
     case 'reapDrop':
@@ -202,6 +203,7 @@ function forwardWriteDone(writer: ByteWriter, { outcome }: ForwardWriteDone): vo
 }
 
 function forwardWrite(writer: ByteWriter, message: ForwardWrite): void {
+  const { expiryMs = 0 } = message
   writer.u32(message.leftMs)
   writer.u8(message.w)
   writer.u8(
@@ -209,8 +211,11 @@ function forwardWrite(writer: ByteWriter, message: ForwardWrite): void {
       (message.blind ? 2 : 0) |
       (message.returnObject ? 4 : 0) |
       (message.strict ? 8 : 0) |
-      (message.replaces ? 16 : 0),
+      (message.replaces ? 16 : 0) |
+      (expiryMs > 0 ? 32 : 0) |
+      (message.touches ? 64 : 0),
   )
+  if (expiryMs > 0) writer.u53(expiryMs)
   writer.u53(message.wallMs)
   writeShortBytes(writer, message.rowKey)
   writer.u8(message.operation.length)

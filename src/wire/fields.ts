@@ -35,6 +35,13 @@ export function readRowKey(body: ByteReader, length: number): Buffer {
   return bytes
 }
 
+/** The end of a version, in wall milliseconds. Objects store it in 48 bits. */
+export function readEnd(body: ByteReader): number {
+  const endMs = body.u53()
+  if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an end is out of range')
+  return endMs
+}
+
 export function readStatus(body: ByteReader): ReplicaStatus {
   const value = body.u8()
   if (value > LAST_STATUS) throw new WireError(`replica status ${value} is unknown`)

@@ -5,7 +5,7 @@
  *
  * `id` belongs to the asker; an answer quotes it. `ring` is the digest of the placement table under which a request was sent:
  * a node never answers under a table that differs from its own, it answers `stale` with its membership state instead.
- * Times on the wire are time left, never clock readings.
+ * Deadlines on the wire are time left, never clock readings.
  */
 
 import type {
@@ -74,6 +74,7 @@ export const MESSAGE_NUMBERS = {
   passedRequest: 56,
   passedAnswer: 57,
   passedArrived: 58,
+  expiryAsk: 60,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -182,6 +183,10 @@ export interface ForwardWrite {
   /** Only owners count. */
   readonly strict: boolean
   readonly wallMs: number
+  /** When the value ends, in wall milliseconds; absent or 0: never (from wire version 9 on). */
+  readonly expiryMs?: number
+  /** A touch: it raises ends to `expiryMs` and writes no version (from wire version 9 on). */
+  readonly touches?: boolean
   readonly context: Uint8Array
   readonly attributes: Uint8Array
   readonly operation: Uint8Array

@@ -1,4 +1,4 @@
-/** What members say to each other before tombstones go (types 48 to 54; src/protocol/reaping says why). */
+/** What members say to each other before tombstones go (types 48 to 54 and 60; src/protocol/reaping says why). */
 import type { ReplicaStatus } from './messages.js'
 
 /** A tombstone, as the digest of the object in which nothing but tombstones is left. */
@@ -6,6 +6,18 @@ export interface ReapKey {
   readonly rowKey: Uint8Array
   /** 16 bytes. */
   readonly digest: Uint8Array
+  /** The row stays, and only its expired values go. */
+  readonly expiry?: Expiry | undefined
+  /** The key only ever had one version, which has expired. No backup can bring it back, so the history of tombstone GC leaves it out. */
+  readonly skipsHistory?: boolean
+}
+
+/** Which values of a row have expired. */
+export interface Expiry {
+  /** Those that end at this wall time or before. */
+  readonly endMs: number
+  /** The bucket has `resolve: newest`: values hidden behind an expired one go too. */
+  readonly newest: boolean
 }
 
 /** "Have you nothing of these keys but this?" Asked of every member. */
@@ -15,6 +27,10 @@ export interface ReapAsk {
   /** 16 bytes: digest of the asker's whole membership state. */
   readonly state: Uint8Array
   readonly keys: readonly ReapKey[]
+}
+/** The same question, with `expiry` and `skipsHistory` of its keys. Wire version 9. */
+export interface ExpiryAsk extends Omit<ReapAsk, 'type'> {
+  readonly type: 'expiryAsk'
 }
 /** To `ReapAsk` and `ReapAgree`. */
 export interface ReapAnswer {
@@ -53,4 +69,12 @@ export interface ReapFlushed {
   readonly id: number
 }
 
-export type ReapMessage = ReapAsk | ReapAnswer | ReapAgree | ReapDrop | ReapDropped | ReapFlush | ReapFlushed
+export type ReapMessage =
+  | ReapAsk
+  | ExpiryAsk
+  | ReapAnswer
+  | ReapAgree
+  | ReapDrop
+  | ReapDropped
+  | ReapFlush
+  | ReapFlushed

@@ -27,8 +27,9 @@ export interface Speaks {
  * Wire 6: members tell each other of API tokens (messages 30 and 31). What two nodes speak decides alone.
  * Wire 7: members may be made of several processes. None is before all members know of it.
  * Wire 8: the further ones are reached at the addresses of their member (core-address.ts). No new one is before all members know of it.
+ * Wire 9: versions have ends, and buckets `ttlSeconds` and `resolve` (message 60). None is written before all members speak it.
  */
-export const SPEAKS: Speaks = { wire: { min: 1, max: 8 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: Speaks = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }
 
 /** From this wire version on gossip tells what differs. */
 export const WIRE_OF_NEWS = 2
@@ -50,6 +51,9 @@ export const WIRE_OF_CORES = 7
 
 /** From this wire version on all processes of a member are reached at its addresses. */
 export const WIRE_OF_CORE_ADDRESSES = 8
+
+/** From this wire version on members hide and remove expired values. */
+export const WIRE_OF_EXPIRY = 9
 
 /** What a member speaks whose facts do not say. */
 export const FIRST: Speaks = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

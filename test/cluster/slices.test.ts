@@ -84,6 +84,7 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   const keeper = new TreeKeeper({
+    expiryIndex: { repair() {} },
     ...{ clock: machineClock, log, guard, trees, governor },
     tombstones: { readAlong: quiet, record: () => new Uint8Array(0) },
     indexHasGaps: false,

@@ -46,7 +46,12 @@ class Node {
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
     const parts = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
-    this.#keeper = new TreeKeeper({ ...parts, trees: this.trees, tombstones: this.tombstones })
+    this.#keeper = new TreeKeeper({
+      expiryIndex: { repair() {} },
+      ...parts,
+      trees: this.trees,
+      tombstones: this.tombstones,
+    })
   }
 
   put(key: string, tombstone = false): void {

@@ -41,7 +41,16 @@ class Node {
     governor.tick(1_000)
     const { guard } = this.world
     const tombstones = { readAlong: () => {}, record: () => new Uint8Array(0) }
-    this.keeper = new TreeKeeper({ clock, log, guard, trees: this.trees, governor, tombstones, indexHasGaps })
+    this.keeper = new TreeKeeper({
+      expiryIndex: { repair() {} },
+      clock,
+      log,
+      guard,
+      trees: this.trees,
+      governor,
+      tombstones,
+      indexHasGaps,
+    })
   }
 
   put(key: string, value: string): void {

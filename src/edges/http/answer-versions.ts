@@ -5,6 +5,7 @@ import { digestText, etagFor, noneMatchNames, type Shape } from './etag.js'
 import type { Exchange, HeaderList } from './exchange.js'
 import { httpDate } from './header-text.js'
 import {
+  EXPIRES,
   latestWallMs,
   listed,
   multipart,
@@ -13,6 +14,7 @@ import {
   VERSIONS,
   versionHeaders,
   versionsJson,
+  withExpires,
 } from './representation.js'
 import { CONTEXT } from './request-head.js'
 import { type Json, TEXT } from './schema.js'
@@ -83,7 +85,12 @@ const LISTS = {
 export const SHOWN: Readonly<Record<number, Json>> = {
   200: {
     description: 'One version: its bytes; with versions=true a list.',
-    headers: { ...LIST_HEADERS, 'Content-Encoding': AS_PUT, 'Rotunda-Meta-{name}': AS_PUT },
+    headers: {
+      ...LIST_HEADERS,
+      'Rotunda-Expires': EXPIRES,
+      'Content-Encoding': AS_PUT,
+      'Rotunda-Meta-{name}': AS_PUT,
+    },
     content: { '*/*': { schema: { description: 'The bytes as they were put.' } }, ...LISTS },
   },
   300: {
@@ -95,7 +102,7 @@ export const SHOWN: Readonly<Record<number, Json>> = {
 
 export const SHOWN_UNCHANGED: Json = {
   description: 'The client has this already.',
-  headers: LIST_HEADERS,
+  headers: { ...LIST_HEADERS, 'Rotunda-Expires': EXPIRES },
 }
 
 /** Of a 404. */
@@ -165,7 +172,8 @@ export function answerVersions(exchange: Exchange, reading: Reading, wish: Wish)
   const context = exchange.edge.tokens.seal('context', bucket, key, fastest, versions.context)
   const headers = ['ETag', etag, 'Rotunda-Context', context, ...VALUE_HEADERS]
   if (wish.noneMatch !== undefined && noneMatchNames(wish.noneMatch, etag)) {
-    exchange.send(NOT_MODIFIED, headers)
+    // A touch moves the end and keeps the tag.
+    exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)
   } else if (form === undefined) {
     headers.push(...versionHeaders(first))
     sendHeld(exchange, OK, headers, first.value)

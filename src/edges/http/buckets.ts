@@ -1,6 +1,7 @@
 /** Properties of a bucket: GET shows what is in force, PUT replaces them, DELETE drops them. */
 import type { BucketSet, BucketView } from '../../node/administration.js'
 import type { QuorumChoice } from '../../node/requests.js'
+import { TTL_SECONDS, TTL_WORDS, ttlMsOf } from '../expiry.js'
 import type { Exchange } from './exchange.js'
 import { inJson, jsonHeaders, sendJson } from './json.js'
 import { type Field, field, jsonBody, optional } from './json-body.js'
@@ -11,19 +12,32 @@ import { BASE64URL, closedObject, FLAG, type Json, Named, TEXT } from './schema.
 
 const NO_CONTENT = 204
 
-const SIBLINGS = { const: 'siblings' } as const
+const RESOLVE = { enum: ['siblings', 'newest'] } as const
 
 const BUCKET = new Named(
   'Bucket',
   closedObject(
-    { r: QUORUM, w: QUORUM, sloppy: FLAG, resolve: SIBLINGS, ttlSeconds: { type: 'null' } },
+    {
+      r: QUORUM,
+      w: QUORUM,
+      sloppy: FLAG,
+      resolve: RESOLVE,
+      ttlSeconds: { anyOf: [TTL_SECONDS, { type: 'null' }] },
+    },
     { bucket: TEXT, bucket64: { ...BASE64URL, description: 'Instead of bucket, where it is no UTF-8.' } },
   ),
 )
 
-/** `resolve` and `ttlSeconds` have one value each so far: all concurrent versions are kept and shown, and nothing expires. */
-function viewJson(bucket: Uint8Array, { r, w, sloppy }: BucketView): Record<string, unknown> {
-  return { ...bytesMember('bucket', bucket), r, w, sloppy, resolve: 'siblings', ttlSeconds: null }
+function viewJson(bucket: Uint8Array, { r, w, sloppy, newest, ttlMs }: BucketView): Record<string, unknown> {
+  const ttlSeconds = ttlMs === undefined ? null : ttlMs / 1_000
+  return {
+    ...bytesMember('bucket', bucket),
+    r,
+    w,
+    sloppy,
+    resolve: newest ? 'newest' : 'siblings',
+    ttlSeconds,
+  }
 }
 
 /** Null is what was not set: the cluster's default. */
@@ -41,12 +55,14 @@ const PROPERTIES = {
     'Sloppy quorum: do fallbacks for owners that are away count towards R and W? They do by default.',
   ),
   resolve: property<string>(
-    SIBLINGS,
-    'takes only "siblings" in this version',
-    'Siblings are all kept and shown.',
+    RESOLVE,
+    'is "siblings" or "newest"',
+    'siblings: reads show all concurrent versions. newest: reads show the one written last, and puts without a context replace.',
   ),
-  ttlSeconds: optional(
-    field<null>({ type: 'null', description: 'Nothing expires.' }, 'takes only null in this version'),
+  ttlSeconds: property<number>(
+    TTL_SECONDS,
+    `is ${TTL_WORDS}, or null`,
+    'The time to live of puts that name none.',
   ),
 }
 
@@ -86,11 +102,14 @@ export const putBucket = control({
   }),
   admits: true,
   answers: SHOWN,
-  work({ exchange, bucket, query, body: { r, w, sloppy }, sinceMs }) {
+  work({ exchange, bucket, query, body: { r, w, sloppy, resolve, ttlSeconds }, sinceMs }) {
+    const ttlMs = ttlMsOf(ttlSeconds)
     const properties = {
       ...(r == null ? {} : { r }),
       ...(w == null ? {} : { w }),
       ...(sloppy == null ? {} : { sloppy }),
+      ...(resolve === 'newest' ? { newest: true } : {}),
+      ...(ttlMs === undefined ? {} : { ttlMs }),
     }
     const request = { bucket, properties, deadlineMs: sinceMs + query.timeout }
     exchange.ask<BucketSet>(

@@ -1,6 +1,7 @@
 /** GET /v1/cluster: what a node knows of its cluster and of itself. */
 import type { Viewed } from '../../node/administration.js'
 import type { ClusterView } from '../../node/cluster-view.js'
+import { featuresOf } from '../expiry.js'
 import { CONDITION } from './condition.js'
 import { GIVEN_BY, givenBy, inJson, sendJson } from './json.js'
 import { KEY_REQUESTS, keyRequests } from './key-requests.js'
@@ -129,6 +130,7 @@ const CLUSTER = new Named(
       ...object({ wire: COUNT, storage: COUNT }),
       description: 'The versions that all members use together.',
     },
+    features: listOf(TEXT, 'What clients may use because every member can honour it: expiry.'),
     refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
     members: listOf(MEMBER_SHOWN),
     condition: {
@@ -150,6 +152,7 @@ function clusterJson(view: ClusterView, requests: Json | null): unknown {
   return shown(CLUSTER, {
     ...view,
     q,
+    features: featuresOf(view),
     move: move && shown(MOVE, move),
     members,
     condition: condition && shown(CONDITION, condition),

@@ -1,6 +1,7 @@
 /** GET /v1/explain: where a key lives and what each of its replicas holds, for people who wonder. Values are not shown, only their sizes. */
 import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../kernel/index.js'
 import type { Explained, ReplicaExplanation } from '../../node/administration.js'
+import { expiresAt } from '../expiry.js'
 import { attributesOf, type Version, versionsOf } from '../versions.js'
 import { asText } from './header-text.js'
 import { inJson, sendJson } from './json.js'
@@ -25,6 +26,7 @@ const DOTTED = new Named(
     {
       contentType: TEXT,
       valueBytes: COUNT,
+      expiresAt: { ...TIME, description: 'An expired version is listed until it has left the disk.' },
       repeat: { const: true, description: 'Readers see it as one with an equal version.' },
     },
   ),
@@ -73,7 +75,14 @@ function siblingJson(sibling: Version): Record<string, unknown> {
   if (sibling.tombstone) return { dot, writtenAt }
   const contentType = asText(attributesOf(sibling).contentType) || DEFAULT_CONTENT_TYPE
   const repeat = sibling.isRepeat ? { repeat: true } : {}
-  return { dot, writtenAt, contentType, valueBytes: sibling.value.length, ...repeat }
+  return {
+    dot,
+    writtenAt,
+    expiresAt: expiresAt(sibling.expiryMs),
+    contentType,
+    valueBytes: sibling.value.length,
+    ...repeat,
+  }
 }
 
 function replicaJson(replica: ReplicaExplanation): unknown {

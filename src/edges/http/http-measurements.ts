@@ -7,6 +7,7 @@ export const OPERATIONS = [
   'get',
   'put',
   'delete',
+  'touch',
   'list',
   'clear',
   'explain',

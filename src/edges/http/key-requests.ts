@@ -4,7 +4,7 @@ import { BUCKETS_SECONDS, type Operation } from './http-measurements.js'
 import { COUNT, type Json, listOf, Named, object } from './schema.js'
 
 const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
-const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete'])
+const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
 const FAILED = 500
 
 export const KEY_REQUESTS = new Named(

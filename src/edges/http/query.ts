@@ -5,7 +5,8 @@
 import { RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
-import { fits, type Json, TEXT } from './schema.js'
+import { TIME_WORDS, TTL_SECONDS, TTL_WORDS, timeMsOf, ttlMsOf } from '../expiry.js'
+import { fits, type Json, TEXT, TIME } from './schema.js'
 import type { Target } from './target.js'
 
 /** Raw texts by parameter name; not yet decoded. */
@@ -171,6 +172,38 @@ export const TIMEOUT = number(
   1,
   limits.maxTimeoutMs,
   limits.defaultTimeoutMs,
+)
+
+const DECIMAL = /^\d{1,9}(?:\.\d{1,24})?$/
+
+function ttlMsIn(text: string): number | undefined {
+  return DECIMAL.test(text) ? ttlMsOf(Number(text)) : undefined
+}
+
+/** Of a put; read as milliseconds. */
+export const TTL = parameter<number | 'none'>(
+  'The value ends after this many seconds; none: never. Default: ttlSeconds of the bucket.',
+  { anyOf: [TTL_SECONDS, { const: 'none' }] },
+  `${TTL_WORDS}, or none`,
+  (text) => (text === 'none' ? text : ttlMsIn(text)),
+)
+
+/** Of a touch; read as milliseconds. */
+export const TOUCH_TTL: Parameter<number | undefined> = {
+  ...parameter(
+    'Versions that have an end live for at least this many seconds from now.',
+    TTL_SECONDS,
+    TTL_WORDS,
+    ttlMsIn,
+  ),
+  required: true,
+}
+
+export const EXPIRES_AT = parameter(
+  'The value ends at this time. Not together with ttl.',
+  TIME,
+  TIME_WORDS,
+  timeMsOf,
 )
 
 const ID = { type: 'string', pattern: '^[0-9a-f]{32}$' }

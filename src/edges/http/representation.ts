@@ -3,6 +3,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { type Attributes, DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import { expiresAt } from '../expiry.js'
 import { attributesOf, type Version, type Versions } from '../versions.js'
 import type { HeaderList } from './exchange.js'
 import { asHeader, asText, httpDate } from './header-text.js'
@@ -26,11 +27,20 @@ function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): H
   return headers
 }
 
+export const EXPIRES = { description: 'When the value ends; absent if it never does.', schema: TIME }
+
+/** Adds `Rotunda-Expires` if there is an end. */
+export function withExpires(headers: HeaderList, expiryMs: number | undefined): HeaderList {
+  const time = expiresAt(expiryMs)
+  if (time !== undefined) headers.push('Rotunda-Expires', time)
+  return headers
+}
+
 /** The headers that belong to one version. */
 export function versionHeaders(sibling: Sibling): HeaderList {
   const headers = attributeHeaders(attributesOf(sibling))
   headers.push('Last-Modified', httpDate(sibling.wallMs))
-  return headers
+  return withExpires(headers, sibling.expiryMs)
 }
 
 /** `name` as text where the bytes are UTF-8, `name64` in base64url where they are not. */
@@ -63,6 +73,7 @@ const VERSION = new Named(
     {
       contentType: TEXT,
       contentEncoding: TEXT,
+      expiresAt: { ...TIME, description: EXPIRES.description },
       value: { ...TEXT, contentEncoding: 'base64', description: 'Absent from a tombstone.' },
       deleted: { const: true, description: 'A tombstone; listed only with versions=true.' },
       repeat: {
@@ -99,6 +110,7 @@ function versionJson(sibling: Version): Record<string, unknown> {
     ...(contentEncoding === '' ? {} : { contentEncoding: asText(contentEncoding) }),
     meta: metaObject(meta),
     writtenAt,
+    expiresAt: expiresAt(sibling.expiryMs),
     ...(sibling.isRepeat ? { repeat: true } : {}),
   }
 }

@@ -15,7 +15,7 @@ import { bucketOf, keyOf } from './target.js'
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface Described {
   /** What is read by GET can be asked for by HEAD too (routes.ts). */
-  readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'PUT' | 'POST' | 'DELETE'
+  readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
   /** What it counts as. */
   readonly operation: Operation
   /** What its caller's API token must be good for. */

@@ -27,7 +27,7 @@ import {
   VALUE64_PATH,
 } from './target.js'
 import { listTokens, makeToken, revokeToken } from './tokens.js'
-import { deleteValue, getValue, putValue } from './values.js'
+import { deleteValue, getValue, putValue, touchValue } from './values.js'
 
 /** What is no WebSocket (EdgeRequest.upgrade) comes here. */
 const askForUpgrade: Route = {
@@ -60,8 +60,8 @@ const showOpenapi = control({
 })
 
 const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
-  [VALUE_PATH]: [getValue, putValue, deleteValue],
-  [VALUE64_PATH]: [getValue, putValue, deleteValue],
+  [VALUE_PATH]: [getValue, putValue, deleteValue, touchValue],
+  [VALUE64_PATH]: [getValue, putValue, deleteValue, touchValue],
   [BUCKET_PATH]: [listKeys],
   [BUCKET64_PATH]: [listKeys],
   [EXPLAIN_PATH]: [explainKey],

@@ -1,7 +1,8 @@
-/** GET, HEAD, PUT and DELETE of one key: from the request's head to the database, and from its outcome to the answer. */
+/** GET, HEAD, PUT, PATCH and DELETE of one key: from the request's head to the database, and from its outcome to the answer. */
 import { RotundaError } from '../../errors.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Found, GetRequest, WriteRequest, Written } from '../../node/requests.js'
+import { expiryOf, lastEndMs, TTL_WORDS, touchRequest } from '../expiry.js'
 import {
   answerVersions,
   type Reading,
@@ -12,7 +13,8 @@ import {
 } from './answer-versions.js'
 import { readBody } from './body.js'
 import type { Exchange } from './exchange.js'
-import { Query, quorum, TIMEOUT, word } from './query.js'
+import { badParameter, EXPIRES_AT, Query, quorum, TIMEOUT, TOUCH_TTL, TTL, word } from './query.js'
+import { EXPIRES, withExpires } from './representation.js'
 import {
   ATTRIBUTE_HEADERS,
   attributesFrom,
@@ -122,6 +124,8 @@ const PUT_QUERY = new Query({
     ['true', 'false'],
     'false',
   ),
+  ttl: TTL,
+  expiresAt: EXPIRES_AT,
 })
 
 const WRITTEN = {
@@ -155,7 +159,7 @@ function writeValue(exchange: Exchange): void {
   const { edge, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, return: returned, replace } = PUT_QUERY.read(target)
+  const { w, timeout, return: returned, replace, ttl, expiresAt } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
   // What is shown may be more than what was written.
   if (returnObject && exchange.caller !== undefined) edge.access.demand(exchange.caller, 'read', bucket)
@@ -166,6 +170,7 @@ function writeValue(exchange: Exchange): void {
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, edge.valueBytes, (value) => {
+    const wallMs = edge.clock.wallMs()
     const write: WriteRequest = {
       bucket,
       key,
@@ -174,7 +179,9 @@ function writeValue(exchange: Exchange): void {
       replaces,
       value,
       attributes,
-      wallMs: edge.clock.wallMs(),
+      wallMs,
+      expiryMs: expiryOf(wallMs, ttl, expiresAt),
+      touches: false,
       operation,
       w,
       sloppy: undefined,
@@ -190,6 +197,47 @@ function writeValue(exchange: Exchange): void {
       },
     )
   })
+}
+
+const TOUCH_QUERY = new Query({ ttl: TOUCH_TTL, w: W, timeout: TIMEOUT })
+
+export const touchValue: Route = {
+  method: 'PATCH',
+  operation: 'touch',
+  needs: 'write',
+  summary: 'Touch a key: let it live longer',
+  description:
+    'Raises the end of every live version that has one. It makes no sibling, brings nothing back and shortens no life.',
+  query: TOUCH_QUERY,
+  admits: true,
+  answers: {
+    204: { description: 'Done, on as many nodes as W asks.', headers: { 'Rotunda-Expires': EXPIRES } },
+  },
+  errors: ['NOT_FOUND', 'QUORUM_UNMET', 'STORAGE_FULL'],
+  answer: touch,
+}
+
+function touch(exchange: Exchange): void {
+  exchange.admit()
+  const { edge, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { ttl, w, timeout } = TOUCH_QUERY.read(target)
+  if (ttl === undefined) throw badParameter(`A touch needs the parameter ttl: ${TTL_WORDS}`)
+  refuseWriteConditions(exchange)
+  refuseBody(exchange)
+  const request = touchRequest(
+    { bucket, key, w, deadlineMs: exchange.startMs + timeout },
+    edge.clock.wallMs(),
+    ttl,
+  )
+  exchange.ask<Written>(
+    (done) => edge.database.write(request, done),
+    ({ object }) => {
+      if (object === undefined) exchange.fail('NOT_FOUND')
+      else exchange.send(NO_CONTENT, withExpires([], lastEndMs(object)))
+    },
+  )
 }
 
 const DELETE_QUERY = new Query({ w: W, timeout: TIMEOUT })
@@ -230,6 +278,8 @@ function removeValue(exchange: Exchange): void {
     value: NO_BYTES,
     attributes: NO_BYTES,
     wallMs: edge.clock.wallMs(),
+    expiryMs: undefined,
+    touches: false,
     operation,
     w,
     sloppy: undefined,

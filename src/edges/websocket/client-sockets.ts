@@ -6,6 +6,7 @@ import { RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
 import { Caller } from '../access.js'
 import type { Edge } from '../edge.js'
+import { featuresOf } from '../expiry.js'
 import { hostRefusal } from '../hosts.js'
 import type { EdgeRequest } from '../http/edge-request.js'
 import type { EdgeSocket } from '../http/exchange.js'
@@ -134,7 +135,7 @@ export class ClientSockets {
   }
 
   #hello(protocol: string): Readonly<Record<string, unknown>> {
-    const { clusterId, self } = this.#edge.database.cluster()
+    const { clusterId, self, versions } = this.#edge.database.cluster()
     return {
       op: 'hello',
       protocol,
@@ -144,6 +145,7 @@ export class ClientSockets {
       maxFrameBytes: this.#maxFrameBytes,
       maxInFlight: limits.socketRequests,
       maxValueBytes: this.#edge.valueBytes,
+      features: featuresOf({ versions }),
     }
   }
 

@@ -4,6 +4,7 @@ import { encodeAttributes } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
+import { TIME_WORDS, TTL_WORDS, timeMsOf, ttlMsOf } from '../expiry.js'
 
 /** Stands where a field of bytes was to be base64 and is not. */
 export const NOT_BASE64 = Symbol('not base64')
@@ -93,6 +94,24 @@ export function flagField(fields: Fields, name: string, otherwise: boolean): boo
 export function textField(fields: Fields, name: string): string | undefined {
   const value = fields[name] ?? undefined
   return value === undefined || typeof value === 'string' ? value : refuse(name, 'text')
+}
+
+/** The time to live of a put, in milliseconds. */
+export function ttlField(fields: Fields): number | 'none' | undefined {
+  const ttl = fields.ttl ?? undefined
+  if (ttl === undefined || ttl === 'none') return ttl
+  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_WORDS}, or "none"`)
+}
+
+/** The time to live of a touch, in milliseconds. */
+export function touchTtlField({ ttl }: Fields): number {
+  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_WORDS}, and must be there`)
+}
+
+/** In wall milliseconds. */
+export function expiresAtField(fields: Fields): number | undefined {
+  const text = textField(fields, 'expiresAt')
+  return text === undefined ? undefined : (timeMsOf(text) ?? refuse('expiresAt', TIME_WORDS))
 }
 
 const VISIBLE = /^[\x21-\x7e]+$/

@@ -7,6 +7,7 @@ import type { Found, Listed, WriteRequest, Written } from '../../node/requests.j
 import type { Caller, Needs } from '../access.js'
 import { type Cleared, clearStep } from '../clear.js'
 import type { Edge } from '../edge.js'
+import { expiresAt, expiryOf, lastEndMs, touchRequest } from '../expiry.js'
 import { auditedName } from '../http/audited.js'
 import { asText } from '../http/header-text.js'
 import type { Operation } from '../http/http-measurements.js'
@@ -18,6 +19,7 @@ import { asCall } from '../waves.js'
 import {
   attributesField,
   bucketField,
+  expiresAtField,
   type Fields,
   flagField,
   keyField,
@@ -27,6 +29,8 @@ import {
   quorumField,
   textField,
   timeoutField,
+  touchTtlField,
+  ttlField,
   valueField,
 } from './fields.js'
 import { topologyOf } from './topology.js'
@@ -75,7 +79,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       needs: 'write',
       fields: fieldsOf(
         ...['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta'],
-        ...['context', 'replace', 'operation', 'w', 'timeout', 'return'],
+        ...['context', 'replace', 'operation', 'w', 'timeout', 'return', 'ttl', 'expiresAt'],
       ),
       run: put,
     },
@@ -87,6 +91,15 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       needs: 'write',
       fields: fieldsOf('bucket', 'key', 'context', 'operation', 'w', 'timeout'),
       run: remove,
+    },
+  ],
+  [
+    'touch',
+    {
+      operation: 'touch',
+      needs: 'write',
+      fields: fieldsOf('bucket', 'key', 'ttl', 'w', 'timeout'),
+      run: touch,
     },
   ],
   [
@@ -124,7 +137,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
 const LATER: ReadonlySet<unknown> = new Set(['watch', 'unwatch'])
 
 export function isWrite(op: unknown): boolean {
-  return op === 'put' || op === 'delete' || op === 'clear'
+  return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
 }
 
 /** The answer for an error of the table. A failed write says whether it may have happened. */
@@ -272,6 +285,7 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
     contentEncoding: contentEncoding === '' ? undefined : asText(contentEncoding),
     meta: Object.fromEntries(meta.map(([name, text]) => [name, asText(text)])),
     writtenAt: isoTime(sibling.wallMs),
+    expiresAt: expiresAt(sibling.expiryMs),
   }
 }
 
@@ -318,6 +332,7 @@ function write(
   const w = quorumField(fields, 'w')
   const context = contextOf(edge, bucket, key, textField(fields, 'context'))
   if (what.replaces && context !== undefined) throw new RotundaError('BAD_PARAM', BOTH)
+  const wallMs = edge.clock.wallMs()
   // Each field by its name: an object spread into another one has V8 make its shape anew for every write.
   const request: WriteRequest = {
     bucket,
@@ -327,7 +342,9 @@ function write(
     replaces: what.replaces,
     value: what.value,
     attributes: what.attributes,
-    wallMs: edge.clock.wallMs(),
+    wallMs,
+    expiryMs: expiryOf(wallMs, ttlField(fields), expiresAtField(fields)),
+    touches: false,
     operation: operationField(fields),
     w,
     sloppy: undefined,
@@ -347,6 +364,25 @@ function writtenAnswer(edge: Edge, bucket: Uint8Array, key: Uint8Array, written:
   const { object, fastest, context } = written
   if (object !== undefined && liveCount(object) > 0) return shown(edge, bucket, key, object, fastest, true)
   return { status: 'written', context: edge.tokens.seal('context', bucket, key, fastest, context) }
+}
+
+function touch(asked: Asked): void {
+  const { edge, fields, startMs } = asked
+  const target = {
+    bucket: bucketField(fields),
+    key: keyField(fields),
+    w: quorumField(fields, 'w'),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  const request = touchRequest(target, edge.clock.wallMs(), touchTtlField(fields))
+  ask<Written>(
+    asked,
+    (done) => edge.database.write(request, done),
+    ({ object }) =>
+      object === undefined
+        ? { status: 'missing' }
+        : { status: 'written', expiresAt: expiresAt(lastEndMs(object)) },
+  )
 }
 
 function list(asked: Asked): void {

@@ -1,5 +1,6 @@
 /** What a client needs to place keys by itself and to go around nodes that are away. */
 import type { Database } from '../../node/requests.js'
+import { featuresOf } from '../expiry.js'
 
 export interface Topology {
   readonly clusterId: string
@@ -8,6 +9,7 @@ export interface Topology {
   readonly n: number
   readonly q: number
   readonly ringDigest: string
+  readonly features: readonly string[]
   readonly members: readonly {
     readonly id: string
     readonly name: string
@@ -22,7 +24,7 @@ export interface Topology {
 }
 
 export function topologyOf(database: Database): Topology {
-  const { clusterId, self, members } = database.cluster()
+  const { clusterId, self, members, versions } = database.cluster()
   const ring = database.ring()
   const known = new Map(members.map((member) => [member.id, member]))
   return {
@@ -31,6 +33,7 @@ export function topologyOf(database: Database): Topology {
     n: ring.n,
     q: ring.partitions,
     ringDigest: ring.ringDigest,
+    features: featuresOf({ versions }),
     members: ring.members.map(({ id, name, address, tls }) => {
       const { zone = '', status = 'member', liveness = 'down' } = known.get(id) ?? {}
       return { id, name, address, tls, zone, status, liveness }
@@ -41,9 +44,9 @@ export function topologyOf(database: Database): Topology {
 
 /** Changes when a client would want to hear of it; costs no look at the partitions. */
 export function topologySign(database: Database): string {
-  const { ringDigest, members } = database.cluster()
+  const { ringDigest, members, versions } = database.cluster()
   const seen = members.map(
     ({ id, address, tls, status, liveness }) => `${id} ${address} ${tls} ${status} ${liveness}`,
   )
-  return `${ringDigest}\n${seen.join('\n')}`
+  return `${ringDigest} ${versions.wire}\n${seen.join('\n')}`
 }

@@ -119,7 +119,8 @@ export class Entropy implements Service {
 
   constructor(parts: EntropyParts) {
     this.#parts = parts
-    this.keeper = new TreeKeeper({ ...parts, tombstones: parts.replica.tombstones })
+    const { tombstones, expiryIndex } = parts.replica
+    this.keeper = new TreeKeeper({ ...parts, tombstones, expiryIndex })
     const { guard, membership, replica, trees, clock, random, reads, governor, outflow } = parts
     this.#chance = () => random.below(1024) / 1024
     this.#schedule = new Schedule(parts.everyMs)

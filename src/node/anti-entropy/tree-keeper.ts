@@ -12,6 +12,7 @@ import type { Governor } from '../../protocol/background/governor.js'
 import { type TreePage, Trees } from '../../protocol/entropy/trees.js'
 import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import type { ExpiryIndex } from '../expiry/expiry-index.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
 import type { Tombstones } from '../tombstones/tombstones.js'
@@ -107,6 +108,7 @@ export interface TreeKeeperParts {
   readonly governor: Governor
   /** Reads along when trees are built, and keeps what it knows with them. */
   readonly tombstones: Pick<Tombstones, 'readAlong' | 'record'>
+  readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Index rows may have been lost, while their rows were not. */
   readonly indexHasGaps: boolean
 }
@@ -250,7 +252,7 @@ export class TreeKeeper {
 
   /** One page after the other, as fast as is granted. */
   #scan(): void {
-    const { guard, trees, governor, tombstones } = this.#parts
+    const { guard, trees, governor, tombstones, expiryIndex, clock } = this.#parts
     if (this.#stopped || guard.state !== 'open') return
     const wish = trees.nextScan()
     if (wish === undefined || !governor.take('trees', UNITS)) return
@@ -265,6 +267,7 @@ export class TreeKeeper {
       guard.slices.run('trees', () => {
         const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.readAlong(scanned, trees.shape.partitions)
+        expiryIndex.repair(scanned.rows, clock.wallMs())
       })
       if (good && this.#indexHasGaps) this.#index(rows)
       this.#failures = failed && guard.state === 'open' ? this.#failures + 1 : 0

@@ -2,6 +2,7 @@
  * Properties of buckets: what requests for their keys take where they do not say themselves. A setting is answered once it is on this
  * node's disk; the other members hear of it at once, and those that are away when they are back.
  */
+import { splitRowKey } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
@@ -34,8 +35,8 @@ export class BucketSettings implements Service {
   }
 
   view(bucket: Uint8Array): BucketView {
-    const { r, w, sloppy } = propertiesOf(this.#membership, bucket) ?? UNSET
-    return { r: r ?? 'quorum', w: w ?? 'quorum', sloppy: sloppy ?? true }
+    const { r, w, sloppy, ...expiry } = propertiesOf(this.#membership, bucket) ?? UNSET
+    return { r: r ?? 'quorum', w: w ?? 'quorum', sloppy: sloppy ?? true, ...expiry }
   }
 
   put({ bucket, properties, deadlineMs }: BucketRequest, done: Waiting['done']): void {
@@ -81,6 +82,11 @@ export class BucketSettings implements Service {
 export function propertiesOf(membership: Membership, bucket: Uint8Array): BucketProperties | undefined {
   const { buckets } = membership
   return buckets.size === 0 ? undefined : buckets.get(nameOf(bucket))
+}
+
+/** True if the bucket of this row has `resolve: newest`. */
+export function resolvesNewest(membership: Membership, rowKey: Uint8Array): boolean {
+  return membership.buckets.size > 0 && propertiesOf(membership, splitRowKey(rowKey).bucket)?.newest === true
 }
 
 /** A number above the copies in force means all of them: there may be fewer members than the N that it was set under. */

@@ -13,7 +13,7 @@ import {
   type VersionsInUse,
   versionsInUse,
 } from '../../protocol/membership/versions.js'
-import { highestCommon, type Speaks } from '../../wire/versions.js'
+import { highestCommon, type Speaks, WIRE_OF_EXPIRY } from '../../wire/versions.js'
 import type { RefusedNode } from '../cluster-view.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -53,6 +53,11 @@ export class Versions {
 
   get inUse(): VersionsInUse {
     return this.#inUse
+  }
+
+  /** True if all members hide and remove expired values. */
+  get hasExpiry(): boolean {
+    return this.#inUse.wire >= WIRE_OF_EXPIRY
   }
 
   get #own(): Speaks {

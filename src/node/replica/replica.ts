@@ -20,6 +20,7 @@ import type { ActorSource } from '../../protocol/replica/actor.js'
 import type { LaneCommit, LaneEffect, LaneOperation } from '../../protocol/replica/lanes.js'
 import { Lanes } from '../../protocol/replica/lanes.js'
 import { empty } from '../empty.js'
+import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { Hints } from '../hints/hints.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones } from '../tombstones/tombstones.js'
@@ -68,6 +69,7 @@ export class Replica {
   /** Keys that rounds of reaping watch over. */
   readonly marks = new ReapMarks()
   readonly tombstones: Tombstones
+  readonly expiryIndex: ExpiryIndex
   /** A row is on the disk, or may be, where there was none that could be read; the trees have heard of it. */
   onAppeared: (rowKey: Uint8Array) => void = () => {}
   readonly #guard: StorageGuard
@@ -94,6 +96,7 @@ export class Replica {
     const { marks } = this
     this.hints = new Hints({ ...parts, touched: (rowKey) => marks.touched(rowKey) }, actors, listener)
     this.tombstones = new Tombstones(guard, parts.unseen, parts.spareEntries, parts.tombstoneBytes)
+    this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
@@ -227,6 +230,7 @@ export class Replica {
     else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.doubt(rowKey)
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
+    for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)
     for (const commit of commits) this.#lanes.committed(commit, reason, this.#effects)
     this.#drain()
   }

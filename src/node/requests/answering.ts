@@ -6,6 +6,7 @@ import {
   rowObject,
   skeletonOf,
   versionDigest,
+  visibleObject,
 } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -25,6 +26,7 @@ import type {
   ReplicaWrite,
 } from '../../wire/messages.js'
 import { ReplicaStatus } from '../../wire/messages.js'
+import { propertiesOf } from '../membership/bucket-settings.js'
 import type { Outflow } from '../rebalance/outflow.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
@@ -259,7 +261,9 @@ export class Answering {
   ): void {
     const rowKeys = keys.map((key) => makeRowKey(bucket, key))
     this.#parts.replica.readMany(rowKeys, (rows) => {
-      const entries = keys.map((key, i) => ({ key, ...summary(rows[i]!) }))
+      const wallMs = this.#parts.clock.wallMs()
+      const newest = propertiesOf(this.#parts.membership, bucket)?.newest === true
+      const entries = keys.map((key, i) => ({ key, ...summary(rows[i]!, wallMs, newest) }))
       const incomplete = this.#parts.membership.own.incomplete || damaged
       this.#parts.reply(from, {
         type: 'keyPage',
@@ -333,11 +337,15 @@ function rowObjectOf(row: Uint8Array | 'unreadable'): Uint8Array {
   return row === 'unreadable' ? NOTHING : rowObject(row)
 }
 
-function summary({ object, known }: LocalRow): { live: boolean; digest: Uint8Array } {
+function summary(
+  { object, known }: LocalRow,
+  wallMs: number,
+  newest: boolean,
+): { live: boolean; digest: Uint8Array } {
   if (!known || object === undefined) return { live: false, digest: NOTHING }
   const digest = new Uint8Array(16)
   versionDigest(object, digest)
-  return { live: liveCount(object) > 0, digest }
+  return { live: liveCount(visibleObject(object, wallMs, newest)) > 0, digest }
 }
 
 function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {

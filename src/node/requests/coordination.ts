@@ -3,7 +3,7 @@
  * same for requests of clients and for those that other nodes forward here.
  */
 
-import { fingerprintBytes, makeRowKey, type Settled } from '../../kernel/index.js'
+import { fingerprintBytes, makeRowKey, type Settled, visibleObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
@@ -15,12 +15,13 @@ import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forwar
 import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace, ReplaceMachine } from '../../protocol/coordinator/replace.js'
+import { TouchMachine } from '../../protocol/coordinator/touch.js'
 import { WriteMachine, type WriteRequest as WriteMachineRequest } from '../../protocol/coordinator/write.js'
 import type { DurableBy, LocalFault, Machine, Placement, WriteFields } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardRead, ForwardWrite, ForwardWriteDone, Message } from '../../wire/messages.js'
-import { WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
-import { propertiesOf, withinReach } from '../membership/bucket-settings.js'
+import { WIRE_OF_EXPIRY, WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
+import { propertiesOf, resolvesNewest, withinReach } from '../membership/bucket-settings.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } from '../requests.js'
 import type { Durability } from '../storage/index.js'
@@ -35,7 +36,7 @@ import {
   type WriteOrder,
   writeFields,
 } from './orders.js'
-import { isBegun, OVERLOADED, outOfRange, unreachable } from './refusals.js'
+import { isBegun, NO_EXPIRY, OVERLOADED, outOfRange, unreachable } from './refusals.js'
 import { Sparing } from './sparing.js'
 
 export interface CoordinationParts {
@@ -61,6 +62,8 @@ export interface CoordinationParts {
   holdsWrites(): boolean
   /** The highest wire version that a peer and this node speak. */
   wireWith(peer: string): number
+  /** True if all members hide and remove expired values. */
+  hasExpiry(): boolean
   /** What a version that is written now need not carry; undefined while versions carry nothing. */
   settledAt(wallMs: number): Settled | undefined
   reply(to: string, message: Message): void
@@ -137,19 +140,26 @@ export class Coordination {
     const r = request.r ?? withinReach(set?.r, membership.ring.n)
     const sloppy = request.sloppy ?? set?.sloppy ?? true
     const rowKey = makeRowKey(request.bucket, request.key)
-    this.read({ rowKey, r, sloppy, deadlineMs, forwarded: false }, done)
+    this.read({ rowKey, r, sloppy, deadlineMs, forwarded: false }, (outcome) =>
+      done(asVisible(outcome, this.#parts.clock.wallMs(), set?.newest === true)),
+    )
   }
 
   write(request: WriteRequest, done: WriteDone): void {
-    const { tombstone, wallMs, attributes, value } = request
+    const { tombstone, wallMs, touches = false } = request
     const { membership } = this.#parts
     const set = propertiesOf(membership, request.bucket)
+    const newest = set?.newest === true
+    const isPut = !tombstone && !touches
+    const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
+    if (expiryMs > 0 && !this.#parts.hasExpiry()) return done(NO_EXPIRY)
     this.#write(
       {
         rowKey: makeRowKey(request.bucket, request.key),
-        fields: writeFields(tombstone, wallMs, attributes, value, request.operation ?? NOTHING),
+        fields: writeFields(request, request.operation ?? NOTHING, expiryMs),
         context: request.context,
-        replaces: request.replaces === true && request.context === undefined,
+        replaces: (request.replaces === true || (newest && isPut)) && request.context === undefined,
+        touches,
         w: request.w ?? withinReach(set?.w, membership.ring.n),
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
@@ -157,7 +167,7 @@ export class Coordination {
         deadlineMs: request.deadlineMs,
         forwarded: false,
       },
-      done,
+      request.returnObject ? (outcome) => done(asVisible(outcome, wallMs, newest)) : done,
     )
   }
 
@@ -185,7 +195,7 @@ export class Coordination {
   }
 
   forwardedWrite(from: string, message: ForwardWrite): void {
-    const { id, leftMs, w, tombstone, wallMs, operation, attributes, value } = message
+    const { id, leftMs, w } = message
     if (!this.#isNew(`${from} ${id}`)) return
     if (this.#turningAway !== undefined) {
       this.#turningAway.lastMs = this.#parts.clock.monotonicMs()
@@ -207,9 +217,10 @@ export class Coordination {
     }
     const order: WriteOrder = {
       rowKey: message.rowKey,
-      fields: writeFields(tombstone, wallMs, attributes, value, operation),
+      fields: writeFields(message, message.operation, message.expiryMs),
       context: message.blind ? undefined : message.context,
       replaces: message.replaces && message.blind,
+      touches: message.touches === true,
       w: choiceOf(w),
       sloppy: !message.strict,
       returnObject: message.returnObject,
@@ -379,6 +390,8 @@ export class Coordination {
 
   /** Where no owner begins it, this node does if it is one (and says why it cannot), or may stand in for one. */
   #forwardWrite(order: WriteOrder, w: number, placement: Placement, done: WriteDone): void {
+    // An owner may have gone back to an older build before gossip has told so.
+    if (order.fields.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
     if (order.replaces && !this.#understandReplacing(placement.owners)) return this.#replaceRead(order, done)
     const isMine = placement.owners.includes(this.#parts.membership.self)
     const instead = order.sloppy || isMine ? () => this.#coordinate(order, w, placement, done) : undefined
@@ -448,9 +461,9 @@ export class Coordination {
   #begin(order: WriteOrder, needed: number, placement: Placement, done: WriteDone): void {
     const { conversations, membership, clock } = this.#parts
     const { rowKey, context, replaces, returnObject, deadlineMs, sloppy } = order
-    const { tombstone, wallMs, attributes, value, operation } = order.fields
+    const { tombstone, wallMs, operation, expiryMs } = order.fields
     const settled = this.#parts.settledAt(wallMs)
-    const write = writeFields(tombstone, wallMs, attributes, value, operation, settled)
+    const write = writeFields(order.fields, operation, expiryMs, settled)
     const request: WriteMachineRequest = {
       id: conversations.nextId(),
       self: membership.self,
@@ -465,7 +478,9 @@ export class Coordination {
       deadlineMs,
     }
     const machine =
-      tombstone || replaces ? this.#lookingFirst(request, write, order) : new WriteMachine(request)
+      tombstone || replaces || order.touches
+        ? this.#lookingFirst(request, write, order)
+        : new WriteMachine(request)
     conversations.begin(machine, clock.monotonicMs(), this.#toDisk(done) as (outcome: unknown) => void)
   }
 
@@ -478,13 +493,15 @@ export class Coordination {
     }
   }
 
-  /** A delete, or a put that replaces what is there. */
-  #lookingFirst(request: WriteMachineRequest, write: WriteFields, { context }: WriteOrder): Machine {
+  /** A delete, a touch, or a put that replaces what is there. */
+  #lookingFirst(request: WriteMachineRequest, write: WriteFields, { context, touches }: WriteOrder): Machine {
     const { needed, placement } = request
     const majority = quorum(placement.owners.length)
     const r = context === undefined ? majority : Math.min(needed, majority)
     const readChoice: QuorumChoice = r === majority ? 'quorum' : r
-    const looking = { ...request, write, r, readChoice, w: needed }
+    const newest = resolvesNewest(this.#parts.membership, request.rowKey)
+    const looking = { ...request, write, newest, r, readChoice, w: needed }
+    if (touches) return new TouchMachine(looking)
     return write.tombstone ? new DeleteMachine({ ...looking, context }) : new ReplaceMachine(looking)
   }
 
@@ -537,4 +554,15 @@ export class Coordination {
       }
     })
   }
+}
+
+/** Time decides only what clients are shown. Replicas, repair and deletes work on all that is stored. */
+function asVisible<Outcome extends Found>(
+  outcome: Outcome | Failure,
+  wallMs: number,
+  newest: boolean,
+): Outcome | Failure {
+  if (outcome.status === 'error' || outcome.object === undefined) return outcome
+  const object = visibleObject(outcome.object, wallMs, newest)
+  return object === outcome.object ? outcome : { ...outcome, object }
 }

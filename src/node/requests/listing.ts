@@ -6,7 +6,6 @@ import { ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { propertiesOf } from '../membership/bucket-settings.js'
 import type { Failure, Listed, ListRequest } from '../requests.js'
 import type { Away, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
@@ -119,11 +118,7 @@ export class Listing implements Service {
   }
 
   #readKey(machine: ListMachine, id: number, key: Uint8Array, bucket: Uint8Array): void {
-    const rowKey = makeRowKey(bucket, key)
-    const { deadlineMs } = machine
-    const sloppy = propertiesOf(this.#parts.membership, bucket)?.sloppy ?? true
-    const order = { rowKey, r: undefined, sloppy, deadlineMs, forwarded: false }
-    this.#parts.coordination.read(order, (outcome) => {
+    this.#parts.coordination.get({ bucket, key, r: 'quorum', deadlineMs: machine.deadlineMs }, (outcome) => {
       this.#run(id, (out) => machine.keyRead(key, outcome, out))
     })
   }

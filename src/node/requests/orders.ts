@@ -23,6 +23,8 @@ export interface WriteOrder {
   readonly context: Uint8Array | undefined
   /** What a quorum read sees takes the place of the context that is not there. */
   readonly replaces: boolean
+  /** It raises ends to `fields.expiryMs` and writes no version. */
+  readonly touches: boolean
   readonly w: QuorumChoice | undefined
   readonly sloppy: boolean
   readonly returnObject: boolean
@@ -33,15 +35,28 @@ export interface WriteOrder {
 }
 
 export function writeFields(
-  tombstone: boolean,
-  wallMs: number,
-  attributes: Uint8Array,
-  value: Uint8Array,
+  {
+    tombstone,
+    wallMs,
+    attributes,
+    value,
+  }: Pick<WriteFields, 'tombstone' | 'wallMs' | 'attributes' | 'value'>,
   operation: Uint8Array,
+  expiryMs = 0,
   settled?: WriteFields['settled'],
 ): WriteFields {
   const operationIsClients = operation.length > 0
-  return { tombstone, incomplete: false, wallMs, operation, attributes, value, operationIsClients, settled }
+  return {
+    tombstone,
+    incomplete: false,
+    wallMs,
+    expiryMs,
+    operation,
+    attributes,
+    value,
+    operationIsClients,
+    settled,
+  }
 }
 
 /** As a forwarded request says that all owners are asked for, whatever N is where it arrives. */
@@ -69,7 +84,7 @@ export function choiceOf(forwarded: number): QuorumChoice | undefined {
 }
 
 export function forwardBody(order: WriteOrder, w: number): ForwardBody {
-  const { rowKey, fields, context, replaces, returnObject } = order
+  const { rowKey, fields, context, replaces, touches, returnObject } = order
   const blind = context === undefined
   return {
     type: 'forwardWrite',
@@ -78,6 +93,7 @@ export function forwardBody(order: WriteOrder, w: number): ForwardBody {
     w,
     blind,
     replaces,
+    touches,
     returnObject,
     strict: !order.sloppy,
     context: context ?? NOTHING,

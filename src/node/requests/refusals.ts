@@ -30,3 +30,10 @@ export function unreachable(needed: number, got: number, n: number): Failure {
   const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
   return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n } }
 }
+
+export const NO_EXPIRY: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
+}

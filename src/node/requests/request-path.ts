@@ -105,6 +105,7 @@ export class RequestPath {
       holdsWrites: () => neighbours.keeper.holdsWrites || parts.company.isTooSmall,
       forwardLimit: () => admission.limit,
       wireWith: (peer) => neighbours.keeper.versions.wireWith(peer),
+      hasExpiry: () => neighbours.keeper.versions.hasExpiry,
       durability: options.durability,
       writeOut: () => guard.writeOut(),
       settledAt: (wallMs) => neighbours.settled.at(wallMs),

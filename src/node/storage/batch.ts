@@ -2,7 +2,7 @@ import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import { encodeMark, type Mark } from './boot-record.js'
 import type { WriteOperation } from './face.js'
-import { indexKeyOf, recordKey, rowKeyToEngine, systemKey } from './key-space.js'
+import { expiryKey, indexedEndMs, indexKeyOf, recordKey, rowKeyToEngine, systemKey } from './key-space.js'
 import { recordOperation } from './records.js'
 import { sealRecord } from './small-record.js'
 
@@ -27,6 +27,7 @@ export function appendOperations(
       case 'drop':
         batch.push({ type: 'del', key: rowKeyToEngine(operation.rowKey) })
         batch.push({ type: 'del', key: indexKeyOf(operation.rowKey) })
+        appendExpiry(batch, operation, commit)
         break
       case 'record':
         batch.push(recordOperation(recordKey(operation.space, operation.key), operation.value, commit))
@@ -87,6 +88,18 @@ function appendRow(
   sealRow(rowKey, row, commit)
   batch.push({ type: 'put', key: rowKeyToEngine(rowKey), value: row })
   if (isNew) batch.push(indexOperation(rowKey))
+  appendExpiry(batch, operation, commit)
+}
+
+/** Moves a row's entry in the expiry index. It is written even if it stays: after a failed batch only a key's newest write is repeated. */
+function appendExpiry(
+  batch: BatchOperation[],
+  { rowKey, endMs = 0, endBeforeMs = 0 }: { rowKey: Uint8Array; endMs?: number; endBeforeMs?: number },
+  commit: number,
+): void {
+  if (endBeforeMs > 0 && indexedEndMs(endBeforeMs) !== indexedEndMs(endMs))
+    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(endBeforeMs, rowKey)) })
+  if (endMs > 0) batch.push(recordOperation(recordKey('expiry', expiryKey(endMs, rowKey)), NOTHING, commit))
 }
 
 function indexOperation(rowKey: Uint8Array): BatchOperation {

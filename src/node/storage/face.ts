@@ -147,12 +147,15 @@ export type WriteOperation =
       readonly rowKey: Uint8Array
       readonly row: Uint8Array
       readonly isNew: boolean
+      /** When the first version ends, in this row and in the one that it replaces: for the expiry index. Absent or 0: never. */
+      readonly endMs?: number
+      readonly endBeforeMs?: number
     }
-  /** Removes the row and its index row. */
-  | { readonly type: 'drop'; readonly rowKey: Uint8Array }
+  /** Removes the row and its entries in both indexes. */
+  | { readonly type: 'drop'; readonly rowKey: Uint8Array; readonly endBeforeMs?: number }
   /** The index row of a key, written anew: it was unreadable. */
   | { readonly type: 'index'; readonly rowKey: Uint8Array }
-  /** A fallback's record or a hint; `undefined` removes. */
+  /** A fallback's record, a hint or an entry of the expiry index; `undefined` removes. */
   | {
       readonly type: 'record'
       readonly space: RecordSpace

@@ -7,13 +7,14 @@
  *   h [16 bytes of node id][row key]  a hint: that record is to be given to this node
  *   s [name]                          the node's own records
  *   t [first segment, u32]            a page of the hash trees, good after a clean stop only
+ *   x [end, u48][row key]             the expiry index: the first version of this row has ended by then
  */
 const DATA = 0x64
 const INDEX = 0x69
 const SYSTEM = 0x73
 
 /** Key spaces of sealed records other than the node's own. */
-export const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74 } as const
+export const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
 export type RecordSpace = keyof typeof RECORD_SPACES
 
 /** Bytes of hash in front of a row key; without them a row key is what the index holds. */
@@ -38,6 +39,27 @@ export function systemKey(name: string): Buffer {
 
 export function recordKey(space: RecordSpace, key: Uint8Array): Buffer {
   return tagged(RECORD_SPACES[space], key)
+}
+
+const END_BYTES = 6
+
+/** An end as the expiry index has it: rounded up to a second, so that a busy key keeps its entry for that long. */
+export function indexedEndMs(endMs: number): number {
+  return Math.min(Math.ceil(endMs / 1_000) * 1_000, 2 ** 48 - 1)
+}
+
+/** A row's key in the space `expiry`. */
+export function expiryKey(endMs: number, rowKey: Uint8Array): Buffer {
+  const key = Buffer.allocUnsafe(END_BYTES + rowKey.length)
+  key.writeUIntBE(indexedEndMs(endMs), 0, END_BYTES)
+  key.set(rowKey, END_BYTES)
+  return key
+}
+
+export function splitExpiryKey(key: Uint8Array): { endMs: number; rowKey: Uint8Array } {
+  let endMs = 0
+  for (let at = 0; at < END_BYTES; at++) endMs = endMs * 256 + (key[at] ?? 0)
+  return { endMs, rowKey: key.subarray(END_BYTES) }
 }
 
 /** A key of the space `tree`. */

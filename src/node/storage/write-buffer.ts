@@ -95,8 +95,7 @@ export class WriteBuffer {
 
     function withIndex(operation: WriteOperation): WriteOperation {
       if (operation.type !== 'row' || operation.isNew) return operation
-      const { type, rowKey, row } = operation
-      return made.has(keyText(rowKey)) ? { type, rowKey, row, isNew: true } : operation
+      return made.has(keyText(operation.rowKey)) ? { ...operation, isNew: true } : operation
     }
   }
 

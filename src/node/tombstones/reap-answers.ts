@@ -4,7 +4,7 @@ import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ReapHistory } from '../../protocol/reaping/history.js'
 import { addKey, keysIn, noKeys } from '../../protocol/reaping/key-set.js'
-import type { ReapAgree, ReapAsk, ReapDrop, ReapKey, ReapMessage } from '../../wire/messages.js'
+import type { ExpiryAsk, ReapAgree, ReapAsk, ReapDrop, ReapKey, ReapMessage } from '../../wire/messages.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { RECORDS } from '../records.js'
 import { readEach } from '../replica/read-each.js'
@@ -25,6 +25,8 @@ export interface ReapAnswersParts {
   /** Where it is written down for which keys this node has vouched; undefined: nowhere. */
   history(): ReapHistory | undefined
   now(): number
+  /** Values that end at this wall time or before may be removed, by this node's clock. */
+  pastMs(): number
   reply(to: string, message: ReapMessage): void
   /** Everything that was sent until now has arrived at all members; false: that is not certain. */
   flush(done: (complete: boolean) => void): void
@@ -47,8 +49,12 @@ export class ReapAnswers {
   }
 
   /** Watches first and looks then: what happens between the two spoils the key. */
-  ask(from: string, { id, state, keys }: ReapAsk): void {
-    const refused = keys.length > limits.reapKeys ? ReplicaStatus.refused : this.#refusal(state)
+  ask(from: string, { id, state, keys }: ReapAsk | ExpiryAsk): void {
+    const pastMs = this.#parts.pastMs()
+    const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
+    // Refused as a whole, so that the asker waits for this clock and does not go on to even later ends.
+    const isTooEarly = early.length > 0 && early.length === keys.length
+    const refused = keys.length > limits.reapKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)
     if (refused !== undefined) {
       this.#clean(from, id, refused, NOTHING)
       return
@@ -58,6 +64,7 @@ export class ReapAnswers {
     marks.begin(from, id, state, keys, this.#parts.now())
     for (const rowKey of conversations.rowKeys()) marks.touched(rowKey)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) marks.touched(rowKey)
+    for (const { rowKey } of early) marks.touched(rowKey)
     reads.after(() => this.#look(keys, () => this.#flush(from, id)))
   }
 
@@ -65,7 +72,10 @@ export class ReapAnswers {
   agree(from: string, { id, clean }: ReapAgree): void {
     const history = this.#parts.history()
     const found = this.#parts.replica.marks.cleanOf(from, id, clean)
-    const vouched = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0)
+    const vouched = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
+      const { expiry, skipsHistory } = found!.keys[index]!
+      return expiry === undefined && !skipsHistory
+    })
     if (history === undefined || vouched.length === 0) {
       this.#answer(from, id, clean)
       return
@@ -80,9 +90,10 @@ export class ReapAnswers {
 
   /** Writes it down. */
   keep(history: ReapHistory, done: (isKept: boolean) => void): void {
-    const { bytes, written } = history.record()
+    const { bytes, buckets, written } = history.record()
     const record = { type: 'system', name: RECORDS.reaped, value: bytes } as const
-    this.#parts.guard.write([record], (fault) => {
+    const byBucket = { type: 'system', name: RECORDS.reapedBuckets, value: buckets } as const
+    this.#parts.guard.write([record, byBucket], (fault) => {
       if (fault === undefined) written()
       done(fault === undefined)
     })
@@ -102,7 +113,12 @@ export class ReapAnswers {
       const { index, key } = asked[which]!
       this.#ticket++
       this.#dropping.set(this.#ticket, { dropping, index })
-      replica.submit(key.rowKey, { kind: 'drop', digest: key.digest, ticket: this.#ticket })
+      replica.submit(key.rowKey, {
+        kind: 'drop',
+        digest: key.digest,
+        ticket: this.#ticket,
+        expiry: key.expiry,
+      })
     }
     guard.slices.each('reaping', asked.length, submit, () => {})
   }

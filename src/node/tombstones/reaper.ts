@@ -1,8 +1,8 @@
 /**
  * Reaping of this node: conducts rounds for the tombstones whose first owner it is, as fast as the governor grants; answers those of others, and says who
- * stops it.
+ * stops it. Rounds that remove expired values (expiry/expired-rows.ts) take turns with them.
  */
-import { digestOf } from '../../kernel/index.js'
+import { decodeClock, digestOf, objectClock, siblingCount } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -20,6 +20,7 @@ import {
   type ReapRefusal,
   ReapRound,
 } from '../../protocol/reaping/round.js'
+import { ExpiredRows } from '../expiry/expired-rows.js'
 import type { RunningOptions } from '../options.js'
 import { readEach } from '../replica/read-each.js'
 import type { LocalRow } from '../replica/replica.js'
@@ -38,7 +39,7 @@ const LEAST_KEYS = 32
 /** So much of a second's grant may go into one round. */
 const SHARE_OF_GRANT = 1 / 8
 
-export interface ReaperParts extends Omit<ReapAnswersParts, 'flush' | 'now' | 'history'> {
+export interface ReaperParts extends Omit<ReapAnswersParts, 'flush' | 'now' | 'pastMs' | 'history'> {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -51,6 +52,10 @@ export interface ReaperParts extends Omit<ReapAnswersParts, 'flush' | 'now' | 'h
   readonly afterMs: number
   /** And so long a value whose clock has too much to spare. */
   readonly shedAfterMs: number
+  /** See `limits.expiryGraceMs`. */
+  readonly expiryGraceMs: number
+  /** True if all members can take part in removing expired values. */
+  hasExpiry(): boolean
   /** What is known of rounds so far; undefined: none are remembered. */
   readonly begun: ReapHistory | undefined
   perform(effect: Extract<Effect, { kind: 'send' }>): void
@@ -67,10 +72,12 @@ export class Reaper implements Service {
   /** What those ask who conduct a round, this node among them. */
   readonly takes: Takes = {
     reapAsk: (from, message) => this.#answers.ask(from, message),
+    expiryAsk: (from, message) => this.#answers.ask(from, message),
     reapAgree: (from, message) => this.#answers.agree(from, message),
     reapDrop: (from, message) => this.#answers.drop(from, message),
   }
-  readonly counts = { rounds: 0, stopped: 0, reaped: 0, shed: 0 }
+  readonly counts = { rounds: 0, stopped: 0, reaped: 0, shed: 0, expired: 0 }
+  readonly expiredRows: ExpiredRows
   readonly #parts: ReaperParts
   readonly #answers: ReapAnswers
   #round: ReapRound | undefined
@@ -81,6 +88,10 @@ export class Reaper implements Service {
   /** Asked for while a flush was under way, which may have left already. */
   #flushNext: ((complete: boolean) => void)[] = []
   #nextMs = 0
+  /** Expired values wait for a round. */
+  #hasExpired = false
+  /** Expired values had the last turn. */
+  #wasExpiry = false
   #stoppedBy: readonly StoppedBy[] = []
   #history: ReapHistory | undefined
 
@@ -88,7 +99,8 @@ export class Reaper implements Service {
     this.#parts = parts
     this.#history = parts.begun
     const now = () => parts.clock.monotonicMs()
-    const own = { now, history: () => this.#history }
+    this.expiredRows = new ExpiredRows(parts)
+    const own = { now, pastMs: () => this.expiredRows.pastMs(), history: () => this.#history }
     this.#answers = new ReapAnswers({ ...parts, ...own, flush: (done) => this.#flushAll(done) })
     if (this.#history !== undefined) this.#answers.keep(this.#history, () => {})
   }
@@ -114,7 +126,7 @@ export class Reaper implements Service {
   }
 
   get isBusy(): boolean {
-    return this.#round !== undefined || this.#flush !== undefined
+    return this.#round !== undefined || this.#flush !== undefined || this.#hasExpired
   }
 
   owns(id: number): boolean {
@@ -152,8 +164,15 @@ export class Reaper implements Service {
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
     replica.tombstones.tick(nowMs, () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS))
-    if (this.#round !== undefined || this.#looking || nowMs < this.#nextMs) return
-    if (replica.tombstones.count + replica.tombstones.crowded === 0 || !governor.may('reaping')) return
+    if (this.#round !== undefined || this.#looking) return
+    this.#hasExpired = this.expiredRows.isDue(nowMs)
+    if (!governor.may('reaping')) return
+    const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.crowded > 0
+    // Expiry makes tombstones. Once their table is half full they go first: what it cannot hold is searched on the disk.
+    const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isHalfFull)
+    this.#wasExpiry = this.#hasExpired && !yields
+    if (this.#wasExpiry) return this.#beginExpiry()
+    if (!hasTombstones) return
     // Drawn only where there is something to do, and never in step with the others.
     this.#nextMs = nowMs + everyMs * (0.5 + random.below(1024) / 1024)
     this.#begin()
@@ -189,6 +208,17 @@ export class Reaper implements Service {
     )
   }
 
+  #beginExpiry(): void {
+    const { membership, guard, hasExpiry } = this.#parts
+    const isPossible = guard.state === 'open' && membership.confirmed && hasExpiry()
+    if (!isPossible || this.#absent().length > 0) return this.expiredRows.pause()
+    this.#looking = true
+    this.expiredRows.find(this.#keysOfARound, (keys) => {
+      this.#looking = false
+      if (keys.length > 0) this.#conduct(keys)
+    })
+  }
+
   get #keysOfARound(): number {
     return Math.min(limits.reapKeys, Math.max(LEAST_KEYS, this.#parts.governor.grant * SHARE_OF_GRANT))
   }
@@ -213,7 +243,8 @@ export class Reaper implements Service {
     }
     const digest = digestOf(object)
     const { rowKey, isLive } = tombstone
-    return [{ rowKey, isLive, digest, owners: membership.ring.ownersOf(rowKey) }]
+    const skipsHistory = isOnlyVersionExpired(object) && this.#parts.hasExpiry()
+    return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.ownersOf(rowKey) }]
   }
 
   #conduct(keys: readonly ReapCandidate[]): void {
@@ -234,8 +265,18 @@ export class Reaper implements Service {
     step(out)
     for (const effect of out) {
       if (effect.kind === 'send') this.#parts.perform(effect)
+      else if (this.#wasExpiry) this.#expiryEnded(effect.outcome)
       else this.#ended(effect.outcome)
     }
+  }
+
+  #expiryEnded({ reaped, stoppedBy }: ReapOutcome): void {
+    const { governor, replica } = this.#parts
+    this.#round = undefined
+    this.counts.expired += reaped.length
+    governor.spend('reaping', reaped.length / DROPS_OF_A_UNIT)
+    this.expiredRows.finished(stoppedBy.length === 0)
+    if (replica.tombstones.isHalfFull) this.expiredRows.pause()
   }
 
   #ended({ reaped, stoppedBy }: ReapOutcome): void {
@@ -292,6 +333,13 @@ export class Reaper implements Service {
   }
 }
 
+/** True if the key was written once, and expiry has removed that version. A delete would have left a tombstone and a second dot. */
+function isOnlyVersionExpired(object: Uint8Array): boolean {
+  if (siblingCount(object) > 0) return false
+  const [entry, another] = decodeClock(objectClock(object))
+  return another === undefined && entry?.contiguous === 1 && entry.beyond.length === 0
+}
+
 function inWords(refusal: ReapRefusal): StoppedBy['reason'] {
   if (refusal === 'away' || refusal === 'silent') return refusal
   // It knows nothing of the round that it was part of.
@@ -300,8 +348,8 @@ function inWords(refusal: ReapRefusal): StoppedBy['reason'] {
 
 export function reapingTimes(
   options: RunningOptions,
-): Pick<ReaperParts, 'everyMs' | 'afterMs' | 'shedAfterMs'> {
+): Pick<ReaperParts, 'everyMs' | 'afterMs' | 'shedAfterMs' | 'expiryGraceMs'> {
   const { reapEveryMs = limits.reapEveryMs, reapAfterMs = limits.reapAfterMs } = options
-  const { shedAfterMs = limits.shedAfterMs } = options
-  return { everyMs: reapEveryMs, afterMs: reapAfterMs, shedAfterMs }
+  const { shedAfterMs = limits.shedAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
+  return { everyMs: reapEveryMs, afterMs: reapAfterMs, shedAfterMs, expiryGraceMs }
 }

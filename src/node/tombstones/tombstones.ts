@@ -83,6 +83,10 @@ export class Tombstones {
     return this.#live
   }
 
+  get isHalfFull(): boolean {
+    return !this.#hasRoom(1 / 2)
+  }
+
   /** What a row that holds this is to be looked after for; undefined: nothing. */
   kindOf(object: Uint8Array): 'tombstone' | 'crowded' | undefined {
     if (liveCount(object) === 0) return 'tombstone'

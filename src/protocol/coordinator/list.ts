@@ -186,7 +186,9 @@ export class ListMachine {
     if (agreeing.size !== 1 || differs > 0) return undefined
     const [[digest, count]] = agreeing as unknown as [[string, number]]
     if (count < Math.min(this.#task.r, owners.length)) return undefined
-    return [...seen.by.values()].find((held) => held.digest === digest)?.live
+    // The digest leaves ends out: an owner that missed a touch takes the same versions for expired.
+    const [first, ...others] = [...seen.by.values()].filter((held) => held.digest === digest)
+    return others.every(({ live }) => live === first?.live) ? first?.live : undefined
   }
 
   #conclude(out: ListEffect[]): void {

@@ -1,5 +1,5 @@
 /**
- * A write that reads at quorum before it decides what to write: a delete, and a put that replaces what is there. The read's effects are this conversation's
+ * A write that reads at quorum before it decides what to write: a delete, a touch, and a put that replaces what is there. The read's effects are this conversation's
  * own; its answer starts the write.
  */
 import type { Failure } from '../../errors.js'
@@ -17,6 +17,8 @@ export interface LookFirstRequest {
   readonly self: string
   readonly rowKey: Uint8Array
   readonly write: WriteFields
+  /** The bucket has `resolve: newest`. */
+  readonly newest?: boolean
   readonly r: number
   readonly w: number
   /** What R and W came from; absent: these numbers. */

@@ -20,19 +20,27 @@ const NOTHING = new Uint8Array(0)
 
 export class ReplaceMachine extends LookFirstMachine {
   readonly #write: WriteFields
+  readonly #newest: boolean
 
   constructor(request: LookFirstRequest) {
     super(request)
     this.#write = request.write
+    this.#newest = request.newest === true
   }
 
   protected override task(object: Uint8Array | undefined): WriteTask {
-    const write = this.#write
+    const write = this.#newest && object !== undefined ? stampedAbove(object, this.#write) : this.#write
     if (object === undefined) return { kind: 'write', write, context: NOTHING }
     const { operation } = write
     if (attemptIn(object, operation) !== undefined) return { kind: 'keep', object, operation }
     return { kind: 'write', write, context: readContext(object) }
   }
+}
+
+/** A node with a slow clock must not stamp a write as older than the versions that it has seen. */
+function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
+  const latestMs = decodeObject(object).siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs), 0)
+  return write.wallMs > latestMs ? write : { ...write, wallMs: latestMs + 1 }
 }
 
 /**

@@ -13,6 +13,10 @@ export interface BucketProperties {
   readonly w: QuorumChoice | undefined
   /** Nodes that stand in for owners that are away count. Undefined: they do. */
   readonly sloppy: boolean | undefined
+  /** `resolve: newest`: reads show only the version written last, and puts without a context replace. */
+  readonly newest?: boolean
+  /** The time to live of puts that name none. */
+  readonly ttlMs?: number
 }
 
 export interface BucketRegister {
@@ -29,6 +33,9 @@ export interface BucketRegister {
 const NAMED_FROM = 253
 const NAMES = ['one', 'quorum', 'all'] as const
 const SLOPPY: readonly (boolean | undefined)[] = [undefined, false, true]
+/** Flags in the byte of `SLOPPY`, from wire version 9 on. With `HAS_TTL` the time to live follows the quorums. */
+const NEWEST = 16
+const HAS_TTL = 32
 const DROPPED = 255
 const ID = /^[0-9a-f]{32}$/
 
@@ -51,13 +58,14 @@ export function mergeBuckets(
 function isLater(a: BucketRegister, b: BucketRegister): boolean {
   if (a.stamp !== b.stamp) return a.stamp > b.stamp
   if (a.author !== b.author) return a.author > b.author
-  return code(a.properties) > code(b.properties)
+  const [one, other] = [code(a.properties), code(b.properties)]
+  return one === other ? (a.properties?.ttlMs ?? 0) > (b.properties?.ttlMs ?? 0) : one > other
 }
 
 function code(properties: BucketProperties | undefined): number {
   if (properties === undefined) return -1
-  const { r, w, sloppy } = properties
-  return quorumCode(r) * 1024 + quorumCode(w) * 4 + SLOPPY.indexOf(sloppy)
+  const { r, w, sloppy, newest } = properties
+  return (newest ? 2 ** 18 : 0) + quorumCode(r) * 1024 + quorumCode(w) * 4 + SLOPPY.indexOf(sloppy)
 }
 
 /** What `author` sets now, after all that it has seen. */
@@ -86,10 +94,15 @@ export function encodeBuckets(writer: ByteWriter, registers: readonly BucketRegi
     writer.bytes(Buffer.from(bucket, 'latin1'))
     writer.u53(stamp)
     writer.text(author)
-    writer.u8(properties === undefined ? DROPPED : SLOPPY.indexOf(properties.sloppy))
+    writer.u8(properties === undefined ? DROPPED : flagsOf(properties))
     writer.u8(quorumCode(properties?.r))
     writer.u8(quorumCode(properties?.w))
+    if (properties?.ttlMs !== undefined) writer.u53(properties.ttlMs)
   }
+}
+
+function flagsOf({ sloppy, newest, ttlMs }: BucketProperties): number {
+  return SLOPPY.indexOf(sloppy) | (newest ? NEWEST : 0) | (ttlMs === undefined ? 0 : HAS_TTL)
 }
 
 /** Total: throws WireError for anything that encodeBuckets does not write. */
@@ -115,8 +128,22 @@ function decodeRegister(reader: ByteReader): BucketRegister {
   const [r, w] = [quorumOf(reader.u8()), quorumOf(reader.u8())]
   if (state === DROPPED && r === undefined && w === undefined)
     return { bucket, stamp, author, properties: undefined }
-  if (state >= SLOPPY.length) throw new WireError('a bucket is strict, sloppy or neither')
-  return { bucket, stamp, author, properties: { r, w, sloppy: SLOPPY[state] } }
+  const sloppy = state & ~(NEWEST | HAS_TTL)
+  if (sloppy >= SLOPPY.length) throw new WireError('a bucket is strict, sloppy or neither')
+  const properties = {
+    r,
+    w,
+    sloppy: SLOPPY[sloppy],
+    ...(state & NEWEST ? { newest: true } : {}),
+    ...(state & HAS_TTL ? { ttlMs: readTtl(reader) } : {}),
+  }
+  return { bucket, stamp, author, properties }
+}
+
+function readTtl(reader: ByteReader): number {
+  const ttlMs = reader.u53()
+  if (ttlMs === 0 || ttlMs > limits.ttlSeconds * 1_000) throw new WireError('a time to live is out of range')
+  return ttlMs
 }
 
 function quorumCode(choice: QuorumChoice | undefined): number {

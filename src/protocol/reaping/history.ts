@@ -6,12 +6,16 @@
  *     range a  ×           ×                 since then a key of a may have gone, and a value of it may be back with the backup
  *     range b        ×                       nothing of b has gone since, whoever was asked
  *
+ * The same is kept for buckets, by a hash of their names, and a key counts as maybe gone only if both its range and its bucket had a round.
+ * Sessions and caches reach every range within minutes, and must not hold back the restore of other buckets.
+ *
  * What a backup notes has been written down before: were a number to be given twice because a crash took the first, the second round would pass for one that the
  * backup knew of. And each start of the node is written down, so that one without it (of an earlier build, that vouched and wrote nothing) leaves a gap that shows.
  *
  * One member's word is enough: nobody lets go of anything before every member has vouched, twice, and each writes this down before it says so the second time. So
  * it must have been a member all the while, under one name: a history has a name of its own, made with it, and another one once rows were lost.
  */
+import { crc32c, splitRowKey } from '../../kernel/index.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
 const VERSION = 1
@@ -36,6 +40,9 @@ export class ReapHistory {
   /** The start of the node that it belongs to. */
   readonly boot: number
   readonly #last = new Float64Array(RANGES)
+  readonly #lastOfBucket = new Float64Array(RANGES)
+  /** Buckets were not recorded up to this round. */
+  #anyBucketUntil = 0
   #rounds = 0
   #written = 0
 
@@ -53,7 +60,10 @@ export class ReapHistory {
   /** It is about to vouch for these. */
   vouching(rowKeys: Iterable<Uint8Array>): void {
     this.#rounds++
-    for (const rowKey of rowKeys) this.#last[rangeOf(rowKey)] = this.#rounds
+    for (const rowKey of rowKeys) {
+      this.#last[rangeOf(rowKey)] = this.#rounds
+      this.#lastOfBucket[bucketSlotOf(rowKey)] = this.#rounds
+    }
   }
 
   /** The number of rounds after which a key may have gone without its being in a backup with this mark; undefined: all that happened may be later. */
@@ -64,16 +74,17 @@ export class ReapHistory {
 
   /** May this key have been let go of in a round after so many? */
   hasGone(rowKey: Uint8Array, since: number | undefined): boolean {
-    return since === undefined || this.#last[rangeOf(rowKey)]! > since
+    const ofBucket = Math.max(this.#anyBucketUntil, this.#lastOfBucket[bucketSlotOf(rowKey)]!)
+    return since === undefined || (this.#last[rangeOf(rowKey)]! > since && ofBucket > since)
   }
 
-  /** Bytes to be written; `written` is to be called when the disk has them. */
-  record(): { readonly bytes: Uint8Array; readonly written: () => void } {
+  /** Two records to be written together, since older builds know only the first; `written` is to be called when the disk has them. */
+  record(): { readonly bytes: Uint8Array; readonly buckets: Uint8Array; readonly written: () => void } {
     const rounds = this.#rounds
     const written = () => {
       this.#written = Math.max(this.#written, rounds)
     }
-    return { bytes: this.#encode(), written }
+    return { bytes: this.#encode(), buckets: this.#encodeBuckets(), written }
   }
 
   #encode(): Uint8Array {
@@ -83,16 +94,21 @@ export class ReapHistory {
     writer.raw(Buffer.from(this.name, 'hex'))
     writer.u53(this.boot)
     writer.u53(this.#rounds)
-    this.#last.forEach((round, range) => {
-      if (round === 0) return
-      writer.u16(range)
-      writer.u53(round)
-    })
+    writeRounds(writer, this.#last)
+    return writer.take()
+  }
+
+  #encodeBuckets(): Uint8Array {
+    const writer = new ByteWriter(128)
+    writer.u8(VERSION)
+    writer.u53(this.boot)
+    writer.u53(this.#anyBucketUntil)
+    writeRounds(writer, this.#lastOfBucket)
     return writer.take()
   }
 
   /** As of this start; undefined where the one before did not keep it. Total: throws WireError. */
-  static resume(bytes: Uint8Array, boot: number): ReapHistory | undefined {
+  static resume(bytes: Uint8Array, boot: number, buckets?: Uint8Array): ReapHistory | undefined {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== VERSION) throw new WireError('the version of a history of tombstone GC is unknown')
     const flags = reader.u8()
@@ -104,16 +120,37 @@ export class ReapHistory {
     if (reader.u53() !== boot - 1) return undefined
     found.#rounds = reader.u53()
     found.#written = found.#rounds
-    while (reader.left >= ENTRY_BYTES) {
-      const range = reader.u16()
-      if (range >= RANGES) throw new WireError('a history of tombstone GC names a range that there is not')
-      found.#last[range] = reader.u53()
-    }
-    reader.end()
+    readRounds(reader, found.#last)
+    const more = buckets && new ByteReader(buckets)
+    if (more?.u8() === VERSION && more.u53() === boot - 1) {
+      found.#anyBucketUntil = more.u53()
+      readRounds(more, found.#lastOfBucket)
+    } else found.#anyBucketUntil = found.#rounds
     return found
   }
 }
 
 function rangeOf(rowKey: Uint8Array): number {
   return (rowKey[0]! << 4) | (rowKey[1]! >>> 4)
+}
+
+function bucketSlotOf(rowKey: Uint8Array): number {
+  return crc32c(splitRowKey(rowKey).bucket) % RANGES
+}
+
+function writeRounds(writer: ByteWriter, last: Float64Array): void {
+  last.forEach((round, range) => {
+    if (round === 0) return
+    writer.u16(range)
+    writer.u53(round)
+  })
+}
+
+function readRounds(reader: ByteReader, last: Float64Array): void {
+  while (reader.left >= ENTRY_BYTES) {
+    const range = reader.u16()
+    if (range >= RANGES) throw new WireError('a history of tombstone GC names a range that there is not')
+    last[range] = reader.u53()
+  }
+  reader.end()
 }

@@ -76,6 +76,8 @@ export class ReapMarks {
     if (round === undefined) return undefined
     return keysIn(asked, round.keys.length).map((index) => {
       const key = round.keys[index]!
+      // Its clock stays, and keeps the expired versions from coming back.
+      if (key.expiry !== undefined) return { index, key }
       const name = nameOf(key.rowKey)
       this.#reaped.delete(name)
       this.#reaped.set(name, { digest: key.digest, untilMs: nowMs + REAPED_MS })

@@ -19,18 +19,15 @@
  * Any member that does not answer stops the round; nothing is lost by that, and the next one begins anew. Riak reaps when its owners are up
  * (riak_kv#1094): a tombstone that was left on a fallback came back and killed a key that had been made anew.
  */
-import type { Message } from '../../wire/messages.js'
+import type { Message, ReapKey } from '../../wire/messages.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 import { addKey, allKeys, bothKeys, hasKey, type KeySet, keysIn, noKeys } from './key-set.js'
 
-export interface ReapCandidate {
-  readonly rowKey: Uint8Array
-  /** It holds a value: only what its clock has to spare is to go. */
+export interface ReapCandidate extends ReapKey {
+  /** It holds a value: only what its clock has to spare, or what has expired, is to go. */
   readonly isLive: boolean
-  /** 16 bytes, of its object. */
-  readonly digest: Uint8Array
-  /** Node ids; the first is this node. */
+  /** Node ids; this node is one of them. */
   readonly owners: readonly string[]
 }
 
@@ -76,7 +73,8 @@ export class ReapRound {
 
   start(out: ReapEffect[]): void {
     const { id, members, state, keys } = this.task
-    this.#askAll(members, () => ({ type: 'reapAsk', id, state, keys }), out)
+    const type = keys.some((key) => key.expiry !== undefined || key.skipsHistory) ? 'expiryAsk' : 'reapAsk'
+    this.#askAll(members, () => ({ type, id, state, keys }), out)
   }
 
   step(input: Input, out: ReapEffect[]): void {

@@ -18,13 +18,16 @@ import {
   mergeRow,
   objectDigest,
   rowActor,
+  rowEndMs,
   rowFlags,
   rowObject,
   setIncomplete,
   shedObject,
   shedRow,
+  withoutEnded,
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
+import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 import type { ActorSource } from './actor.js'
 import { Lane, LaneTable } from './lane-table.js'
@@ -63,6 +66,8 @@ export interface LaneDrop {
   readonly ticket: number
   /** All who own the key hold this state, and this node does not own it: it goes with all that is in it. */
   readonly isElsewhere?: boolean
+  /** Only these expired values go. Their dots stay in the clock. */
+  readonly expiry?: Expiry | undefined
 }
 
 export type LaneOperation = LaneWrite | LaneMerge | LaneDrop
@@ -72,6 +77,9 @@ interface CommitOfLane {
   readonly rowKey: Uint8Array
   /** What this one replaces once it is durable. */
   readonly before: Uint8Array | undefined | 'unreadable'
+  /** When the first version ends in the new row, and in `before`; 0: never. */
+  readonly endMs: number
+  readonly endBeforeMs: number
   readonly operations: readonly LaneOperation[]
 }
 
@@ -216,7 +224,16 @@ export class Lanes {
     lane.base = undefined
     lane.isNew = true
     lane.commits++
-    return { type: 'drop', row: undefined, lane, rowKey, before, operations }
+    return {
+      type: 'drop',
+      row: undefined,
+      lane,
+      rowKey,
+      before,
+      endMs: 0,
+      endBeforeMs: endOf(before),
+      operations,
+    }
   }
 
   #put(lane: Lane, row: Uint8Array): LaneCommit {
@@ -225,7 +242,17 @@ export class Lanes {
     lane.isNew = false
     lane.applied = []
     lane.commits++
-    return { type: 'row', row, isNew, lane, rowKey, before, operations }
+    return {
+      type: 'row',
+      row,
+      isNew,
+      lane,
+      rowKey,
+      before,
+      endMs: rowEndMs(row),
+      endBeforeMs: endOf(before),
+      operations,
+    }
   }
 
   committed(commit: LaneCommit, fault: LocalFault | undefined, out: LaneEffect[]): void {
@@ -312,11 +339,22 @@ export class Lanes {
     }
     objectDigest(rowObject(lane.row), this.#digest)
     if (Buffer.compare(this.#digest, operation.digest) === 0) {
+      if (operation.expiry !== undefined) return this.#expire(lane, operation, operation.expiry, out)
       if (operation.isElsewhere !== true && liveCount(rowObject(lane.row)) > 0)
         return this.#shed(lane, lane.row, operation, out)
       lane.letsGo = true
       this.#changed(lane, undefined, operation, out)
     } else this.#settle(operation, 'refused', out)
+  }
+
+  #expire(lane: Lane, operation: LaneDrop, { endMs, newest }: Expiry, out: LaneEffect[]): void {
+    const row = lane.row!
+    const left = withoutEnded(rowObject(row), endMs, newest)
+    const room = this.#memory.take(lane.rowKey, mergeBound(row, left))
+    const length = mergeRow(row, left, false, room)
+    const made = this.#memory.fit(lane.rowKey, room, Math.max(0, length))
+    if (length > 0) this.#changed(lane, made, operation, out)
+    else this.#settle(operation, 'refused', out)
   }
 
   #shed(lane: Lane, row: Uint8Array, operation: LaneDrop, out: LaneEffect[]): void {
@@ -372,6 +410,10 @@ export class Lanes {
   #release(lane: Lane): void {
     if (lane.ready && !lane.dirty && lane.commits === 0 && !lane.broken) this.#lanes.delete(lane)
   }
+}
+
+function endOf(row: CommitOfLane['before']): number {
+  return row === undefined || row === 'unreadable' ? 0 : rowEndMs(row)
 }
 
 function shed(object: Uint8Array): Uint8Array {

@@ -1,0 +1,160 @@
+/**
+ * Finds the rows whose expired values this node should propose to remove. They leave the disks in two steps:
+ *
+ *   1. In a round like that of tombstone GC, every member confirms that it holds nothing else of the key, not even a hint with
+ *      a touch, and that the end is past by its own clock. The owners then write the object without those versions.
+ *   2. A row without any value is left to tombstone GC, which needs no clock.
+ *
+ * A key's first owner proposes it when the cursor of the expiry index reaches it. What is left behind the cursor (the key was
+ * busy, its partition moved, the first owner has no entry) is proposed by any owner after a rewind.
+ */
+import { decodeObject, digestOf, earliestEndMs } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Governor } from '../../protocol/background/governor.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { ExpiryClock } from '../../protocol/reaping/expiry-clock.js'
+import type { ReapCandidate } from '../../protocol/reaping/round.js'
+import { resolvesNewest } from '../membership/bucket-settings.js'
+import { readEach } from '../replica/read-each.js'
+import type { LocalRow, Replica } from '../replica/replica.js'
+import type { StorageGuard } from '../storage/index.js'
+import { indexedEndMs } from '../storage/key-space.js'
+import type { ExpiryEntry } from './expiry-index.js'
+
+export interface ExpiredRowsParts {
+  readonly clock: Clock
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly replica: Replica
+  readonly governor: Governor
+  /** The pause when nothing is due, or a round has failed. */
+  readonly everyMs: number
+  /** See `limits.expiryGraceMs`. */
+  readonly expiryGraceMs: number
+}
+
+/** Pauses between two rewinds: a minute by default. */
+const REWIND_EVERY = 12
+/** Entries of the index that cost as much to read as a client's request. */
+const ENTRIES_OF_A_UNIT = 64
+
+export class ExpiredRows {
+  readonly #parts: ExpiredRowsParts
+  readonly #clock: ExpiryClock
+  #nextMs = 0
+  #rewindMs = 0
+  /** The first owner has had its turn with entries that end by then. */
+  #anyOwnerUntilMs = 0
+  /** How far the cursor had come at the last rewind. */
+  #passedMs = 0
+  /** The last entry of the proposal under way. */
+  #last: ExpiryEntry | undefined
+
+  constructor(parts: ExpiredRowsParts) {
+    this.#parts = parts
+    this.#clock = new ExpiryClock(parts.expiryGraceMs)
+  }
+
+  /** Values that end at this wall time or before may be removed, as far as this node's clock can tell. */
+  pastMs(): number {
+    const { clock } = this.#parts
+    this.#clock.tick(clock.monotonicMs(), clock.wallMs())
+    return this.#clock.pastMs
+  }
+
+  /** How long the next entry has been waiting beyond the grace period. */
+  get lagMs(): number {
+    const { nextEndMs } = this.#parts.replica.expiryIndex
+    return nextEndMs === 0 ? 0 : Math.max(0, this.#clock.pastMs - nextEndMs)
+  }
+
+  /** True if `find` may find something. Call it at every tick. */
+  isDue(nowMs: number): boolean {
+    const { expiryIndex } = this.#parts.replica
+    const pastMs = this.pastMs()
+    return nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextEndMs <= pastMs || this.#rewinds(nowMs))
+  }
+
+  /** Finds up to `most` keys for a round. If it finds any, `finished` must follow. */
+  find(most: number, done: (keys: readonly ReapCandidate[]) => void): void {
+    const { replica, membership, governor } = this.#parts
+    const pastMs = this.pastMs()
+    replica.expiryIndex.read(pastMs, Math.ceil(most) * membership.ring.n, (due) => {
+      governor.spend('reaping', 1 + due.length / ENTRIES_OF_A_UNIT)
+      const mine = this.#choose(due, most)
+      const keys: ReapCandidate[] = []
+      readEach(
+        this.#parts,
+        mine.map(({ rowKey }) => rowKey),
+        {
+          kind: 'reaping',
+          each: (row, index) => void keys.push(...this.#candidate(mine[index]!, row, pastMs)),
+          done: () => {
+            if (keys.length === 0) this.finished(true)
+            done(keys)
+          },
+        },
+      )
+    })
+  }
+
+  /** The round is over. If a member stopped it, the same keys are proposed again after a pause. */
+  finished(allAnswered: boolean): void {
+    const last = this.#last
+    this.#last = undefined
+    if (allAnswered && last !== undefined) this.#parts.replica.expiryIndex.pass(last)
+    else this.pause()
+  }
+
+  /** Nothing can be removed now. */
+  pause(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    this.#nextMs = nowMs + this.#parts.everyMs
+    this.#rewinds(nowMs)
+  }
+
+  /** Rewinds the index if it is time. True if there is something to read then. */
+  #rewinds(nowMs: number): boolean {
+    const { replica, everyMs } = this.#parts
+    if (nowMs < this.#rewindMs) return false
+    this.#rewindMs = nowMs + REWIND_EVERY * everyMs
+    this.#anyOwnerUntilMs = this.#passedMs
+    this.#passedMs = replica.expiryIndex.rewind()
+    return replica.expiryIndex.nextEndMs === 0
+  }
+
+  /** The entries that are this node's to look at, as many as fit into a round. */
+  #choose(due: readonly ExpiryEntry[], most: number): ExpiryEntry[] {
+    const { ring, self } = this.#parts.membership
+    const mine: ExpiryEntry[] = []
+    let bytes = 0
+    for (const entry of due) {
+      if (mine.length >= most || bytes >= limits.reapKeyBytes || this.#clock.doubts(entry.endMs)) break
+      this.#last = entry
+      if (entry.endMs > this.#anyOwnerUntilMs && ring.ownersOf(entry.rowKey)[0] !== self) continue
+      mine.push(entry)
+      bytes += entry.rowKey.length
+    }
+    return mine
+  }
+
+  #candidate(entry: ExpiryEntry, { object, known, incomplete }: LocalRow, pastMs: number): ReapCandidate[] {
+    const { replica, membership } = this.#parts
+    const { rowKey } = entry
+    if (!known || incomplete || replica.isBusy(rowKey)) return []
+    const firstEndMs = object === undefined ? 0 : earliestEndMs(object)
+    if (object === undefined || indexedEndMs(firstEndMs) !== entry.endMs) {
+      replica.expiryIndex.correct(entry, firstEndMs)
+      return []
+    }
+    const { ring, self } = membership
+    const owners = ring.ownersOf(rowKey)
+    if (!owners.includes(self) || ring.moving.has(ring.partitionOf(rowKey))) return []
+    let endMs = firstEndMs
+    for (const { expiryMs = 0 } of decodeObject(object).siblings)
+      if (expiryMs <= pastMs) endMs = Math.max(endMs, expiryMs)
+    const expiry = { endMs, newest: resolvesNewest(membership, rowKey) }
+    return [{ rowKey, isLive: true, digest: digestOf(object), owners, expiry }]
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Reads the expiry index: this node's rows that have an end, in the order of their ends.
+ *
+ * Entries are written and removed in the same batch as their rows (storage/batch.ts). Rows without an end have none, and a node
+ * without entries reads nothing. An entry only says where to look: the row decides.
+ */
+import { rowEndMs } from '../../kernel/index.js'
+import type { StorageGuard, WriteOperation } from '../storage/index.js'
+import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/key-space.js'
+
+export interface ExpiryEntry {
+  /** In the index. */
+  readonly key: Uint8Array
+  /** Wall milliseconds, rounded up to a second. */
+  readonly endMs: number
+  readonly rowKey: Uint8Array
+}
+
+const NOTHING = new Uint8Array(0)
+const NEVER = Number.POSITIVE_INFINITY
+
+export class ExpiryIndex {
+  readonly #guard: StorageGuard
+  /** Entries before this key have been passed. */
+  #cursor: Uint8Array = NOTHING
+  #nextEndMs: number
+  /** How many more rewinds may find something. Two after a write: the first may come before the disk has it. */
+  #rewindsLeft = 0
+
+  constructor(guard: StorageGuard, hasRows: boolean) {
+    this.#guard = guard
+    this.#nextEndMs = hasRows ? 0 : NEVER
+  }
+
+  /** No entry after the cursor ends before this. 0: the index has to be read to know. */
+  get nextEndMs(): number {
+    return this.#nextEndMs
+  }
+
+  /** An entry was written, or may have been. */
+  added(endMs: number): void {
+    this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
+    this.#rewindsLeft = 2
+  }
+
+  /** Reads up to `maxRows` entries from the cursor on, and gives those that end by `untilMs`. The cursor stays. */
+  read(untilMs: number, maxRows: number, done: (due: readonly ExpiryEntry[]) => void): void {
+    this.#nextEndMs = NEVER
+    this.#guard.scanRecords('expiry', { from: this.#cursor, maxRows }, ({ records, failed }) => {
+      const entries = records.map(({ key }) => ({ key, ...splitExpiryKey(key) }))
+      if (failed) this.#rewindsLeft = 2
+      this.#nextEndMs = Math.min(this.#nextEndMs, entries[0]?.endMs ?? NEVER)
+      done(failed ? [] : entries.filter(({ endMs }) => endMs <= untilMs))
+    })
+  }
+
+  /** Moves the cursor behind this entry. */
+  pass({ key }: ExpiryEntry): void {
+    this.#cursor = successor(key)
+    this.#rewindsLeft = Math.max(1, this.#rewindsLeft)
+  }
+
+  /** Starts again at the first entry, if any may be left behind the cursor. Returns the end up to which entries had been passed. */
+  rewind(): number {
+    const { endMs } = splitExpiryKey(this.#cursor)
+    if (this.#rewindsLeft === 0) return endMs
+    this.#rewindsLeft--
+    this.#cursor = NOTHING
+    this.#nextEndMs = 0
+    return endMs
+  }
+
+  /** Replaces an entry that does not match its row, which ends at `endMs` (0: never, or there is no row). */
+  correct({ key, rowKey }: ExpiryEntry, endMs: number): void {
+    const stale = { type: 'record', space: 'expiry', key, value: undefined } as const
+    this.#guard.write(endMs === 0 ? [stale] : [stale, this.#entry(rowKey, endMs)], () => {})
+  }
+
+  /**
+   * Writes entries for the expired ones among rows that were read anyway, for the hash trees. That finds rows whose entries are
+   * missing: an older build wrote them, or a damaged table was dropped.
+   */
+  repair(rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array }[], wallMs: number): void {
+    const entries: WriteOperation[] = []
+    for (const { rowKey, row } of rows) {
+      const endMs = rowEndMs(row)
+      if (endMs > 0 && endMs <= wallMs) entries.push(this.#entry(rowKey, endMs))
+    }
+    if (entries.length > 0) this.#guard.write(entries, () => {})
+  }
+
+  #entry(rowKey: Uint8Array, endMs: number): WriteOperation {
+    this.added(endMs)
+    return { type: 'record', space: 'expiry', key: expiryKey(endMs, rowKey), value: NOTHING }
+  }
+}
