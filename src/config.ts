@@ -575,6 +575,12 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  force: {
+    flag: 'force',
+    help: 'Do it without a majority of the members. If they are only cut off, writes that they acknowledged are lost.',
+    parse: toggle,
+    fallback: 'false',
+  },
   wait: {
     flag: 'wait',
     help: 'Wait until nothing moves any more, and show the progress.',

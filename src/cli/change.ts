@@ -57,13 +57,19 @@ function movingText(moving: number): string {
 
 export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
 
-export const removeMember = (invocation: Invocation): Promise<number> => change('remove', invocation, {})
+export const removeMember = (invocation: Invocation): Promise<number> =>
+  change('remove', invocation, forced(invocation))
+
+/** Earlier builds refuse the field, so it is only sent when it is set. */
+function forced({ settings }: Invocation): { force?: true } {
+  return settings.force ? { force: true } : {}
+}
 
 export function replaceMember(invocation: Invocation): Promise<number> {
   const [member, by] = invocation.operands as [string, string]
   const start = `start that with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
   const told = () => `${member} is replaced, for ever. Its place waits for ${by}: ${start}.`
-  return record('replace', invocation, { member, by }, told)
+  return record('replace', invocation, { member, by, ...forced(invocation) }, told)
 }
 
 export async function weight(invocation: Invocation): Promise<number> {

@@ -39,6 +39,8 @@ export function refusal(answer: Answer, url: URL): Error {
   if (error === undefined) return noNode(answer, url)
   if (isOfNoPath(error, url)) return noPath(url)
   const { code, message } = error
+  // It has its numbers and its advice, and ends with a command to copy.
+  if (message.endsWith(' --force')) return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`

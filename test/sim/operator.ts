@@ -1,7 +1,8 @@
 /** Whoever lets machines join and leave while clients work, as the seed says. */
 import type { ErrorCode } from '../../src/errors.js'
-import type { ChangeRequest, ClusterChangeRequest } from '../../src/node/administration.js'
+import type { ClusterChangeRequest } from '../../src/node/administration.js'
 import type { MemberView } from '../../src/node/cluster-view.js'
+import type { ChangeRequest } from '../../src/node/membership/changes.js'
 import type { Counters } from './counters.js'
 import { Errands } from './errands.js'
 import type { SimHost } from './host.js'
@@ -51,7 +52,7 @@ export function removeNamesakes(world: World): void {
   const there = new Set(members.filter(isThere).map(({ name }) => name))
   for (const member of members)
     if (!isThere(member) && there.has(member.name))
-      ask(world, asked!, { kind: 'remove', member: member.id }, () => {})
+      ask(world, asked!, { kind: 'remove', member: member.id, force: true }, () => {})
 }
 
 /** A member, and no further process of one. */

@@ -102,11 +102,12 @@ export class Undertaker {
     world.start(newcomer)
   }
 
-  /** Asked of any node, until one has recorded it. */
-  #record(host: SimHost, way: 'remove' | 'waits'): void {
+  /** Asked of any node, until one has recorded it. The operator forces what was refused for want of a majority. */
+  #record(host: SimHost, way: 'remove' | 'waits', force = false): void {
     const world = this.#world
     if (!world.fates.isCondemned(host)) return
-    const again = (): void => this.#errands.later(AGAIN_MS, () => this.#record(host, way))
+    const again = (forced = force): void =>
+      this.#errands.later(AGAIN_MS, () => this.#record(host, way, forced))
     const asked = this.#prng.pick(world.hosts)
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
     const members = asked.node.cluster().members.filter(isMachineThere)
@@ -116,8 +117,8 @@ export class Undertaker {
     const member = host.name
     const change: Omit<ChangeRequest, 'deadlineMs'> =
       way === 'remove' ? { kind: 'remove', member } : { kind: 'replace', member, by: this.#newcomer!.name }
-    ask(world, asked, change, (isRecorded) => {
-      if (!isRecorded) again()
+    ask(world, asked, { ...change, force }, (isRecorded, code) => {
+      if (!isRecorded) again(force || code === 'QUORUM_UNMET')
       else if (this.#isAwaited) this.#errands.later(this.#prng.between(1, 3_000), () => this.#letIn())
     })
   }

@@ -93,11 +93,13 @@ test('what one start was given twice it gives up once, and another machine of th
 function changesAt(membership: Membership, there: readonly string[], told: unknown[] = []) {
   return new MembershipChanges({
     membership,
-    clock: { wallMs: () => 1 },
+    clock: { wallMs: () => 1, monotonicMs: () => 0 },
     log: { info: (event, fields) => told.push([event, fields]) },
     peers: { isConnected: (id) => there.includes(id) },
     newId: () => idOf(99),
     offer: (next) => membership.offer(next, []),
+    send: () => {},
+    confirm: () => membership.confirm([]),
   })
 }
 
@@ -142,9 +144,12 @@ test('of two members with one name the one that is away is removed or replaced, 
     const membership = new Membership(TWICE, TWICE.facts[0]!)
     membership.confirm([])
     let refusal = ''
-    changesAt(membership, there).record({ kind, member: 'n4', by: 'n5', deadlineMs: 1 }, (outcome) => {
-      refusal = outcome.status === 'error' ? (outcome.message ?? outcome.code) : ''
-    })
+    changesAt(membership, there).record(
+      { kind, member: 'n4', by: 'n5', force: true, deadlineMs: 1 },
+      (outcome) => {
+        refusal = outcome.status === 'error' ? (outcome.message ?? outcome.code) : ''
+      },
+    )
     return refusal || membership.latest.changes.at(-1)
   }
   t.like(asked('remove', [N2, N3, ONCE]), { kind: 'remove', member: AGAIN })

@@ -24,6 +24,17 @@ const BY = field<string>(
   'is the name of the new machine: 1 to 64 letters, digits, dots, hyphens and underscores',
 )
 
+const FORCE = optional(
+  field<boolean>(
+    {
+      type: 'boolean',
+      description:
+        'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost.',
+    },
+    'is true or false',
+  ),
+)
+
 export const WEIGHT = field<number>(
   { type: 'number', minimum: MIN_WEIGHT, maximum: MAX_WEIGHT },
   `is a number from ${MIN_WEIGHT} to ${MAX_WEIGHT}`,
@@ -100,7 +111,7 @@ function change({ kind, summary, description, schema, example, fields }: Change)
         content: inJson(CHANGED),
       },
     },
-    errors: ['NOT_FOUND'],
+    errors: 'force' in fields ? ['NOT_FOUND', 'QUORUM_UNMET'] : ['NOT_FOUND'],
     work({ exchange, query, body, sinceMs }) {
       // The fields of each kind are those of its request.
       const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
@@ -125,20 +136,20 @@ export const leave = change({
 export const remove = change({
   kind: 'remove',
   summary: 'A dead member is removed, for ever',
-  description: 'Refused while it answers this node.',
-  schema: 'MemberNamed',
+  description: 'Refused while any member reaches it, and unless a majority of the members takes part.',
+  schema: 'MemberRemoved',
   example: { member: 'n2' },
-  fields: MEMBER,
+  fields: { ...MEMBER, force: FORCE },
 })
 
 export const replace = change({
   kind: 'replace',
   summary: 'The place of a dead member is given to a machine that is to come',
   description:
-    'A machine that joins under the name `by` owns what the dead member owned. Refused while that one answers this node, and where `by` is a member already.',
+    'A machine that joins under the name `by` owns what the dead member owned. Refused like a removal, and where `by` is a member already.',
   schema: 'MemberReplaced',
   example: { member: 'n2', by: 'n4' },
-  fields: { ...MEMBER, by: BY },
+  fields: { ...MEMBER, by: BY, force: FORCE },
 })
 
 export const weight = change({

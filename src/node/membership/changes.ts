@@ -4,37 +4,51 @@
  *
  * One change after the other: while partitions are on their way, another change is refused here, but for the removal or replacement of a member that is dead (it may be
  * what they wait for). Changes that members record without knowing of each other are no harm (docs/correctness.md).
+ *
+ * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
  */
+
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { machineOf } from '../../protocol/membership/cores.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { noMajorityText, RemovalVote, turnoutOf } from '../../protocol/membership/removal-vote.js'
 import { awaited, placeInVain, vacant, withReplacement } from '../../protocol/membership/replacement.js'
 import {
   type Act,
   type ClusterState,
   clusterAct,
   departed,
+  factsOf,
   nextChange,
   presentMembers,
   successorOf,
   weightAndZone,
   withChange,
 } from '../../protocol/membership/state.js'
-import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
+import type { JoinPrepared, Message } from '../../wire/messages.js'
+import type { Changed, ClusterChangeRequest, ChangeRequest as MemberChange } from '../administration.js'
 import type { Failure } from '../requests.js'
 import { amountOf, amountRefusal } from './cluster-acts.js'
 import { concerned } from './concerned.js'
 
+export type ChangeRequest = MemberChange & { readonly force?: boolean | undefined }
+
 /** Acts that wait for the disk at a time. */
 const WAITING = 64
+/** A vote gets half of its request's time, and at most this much. */
+const LONGEST_VOTE_MS = 10_000
 
 export interface ChangesParts {
   readonly membership: Membership
-  readonly clock: Pick<Clock, 'wallMs'>
+  readonly clock: Clock
   readonly log: Pick<Log, 'info'>
   readonly peers: { isConnected(id: string): boolean }
   newId(): string
   offer(state: ClusterState): void
+  send(to: string, message: Message): void
+  /** Confirms this node's identity when no member is left that could. */
+  confirm(): void
 }
 
 interface Waiting {
@@ -43,9 +57,19 @@ interface Waiting {
   readonly done: (outcome: Changed | Failure) => void
 }
 
+interface Voting {
+  readonly vote: RemovalVote
+  readonly request: ChangeRequest
+  /** The id of the member that is to go. */
+  readonly member: string
+  readonly done: Waiting['done']
+}
+
 export class MembershipChanges {
   readonly #parts: ChangesParts
   #waiting: Waiting[] = []
+  #voting: Voting | undefined
+  #votes = 0
 
   constructor(parts: ChangesParts) {
     this.#parts = parts
@@ -60,6 +84,7 @@ export class MembershipChanges {
     const { id } = member
     const refusal = this.#refusal(request, id)
     if (refusal !== undefined) return done(refusal)
+    if (request.kind === 'remove' && request.force !== true) return this.#beginVote(request, id, done)
     const { weight, zone } = { ...weightAndZone(membership.state, id), ...given(request) }
     this.#write({ kind: request.kind, member: id, weight, zone }, request.deadlineMs, done)
   }
@@ -67,14 +92,15 @@ export class MembershipChanges {
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
     const { ring } = this.#parts.membership
     const amount = amountOf(request, ring.table)
-    const isBusy = this.#isBusy() ?? (ring.moving.size > 0 ? later(MOVING) : undefined)
+    const isBusy = this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? later(MOVING) : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
     else this.#write(clusterAct(request.kind, amount), request.deadlineMs, done)
   }
 
   /** The place is kept for a machine with the name `by`, which has not come yet. */
-  #replace({ member, by = '', deadlineMs }: ChangeRequest, done: Waiting['done']): void {
+  #replace(request: ChangeRequest, done: Waiting['done']): void {
+    const { member, by = '', deadlineMs, force } = request
     const { membership, peers, clock, newId } = this.#parts
     const { state, self } = membership
     const isBusy = this.#isBusy()
@@ -83,10 +109,69 @@ export class MembershipChanges {
       return done(refused(named(by)))
     const old = vacant(membership, member, (id) => peers.isConnected(id))
     if ('verdict' in old) return done(old.verdict === 'later' ? later(MOVING) : refused(old.reason))
+    if (force !== true) return this.#beginVote(request, old.id, done)
     const newcomer = awaited(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
     const replaced = withReplacement(state, self, { old: old.id, newcomer }, clock.wallMs())
     this.#offer(replaced, { isIn, deadlineMs, done })
+  }
+
+  #beginVote(request: ChangeRequest, member: string, done: Waiting['done']): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const untilMs = nowMs + Math.min(LONGEST_VOTE_MS, (request.deadlineMs - nowMs) / 2)
+    const vote = new RemovalVote(++this.#votes, member, this.#connected(), untilMs)
+    this.#voting = { vote, request, member, done }
+    this.#advanceVote(nowMs)
+  }
+
+  /** A member has answered the question of a vote. */
+  voted(from: string, answer: JoinPrepared): void {
+    this.#voting?.vote.answer(from, answer)
+    this.#advanceVote(this.#parts.clock.monotonicMs())
+  }
+
+  #advanceVote(nowMs: number): void {
+    if (this.#voting === undefined) return
+    const { vote, request, member, done } = this.#voting
+    if (!vote.isOver(nowMs)) {
+      for (const voter of vote.due(nowMs)) this.#parts.send(voter, vote.question)
+      return
+    }
+    this.#voting = undefined
+    const refusal = this.#voteRefusal(vote, request) ?? this.#unconfirmed()
+    if (refusal !== undefined) done(refusal)
+    // All other checks run again: the member may have come back during the vote.
+    else this.record({ ...request, member, force: true }, done)
+  }
+
+  #voteRefusal(vote: RemovalVote, { kind, member, by }: ChangeRequest): Failure | undefined {
+    const { state, self } = this.#parts.membership
+    const [objector] = vote.objecting
+    if (objector !== undefined) {
+      const name = factsOf(state, objector)?.name ?? objector
+      return refused(
+        `${member} is alive: ${name} reaches it. Repair the network between the peer ports; nothing was changed.`,
+      )
+    }
+    const turnout = turnoutOf(state, [self, ...vote.agreeing])
+    const { got, needed, members } = turnout
+    if (got >= needed) return undefined
+    const text = noMajorityText(
+      turnout,
+      member,
+      kind === 'replace' ? `replace ${member} ${by}` : `remove ${member}`,
+    )
+    const message = got === 1 ? `No member can be reached from this node. ${text}` : text
+    return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n: members } }
+  }
+
+  /** The connected processes of other members. */
+  #connected(): string[] {
+    const { membership, peers } = this.#parts
+    const { state, self } = membership
+    return presentMembers(state)
+      .map(({ id }) => id)
+      .filter((id) => machineOf(state, id) !== machineOf(state, self) && peers.isConnected(id))
   }
 
   #write(act: Act, deadlineMs: number, done: Waiting['done']): void {
@@ -116,6 +201,7 @@ export class MembershipChanges {
       if (one.isIn(state)) one.done(this.#changed)
       else this.#waiting.push(one)
     }
+    if (presentMembers(state).length === 1) this.#parts.confirm()
   }
 
   /** Partitions would wait for ever for a machine that is in already. */
@@ -135,12 +221,19 @@ export class MembershipChanges {
   }
 
   #isBusy(): Failure | undefined {
-    const isBusy = !this.#parts.membership.confirmed || this.#waiting.length > 0
+    const isBusy = this.#voting !== undefined || this.#waiting.length > 0
     return isBusy ? later('Another change is being written.') : undefined
+  }
+
+  /** Until it has heard a member, this node's view of the cluster may be outdated. */
+  #unconfirmed(): Failure | undefined {
+    if (this.#parts.membership.confirmed) return undefined
+    return later(this.#connected().length === 0 ? ALONE : JUST_STARTED)
   }
 
   /** Call often. */
   expire(nowMs: number): void {
+    this.#advanceVote(nowMs)
     const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
     if (late.length === 0) return
     this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
@@ -159,6 +252,8 @@ export class MembershipChanges {
         return refused(`${member} is alive: let it leave, which transfers its partitions to others.`)
       return ring.table.machines.length === 1 ? refused(LAST) : undefined
     }
+    const unconfirmed = this.#unconfirmed()
+    if (unconfirmed !== undefined) return unconfirmed
     if (ring.moving.size > 0) return later(MOVING)
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
     return kind === 'leave' && ring.table.machines.length === 1 ? refused(LAST) : undefined
@@ -166,6 +261,9 @@ export class MembershipChanges {
 }
 
 const MOVING = 'Partitions are still moving because of an earlier change; nothing was recorded.'
+const ALONE =
+  'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
+const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'
 const LAST = 'The last member cannot go.'
 
 function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: string } {

@@ -78,7 +78,9 @@ export class Keeper implements Service {
     const { membership, clock, log, peers } = parts
     const newId = () => Buffer.from(parts.random.bytes(16)).toString('hex')
     const offer = (state: ClusterState) => this.offer(state)
-    this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer })
+    const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
+    const confirm = () => this.#run((out) => membership.confirm(out))
+    this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer, send, confirm })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = parts
     this.#seeds = new Seeds({ ...parts, addresses, afterMs })
     membership.understandsNews = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_NEWS
@@ -182,8 +184,10 @@ export class Keeper implements Service {
         const message = { type: 'joinPrepared', id, verdict, state } as const
         this.#run((out) => out.push({ kind: 'tell', to: from, message }))
       },
-      joinPrepared: (from, message) =>
-        this.#run((out) => sponsor.prepared(from, message, this.#view(), nowMs(), out)),
+      joinPrepared: (from, message) => {
+        if (message.id !== 0) this.changes.voted(from, message)
+        else this.#run((out) => sponsor.prepared(from, message, this.#view(), nowMs(), out))
+      },
       joinAbort: (_, { nodeId }) => this.#run(() => sponsor.aborted(nodeId)),
     }
   }

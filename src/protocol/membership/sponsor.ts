@@ -19,6 +19,7 @@ import { type Speaks, WIRE_OF_CORES } from '../../wire/versions.js'
 import { machinesIn } from './cores.js'
 import type { Membership, MembershipEffect } from './membership.js'
 import { bearerOf } from './named.js'
+import { noMajorityText, turnoutOf } from './removal-vote.js'
 import { alive, isInPlace, MOVING, vacant, withReplacement } from './replacement.js'
 import { sameDigest } from './ring.js'
 import type { ClusterState, MemberFacts } from './state.js'
@@ -247,7 +248,7 @@ export class Sponsor {
     this.#begin('return', from, request, latest, others, view, nowMs, out)
   }
 
-  /** Those that are up must not hear the old one either. */
+  /** A majority must be up (removal-vote.ts), and none of them may hear the old one. */
   #replace(
     from: string,
     request: JoinRequest,
@@ -260,6 +261,12 @@ export class Sponsor {
     const old = vacant(this.#membership, place.of, view.isUp)
     if ('verdict' in old) return tell(out, from, request, old.verdict, old.reason)
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
+    const { state, self } = this.#membership
+    const turnout = turnoutOf(state, [self, ...others.map(({ id }) => id)])
+    if (turnout.got < turnout.needed) {
+      const reason = noMajorityText(turnout, old.name, `replace ${place.of} ${request.name}`)
+      return tell(out, from, request, 'later', reason)
+    }
     this.#begin('place', from, request, old, others, view, nowMs, out)
   }
 
