@@ -16,6 +16,7 @@
 const fs = require('node:fs')
 const os = require('node:os')
 const path = require('node:path')
+const { isMainThread } = require('node:worker_threads')
 const nodeGypBuild = require('node-gyp-build')
 
 const KERNEL_FOLDER = path.join(__dirname, 'kernel')
@@ -23,6 +24,9 @@ const ROCKSDB_FOLDER = path.join(__dirname, 'rocksdb')
 
 /** First Node major in whose processes the stock glibc binary of `rocksdb` aborts. */
 const STOCK_ROCKSDB_ABORTS_SINCE = 21
+
+/** Linux's flag for dlopen, which `os.constants` lacks. */
+const RTLD_NODELETE = 0x1000
 
 /** A native binding that cannot be had here. `code` says which and why; the message says what to do about it. */
 class NativeError extends Error {
@@ -139,12 +143,22 @@ function chooseRocksdb(stockFolder, runtime) {
   return folder
 }
 
+/**
+ * Node unloads an addon when the last worker thread that used it ends. But RocksDB leaves destructors with the threads of libuv's pool, which call them when the
+ * process exits: if their code is gone by then, that is a segmentation fault.
+ */
+function keepLoaded(file) {
+  if (isMainThread || process.platform !== 'linux') return
+  process.dlopen({ exports: {} }, file, os.constants.dlopen.RTLD_LAZY | RTLD_NODELETE)
+}
+
 /** Loads the package `rocksdb` with a binary that fits. Throws NativeError `ROCKSDB_MISSING`, `ROCKSDB_WOULD_ABORT` or `ROCKSDB_UNLOADABLE`. */
 function loadRocksdb() {
   const folder = chooseRocksdb(stockRocksdbFolder(), thisRuntime())
   const before = process.env.ROCKSDB_PREBUILD
   process.env.ROCKSDB_PREBUILD = folder // read by the copy of node-gyp-build inside the require below
   try {
+    keepLoaded(findBinary(folder))
     return require('rocksdb')
   } catch (cause) {
     throw new NativeError(

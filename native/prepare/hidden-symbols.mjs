@@ -9,6 +9,7 @@
 const SECTION_BYTES = 64
 const SYMBOL_BYTES = 24
 const DYNAMIC_SYMBOLS = 11
+const GNU_HASH = 0x6ffffff6
 const HIDDEN = 2
 
 /** What Node.js itself looks up in an addon, and the linker in any library. */
@@ -29,6 +30,38 @@ export function withHiddenSymbols(library) {
   }
 }
 
+/** The function that Node.js looks up in an addon, and the name that it has in RocksDB's stock binding. */
+const ENTRY_POINT = 'napi_register_module_v1'
+const STOCK_ENTRY_POINT = '_Z21napi_macros_init_wrapP10napi_env__P12napi_value__'
+
+/** True for RocksDB's stock binding, until `exportEntryPoint` has changed it. */
+export function lacksEntryPoint(library) {
+  return dynamicSymbols(library).some(({ name }) => name === STOCK_ENTRY_POINT)
+}
+
+/**
+ * Renames the stock binding's init function, in place, to the name that Node.js looks up. The library's symbols must be hidden already.
+ *
+ * The stock binding registers itself only when it is mapped into the process, and Node.js forgets that when the last thread that used it ends. The loader
+ * keeps it mapped (native/load.cjs), so a later worker thread would fail with "Module did not self-register".
+ */
+export function exportEntryPoint(library) {
+  const symbol = dynamicSymbols(library).find(({ name }) => name === STOCK_ENTRY_POINT)
+  if (symbol === undefined) return
+  library.write(`${ENTRY_POINT}\0`, symbol.nameAt, 'latin1')
+  library[symbol.at + 5] &= ~3
+
+  // The linker finds names by a hash table: a head, a Bloom filter, buckets, and a hash for each symbol, whose lowest bit ends a chain.
+  const { offset } = sectionsOf(library).find(({ type }) => type === GNU_HASH)
+  const [buckets, firstSymbol, filterWords] = [0, 4, 8].map((at) => library.readUInt32LE(offset + at))
+  const bucketsAt = offset + 16 + filterWords * 8
+  const hash = Buffer.from(ENTRY_POINT).reduce((sum, byte) => (sum * 33 + byte) >>> 0, 5381)
+  library.fill(0xff, offset + 16, bucketsAt)
+  // This cuts other symbols off their chains. They are hidden, and never looked up.
+  library.writeUInt32LE(symbol.index, bucketsAt + (hash % buckets) * 4)
+  library.writeInt32LE(hash | 1, bucketsAt + (buckets + symbol.index - firstSymbol) * 4)
+}
+
 /** Those that the library defines and others could see, by their place in the file. */
 function dynamicSymbols(elf) {
   if (elf.subarray(0, 6).toString('latin1') !== '\x7fELF\x02\x01') return []
@@ -40,7 +73,9 @@ function dynamicSymbols(elf) {
   for (let at = table.offset; at + SYMBOL_BYTES <= table.offset + table.size; at += SYMBOL_BYTES) {
     const isLocal = elf.readUInt8(at + 4) >> 4 === 0
     const isDefined = elf.readUInt16LE(at + 6) !== 0
-    if (isDefined && !isLocal) found.push({ at, name: textAt(elf, names.offset + elf.readUInt32LE(at)) })
+    if (!isDefined || isLocal) continue
+    const nameAt = names.offset + elf.readUInt32LE(at)
+    found.push({ at, index: (at - table.offset) / SYMBOL_BYTES, nameAt, name: textAt(elf, nameAt) })
   }
   return found
 }

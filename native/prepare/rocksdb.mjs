@@ -19,7 +19,7 @@ import {
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import loader from '../load.cjs'
-import { withHiddenSymbols } from './hidden-symbols.mjs'
+import { exportEntryPoint, lacksEntryPoint, withHiddenSymbols } from './hidden-symbols.mjs'
 import { compileRocksdb } from './node-gyp.mjs'
 import { Impossible, loads, ROOT, readIfThere, run, say } from './run.mjs'
 
@@ -53,7 +53,8 @@ export function packageFolder() {
 async function hasOwn(source) {
   const file = loader.findBinary(FOLDER)
   if (file === undefined) return false
-  return readIfThere(path.join(path.dirname(file), STAMP)) === source.version && (await loads(file))
+  if (readIfThere(path.join(path.dirname(file), STAMP)) !== source.version) return false
+  return (await loads(file)) && !lacksEntryPoint(readFileSync(file))
 }
 
 async function stockRuns(folder) {
@@ -79,7 +80,9 @@ async function hideSymbols(source) {
   const stock = path.join(source.folder, 'prebuilds', `linux-${arch}`, 'node.napi.glibc.node')
   if (libc !== 'glibc' || !existsSync(stock)) return false
   const hidden = withHiddenSymbols(readFileSync(stock))
-  return hidden !== undefined && (await keep(source, (fresh) => writeFileSync(fresh, hidden)))
+  if (hidden === undefined) return false
+  exportEntryPoint(hidden)
+  return await keep(source, (fresh) => writeFileSync(fresh, hidden))
 }
 
 async function compile(folder) {
