@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import { EngineError } from '../../ports/engine.js'
 
 /** The part of npm `mysql2` that we call. Only src/io/engines/mysql-session.ts does. */
@@ -11,6 +12,8 @@ export interface MysqlOptions {
   readonly database: string
   readonly connectTimeout: number
   readonly rowsAsArray: true
+  readonly allowPublicKeyRetrieval?: true
+  readonly stream?: Socket
   readonly ssl?: { readonly ca: Buffer; readonly verifyIdentity: true }
 }
 

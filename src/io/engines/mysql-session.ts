@@ -1,6 +1,7 @@
+import { createConnection, isIP } from 'node:net'
 import { EngineError } from '../../ports/engine.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
-import { loadMysql, type MysqlConnection, type MysqlRows } from './mysql-binding.js'
+import { loadMysql, type MysqlConnection, type MysqlOptions, type MysqlRows } from './mysql-binding.js'
 import { mysqlError } from './mysql-errors.js'
 
 /** Where the server is, and as whom it is asked. */
@@ -21,6 +22,23 @@ const ANSWER_MS = 30_000
 const SIGN_OF_LIFE_MS = 10_000
 const IDLE_SECONDS = 30
 
+const LOOPBACK = /^(127(\.\d+){3}|::1)$/
+/** Node's message. mysql2 overwrites the error's code. */
+const WRONG_NAME = /does not match certificate's altnames/
+
+function securityOptions(
+  { address, authorities }: MysqlServer,
+  certifiedName?: string,
+): Partial<MysqlOptions> {
+  // After each of its restarts MySQL 8 wants the password encrypted with its RSA key. Without TLS the network is trusted anyway.
+  if (authorities === undefined) return { allowPublicKeyRetrieval: true }
+  const ssl = { ca: authorities, verifyIdentity: true } as const
+  if (!('host' in address) || isIP(address.host) === 0) return { ssl }
+  // For an IP address mysql2 gives TLS no name. Node then checks the certificate against the socket's `_host`, or else against localhost.
+  const socket = createConnection({ ...address, noDelay: true, keepAlive: true })
+  return { ssl, stream: Object.assign(socket, { _host: certifiedName ?? address.host }) }
+}
+
 /** One connection. Once anything is wrong with it, it is of no use any more: it says so once, and refuses all that is asked. */
 export class MysqlSession {
   readonly #connection: MysqlConnection
@@ -38,17 +56,35 @@ export class MysqlSession {
 
   /** Rejects with `unavailable` where the server is not to be reached. `broken`: the session has ended without having been asked to. */
   static async open(server: MysqlServer, broken: (error: EngineError) => void): Promise<MysqlSession> {
-    const { address, user, password, database, authorities } = server
+    try {
+      return await MysqlSession.#open(server, broken)
+    } catch (error) {
+      const isLoopback = 'host' in server.address && LOOPBACK.test(server.address.host)
+      if (!isLoopback || !WRONG_NAME.test((error as Error).message)) throw error
+      // A certificate for localhost is also good at a loopback address.
+      return MysqlSession.#open(server, broken, 'localhost').catch((second: Error) => {
+        throw WRONG_NAME.test(second.message) ? error : second
+      })
+    }
+  }
+
+  static async #open(
+    server: MysqlServer,
+    broken: (error: EngineError) => void,
+    certifiedName?: string,
+  ): Promise<MysqlSession> {
+    const { address, user, password, database } = server
     const connect = await loadMysql()
-    const ssl = authorities && { ca: authorities, verifyIdentity: true as const }
     const options = { ...address, user, password, database, connectTimeout: CONNECT_MS }
     let isOpen = false
-    const connection = connect({ ...options, rowsAsArray: true, ...(ssl && { ssl }) })
+    const connection = connect({ ...options, rowsAsArray: true, ...securityOptions(server, certifiedName) })
     const session = new MysqlSession(connection, (error) => isOpen && broken(error))
     try {
       await session.query(
         `SET SESSION wait_timeout = ${IDLE_SECONDS}, autocommit = 1, sql_mode = 'STRICT_ALL_TABLES'`,
       )
+      // At other levels the server ignores WITH CONSISTENT SNAPSHOT, and a scan sees parts of later batches.
+      await session.query('SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ')
     } catch (cause) {
       session.end()
       const { kind, message } = mysqlError(cause)

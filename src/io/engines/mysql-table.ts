@@ -65,6 +65,12 @@ export async function setTableAside({ server, table, durable }: MysqlTable, wall
   }
 }
 
+/** Servers give a switch as a number or a word: from MariaDB 12.0.1 on, `read_only` is OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. Other words give NaN. */
+function settingNumber(value: unknown): number {
+  const text = String(value)
+  return text === 'OFF' ? 0 : text === 'ON' ? 1 : Number(text)
+}
+
 /** `durable`: an acknowledged write is to survive a power failure of the server. */
 async function checkSettings(session: MysqlSession, durable: boolean): Promise<void> {
   const names = [
@@ -75,7 +81,7 @@ async function checkSettings(session: MysqlSession, durable: boolean): Promise<v
     'read_only',
   ]
   const [values] = await session.query(`SELECT ${names.map((name) => `@@GLOBAL.${name}`).join()}`)
-  const [flush, logs, syncs, packet, readOnly] = values!.map(Number)
+  const [flush, logs, syncs, packet, readOnly] = values!.map(settingNumber)
   const loses = [
     ...(durable && flush !== 1 ? ['innodb_flush_log_at_trx_commit = 1'] : []),
     ...(durable && logs === 1 && syncs !== 1 ? ['sync_binlog = 1'] : []),
