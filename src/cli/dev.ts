@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { setting } from '../config.js'
+import { environmentVariable, setting } from '../config.js'
 import { Output } from '../io/output.js'
 import { ensureSecret } from '../io/secret.js'
 import { VERSION } from '../version.js'
@@ -41,6 +41,8 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   const supervisor = new Supervisor({
     plans,
     flags: (plan) => nodeFlags(plan, plans, secretFile, invocation),
+    // The URL may hold a password, and all users of a machine can read a process's flags.
+    env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
     level: settings.logLevel ?? 'warn',
     say,
   })
@@ -98,7 +100,7 @@ function nodeFlags(
 ): string[] {
   const everybody = plans.map(({ peerPort }) => `${HOST}:${peerPort}`)
   const isNew = plans.every(({ hasHistory }) => !hasHistory)
-  const passedOn = NODE_KINDS.filter((key) => given.has(key))
+  const passedOn = NODE_KINDS.filter((key) => given.has(key) && key !== 'mysqlUrl')
   const host = settings.devListen
   const flags: [string, string][] = [
     ['name', plan.name],

@@ -28,11 +28,11 @@ export class NodeProcess {
   readonly #child: ChildProcess
   readonly #gone: Promise<void>
 
-  /** Starts `rotunda start` with these flags. It stops when our end of its standard input closes, also when we are killed. */
-  constructor(flags: readonly string[], ears: Ears) {
+  /** Starts `rotunda start` with these flags and variables. It stops when our end of its standard input closes, also when we are killed. */
+  constructor(flags: readonly string[], env: NodeJS.ProcessEnv, ears: Ears) {
     this.#child = spawn(process.execPath, [LAUNCHER, 'start', ...flags, '--stop-with-parent'], {
       stdio: ['pipe', 'pipe', 'pipe'],
-      env: childEnvironment(process.env),
+      env: { ...childEnvironment(process.env), ...env },
       // Ctrl-C in the terminal is for us; we stop the nodes.
       detached: process.platform !== 'win32',
       windowsHide: true,

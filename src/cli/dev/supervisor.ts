@@ -17,6 +17,8 @@ const MOST_QUICK_DEATHS = 3
 export interface Supervised {
   readonly plans: readonly NodePlan[]
   readonly flags: (plan: NodePlan) => readonly string[]
+  /** Settings that must not show in the process list. */
+  readonly env: NodeJS.ProcessEnv
   /** The least level of the nodes' log lines that is shown. */
   readonly level: string
   readonly say: (line: string) => void
@@ -68,7 +70,7 @@ export class Supervisor {
 
   #launch(plan: NodePlan): void {
     const { name } = plan
-    const node = new NodeProcess(this.#options.flags(plan), {
+    const node = new NodeProcess(this.#options.flags(plan), this.#options.env, {
       logged: (line) => this.#logged(plan, line),
       said: (line) => this.#options.say(`${name}: ${line}`),
       ended: (how, code) => this.#ended(plan, node, how, code),
