@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import type { CertificateFiles } from '../io/certificate.js'
 import type { EngineName } from '../io/engines/names.js'
 import type { Place } from '../node/options.js'
+import { HELLO_TEXT_BYTES } from '../wire/handshake.js'
 import type { MysqlSettings } from './mysql-server.js'
 import type { Invocation } from './resolve.js'
 import { UsageError } from './usage-error.js'
@@ -78,7 +79,9 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     peerListen,
     peerLinks: settings.peerLinks,
     advertise: told(settings.advertise, 'advertise') ?? reachable(listen, 'advertise'),
-    peerAdvertise: told(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
+    peerAdvertise: fittingHandshake(
+      told(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
+    ),
     allowHosts: settings.allowHost,
     allowOrigins: settings.allowOrigin,
     tls: tlsOf(settings, given),
@@ -163,6 +166,13 @@ function told(address: HostPort | undefined, flag: string): HostPort | undefined
       `--${flag} is what others connect to: it needs an address of this machine, not ${address.host}`,
     )
   return address
+}
+
+/** The handshake carries the address with its port and the number of a process. */
+function fittingHandshake(address: HostPort): HostPort {
+  const most = HELLO_TEXT_BYTES - ':65535/999'.length
+  if (address.host.length <= most) return address
+  throw new UsageError(`--peer-advertise needs a host name of at most ${most} characters`)
 }
 
 /** Others cannot connect to "all addresses": the machine's only one will do, and among several somebody must choose. */

@@ -48,12 +48,19 @@ export function readStatus(body: ByteReader): ReplicaStatus {
   return value as ReplicaStatus
 }
 
+/** Writes a text for people, cut between characters to what readers accept. A longer one would cost the connection. */
+export function writeSentence(writer: ByteWriter, text: string): void {
+  if (Buffer.byteLength(text) <= SENTENCE_BYTES) return writer.text(text)
+  const room = Buffer.alloc(SENTENCE_BYTES)
+  writer.text(room.toString('utf8', 0, room.write(text)))
+}
+
 /** Begins with 255, which nothing good begins with. */
 export function writeFailure(writer: ByteWriter, outcome: RemoteFailure): void {
   writer.u8(255)
   writer.u8(outcome.begun ? 1 : 0)
   writer.text(outcome.code)
-  writer.text(outcome.message)
+  writeSentence(writer, outcome.message)
   writer.u8(outcome.numbers.length)
   for (const [name, value] of outcome.numbers) {
     writer.text(name)

@@ -117,18 +117,24 @@ test('a setting wins over all that its author has seen', (t) => {
   t.is(known.length, 1)
 })
 
-test('more buckets than a cluster may have are refused', (t) => {
+test('the state stays readable when two members each admit the last bucket', (t) => {
   const many = Array.from({ length: limits.buckets + 1 }, (_, i) => ({
     bucket: `b${String(i).padStart(5, '0')}`,
     stamp: 1,
     author: ids[0]!,
     properties: undefined,
   }))
-  t.throws(() => decodeState(encodeState(stateWith(many))), {
-    instanceOf: WireError,
-    message: /more buckets/,
-  })
-  t.is(decodeState(encodeState(stateWith(many.slice(1)))).buckets.length, limits.buckets)
+  const merged = mergeStates(stateWith(many.slice(1)), stateWith(many.slice(0, -1)))
+  t.deepEqual(decodeState(encodeState(merged)).buckets, many)
+})
+
+test('the state stays readable when more members have come and gone than a cluster has at once', (t) => {
+  const state = stateWith([])
+  const facts = Array.from({ length: limits.members + 1 }, (_, i) => ({
+    ...state.facts[0]!,
+    id: String(i).padStart(32, '0'),
+  }))
+  t.is(decodeState(encodeState({ ...state, facts })).facts.length, facts.length)
 })
 
 test('a setting is in force once it is persisted; two at once are two stamps, and the later one stays', (t) => {

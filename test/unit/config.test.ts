@@ -437,6 +437,13 @@ test('one address off loopback is off loopback', (t) => {
   t.false(off('--peer-listen 0.0.0.0:1 --peer-advertise h:1'))
 })
 
+test('a peer address fits the handshake', (t) => {
+  const withHost = (length: number) =>
+    nodeConfig(resolved(`start --name n --data d --peer-advertise ${'h'.repeat(length)}:7500`))
+  t.notThrows(() => withHost(245))
+  t.throws(() => withHost(246), { instanceOf: UsageError, message: /at most 245 characters/ })
+})
+
 test('what others are told is an address that they can connect to', (t) => {
   for (const flags of ['--advertise 0.0.0.0:1', '--peer-advertise 0.0.0.0:1', '--peer-advertise [::]:1'])
     t.throws(() => nodeConfig(resolved(`start --name n --data d ${flags}`)), {

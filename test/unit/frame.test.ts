@@ -1,4 +1,6 @@
 import test from 'ava'
+import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
+import { readFailure, writeFailure } from '../../src/wire/fields.js'
 import {
   FIRST_PIECE,
   type FrameError,
@@ -127,3 +129,15 @@ function le32(value: number): string {
   bytes.writeUInt32LE(value)
   return bytes.toString('hex')
 }
+
+test('a long error message is cut to what its reader accepts', (t) => {
+  const writer = new ByteWriter()
+  writeFailure(writer, {
+    status: 'error',
+    begun: false,
+    code: 'INTERNAL',
+    message: '€'.repeat(400),
+    numbers: [],
+  })
+  t.is(readFailure(new ByteReader(writer.take().subarray(1))).message, '€'.repeat(341))
+})

@@ -109,8 +109,7 @@ function flagsOf({ sloppy, newest, ttlMs }: BucketProperties): number {
 export function decodeBuckets(reader: ByteReader): readonly BucketRegister[] {
   const registers: BucketRegister[] = []
   for (let left = reader.count(12); left > 0; left--) registers.push(decodeRegister(reader))
-  if (registers.length > limits.buckets)
-    throw new WireError('more buckets with properties than a cluster may have')
+  // `limits.buckets` is not checked here: each of several members may have admitted the last bucket.
   if (registers.some((one, i) => i > 0 && registers[i - 1]!.bucket >= one.bucket))
     throw new WireError('buckets are out of order')
   return registers

@@ -143,7 +143,6 @@ export function decodeNews(bytes: Uint8Array): News {
   const complete = (flags & COMPLETE) !== 0
   const facts: MemberFacts[] = []
   for (let left = reader.count(40); left > 0; left--) facts.push(decodeFacts(reader, true))
-  if (facts.length > limits.members) throw new WireError('more members than a cluster can have')
   const buckets = decodeBuckets(reader)
   if ((flags & RING) === 0) {
     reader.end()

@@ -77,7 +77,7 @@ export function decodeState(bytes: Uint8Array): ClusterState {
   for (let left = reader.count(40); left > 0; left--) facts.push(decodeFacts(reader, version >= WITH_SPEAKS))
   if (facts.some((one, i) => i > 0 && facts[i - 1]!.id >= one.id))
     throw new WireError('members are out of order')
-  if (facts.length > limits.members) throw new WireError('more members than a cluster can have')
+  // `limits.members` is not checked here: facts include all members that have ever left.
   const buckets = version === 1 ? [] : decodeBuckets(reader)
   const hasMoves = version >= WITH_MOVES && flag(reader)
   const moves = hasMoves ? decodeMoves(reader, partitionsIn(birth, changes)) : undefined
