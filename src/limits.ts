@@ -45,6 +45,8 @@ export const limits = {
   /** API tokens, revoked ones included, and bytes of all that is known of them: they fit a frame between nodes, also where several nodes made some at once. */
   tokens: 4_096,
   tokensBytes: 512 * KiB,
+  /** Tokens that ended long ago stay on the disk in case the clock is wrong. More than `tokensBytes`, so that all valid ones fit. */
+  retiredTokensBytes: 768 * KiB,
   /** Verified tokens that an edge remembers. */
   tokensVerified: 1_024,
   /** Scopes of one token, each with a prefix, and its name. */

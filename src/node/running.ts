@@ -112,7 +112,9 @@ export class RunningNode implements Neighbours {
       keeper.setBucket(bucket, properties),
     )
     const wireWith = (peer: string) => keeper.versions.wireWith(peer)
-    this.tokens = options.tokens ? new Tokens({ ...common, wireWith }) : undefined
+    this.tokens = options.tokens
+      ? new Tokens({ ...common, wireWith, wireInUse: () => keeper.versions.inUse.wire })
+      : undefined
     const afterMs = options.settledAfterMs ?? limits.settledAfterMs
     this.settled = new SettledOperations({ ...common, afterMs, wireInUse: () => keeper.versions.inUse.wire })
     const deliveries = new Deliveries(common)

@@ -107,6 +107,8 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
     case 'gossipDigest':
     case 'tokensDigest':
       return { type, id, digest: body.raw(16) }
+    case 'tokensProposed':
+      return { type, id, tokens: rest(body) }
     case 'tokensKnown':
       return { type, id, asks: flag(body.u8()), tokens: rest(body) }
     case 'gossipState':

@@ -1,7 +1,7 @@
 /** Messages → bytes. Everything is written into one buffer for each peer and turn: one copy, no intermediate objects. */
 import type { ByteWriter } from './bytes.js'
 import { encodeEntropy } from './entropy.js'
-import { BIRTH_WORDS, writeDigest64, writeFailure, writeShortBytes } from './fields.js'
+import { BIRTH_WORDS, writeDigest64, writeFailure, writeSentence, writeShortBytes } from './fields.js'
 import {
   type BirthWord,
   type ForwardReadDone,
@@ -86,6 +86,9 @@ function encodeBody(writer: ByteWriter, message: Message): void {
     case 'tokensDigest':
       writer.raw(message.digest)
       return
+    case 'tokensProposed':
+      writer.raw(message.tokens)
+      return
     case 'tokensKnown':
       writer.u8(message.asks ? 1 : 0)
       writer.raw(message.tokens)
@@ -127,7 +130,7 @@ function encodeBody(writer: ByteWriter, message: Message): void {
 function birthWord(writer: ByteWriter, { word, place, reason }: BirthWord): void {
   writer.u8(BIRTH_WORDS.indexOf(word))
   writer.u16(place)
-  writer.text(reason)
+  writeSentence(writer, reason)
 }
 
 function membership(
@@ -273,7 +276,7 @@ function joinRequest(writer: ByteWriter, message: JoinRequest): void {
 
 function joinAnswer(writer: ByteWriter, message: JoinAnswer): void {
   writer.u8(['accepted', 'later', 'refused'].indexOf(message.verdict))
-  writer.text(message.reason)
+  writeSentence(writer, message.reason)
   writer.text(message.nodeId)
   writer.u53(message.bootBase)
   writer.raw(message.state)

@@ -75,6 +75,7 @@ export const MESSAGE_NUMBERS = {
   passedAnswer: 57,
   passedArrived: 58,
   expiryAsk: 60,
+  tokensProposed: 75,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -379,6 +380,13 @@ export interface TokensDigest {
   /** 16 bytes. */
   readonly digest: Uint8Array
 }
+/** New API tokens, for the arbiter to accept or not. It answers with `tokensKnown`. Wire version 9. */
+export interface TokensProposed {
+  readonly type: 'tokensProposed'
+  readonly id: number
+  readonly tokens: Uint8Array
+}
+
 /** Records of API tokens: all that are known, or some that are new. Wire version 6. */
 export interface TokensKnown {
   readonly type: 'tokensKnown'
@@ -418,6 +426,7 @@ export type Message =
   | BirthWord
   | TokensDigest
   | TokensKnown
+  | TokensProposed
   | TreeRoots
   | TreeRootsFound
   | TreeNodes

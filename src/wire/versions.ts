@@ -55,6 +55,12 @@ export const WIRE_OF_CORE_ADDRESSES = 8
 /** From this wire version on members hide and remove expired values. */
 export const WIRE_OF_EXPIRY = 9
 
+/** From this wire version on a new API token is proposed to an arbiter (message 75). */
+export const WIRE_OF_TOKEN_PROPOSALS = 9
+
+/** From this wire version on a member honours scopes for one bucket (`read=BUCKET`). */
+export const WIRE_OF_EXACT_SCOPES = 9
+
 /** What a member speaks whose facts do not say. */
 export const FIRST: Speaks = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
 

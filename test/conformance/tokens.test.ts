@@ -213,6 +213,21 @@ test('a token is shown once, and neither log nor list nor error has it', async (
   t.false([list.text, refused.text, JSON.stringify(edge.log)].join().includes(json.token))
 })
 
+test('tokens that got one name during a partition are listed and revoked as NAME~ID', async (t) => {
+  const edge = await HttpEdge.during(t, {}, database())
+  const { records } = edge.database.tokenBook
+  const twins = ['1', '2'].map((digit) => ({ ...records[0]!, name: 'twin', hash: digit.repeat(64) }))
+  edge.database.tokenBook = new TokenBook([...records, ...twins])
+  const headers = bearer(tokenOf('admin'))
+  const names = async () => (await edge.send('GET', '/v1/tokens', { headers })).text.match(/twin[^"]*/g)
+  const revoke = async (token: string) =>
+    (await edge.send('POST', '/v1/tokens/revoke', { headers, body: JSON.stringify({ token }) })).status
+  t.deepEqual(await names(), ['twin~1111111111111111', 'twin~2222222222222222'])
+  t.is(await revoke('twin'), 400)
+  t.is(await revoke('twin~2222222222222222'), 200)
+  t.deepEqual(await names(), ['twin'])
+})
+
 test('bad descriptions of tokens change nothing', async (t) => {
   const edge = await HttpEdge.during(t, { requireAuth: true }, database())
   const before = edge.database.tokenBook
@@ -224,6 +239,7 @@ test('bad descriptions of tokens change nothing', async (t) => {
     { name: 'x', scopes: 'read' },
     { name: 'x', scopes: ['all'] },
     { name: 'x', scopes: ['read:'] },
+    { name: 'x', scopes: [`read:${'b'.repeat(256)}`] },
     { name: 'x', scopes: ['status:b'] },
     { name: 'x', scopes: [7] },
     { name: 'x', scopes: Array(17).fill('read') },

@@ -135,6 +135,7 @@ export const message = fc.oneof(
   of('gossipSummary', { summary: bytes(200) }),
   of('gossipNews', { summary: bytes(200), news: bytes(200) }),
   of('tokensDigest', { digest: bytes(16, 16) }),
+  of('tokensProposed', { tokens: bytes(200) }),
   of('tokensKnown', { asks: fc.boolean(), tokens: bytes(200) }),
   of('birth', {
     word: fc.constantFrom('ask' as const, 'yes' as const, 'no' as const, 'withdrawn' as const),

@@ -2,7 +2,13 @@
 import { RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
 import type { TokenChanged } from '../../node/administration.js'
-import { type Grant, SCOPES, type Scope, type TokenRecord } from '../../protocol/membership/tokens.js'
+import {
+  type Grant,
+  parseScope,
+  SCOPE_PATTERN,
+  scopeText,
+  type TokenRecord,
+} from '../../protocol/membership/tokens.js'
 import { hashOf, idOf, TOKEN_PREFIX } from '../access.js'
 import type { Exchange } from './exchange.js'
 import { inJson, sendJson } from './json.js'
@@ -16,15 +22,13 @@ const HASH = '^[0-9a-f]{64}$'
 
 const SCOPE = {
   type: 'string',
-  maxLength: 6 + limits.bucketBytes,
-  pattern: `^(status|(${SCOPES.slice(1).join('|')})(:[^]+)?)$`,
-  description:
-    'status, or one of read, write, admin; for some buckets alone with a colon and what their names begin with.',
+  pattern: SCOPE_PATTERN,
+  description: `status, read, write or admin. read:PREFIX is for buckets whose names begin with PREFIX, read=BUCKET for one bucket; either has at most ${limits.bucketBytes} bytes.`,
 } as const
 
 const SCOPES_FIELD = field<readonly string[]>(
   { type: 'array', minItems: 1, maxItems: limits.tokenGrants, items: SCOPE },
-  `is a list of 1 to ${limits.tokenGrants} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so`,
+  `is a list of 1 to ${limits.tokenGrants} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so, or read=BUCKET for one`,
 )
 
 const ENDS: Field<number> = {
@@ -98,7 +102,7 @@ function tokenJson(record: TokenRecord): Json {
   return {
     id: idOf(record),
     name,
-    scopes: grants.map(({ scope, prefix }) => (prefix === '' ? scope : `${scope}:${prefix}`)),
+    scopes: grants.map(scopeText),
     madeAt: new Date(madeMs).toISOString(),
     endsAt: endsMs === 0 ? null : new Date(endsMs).toISOString(),
     byCertificate: byCertificate ?? false,
@@ -106,8 +110,18 @@ function tokenJson(record: TokenRecord): Json {
 }
 
 function grantOf(text: string): Grant {
-  const [scope] = text.split(':', 1) as [Scope]
-  return { scope, prefix: text.slice(scope.length + 1) }
+  const grant = parseScope(text)
+  if (grant !== undefined) return grant
+  throw unchanged(`The prefix or bucket of a scope has 1 to ${limits.bucketBytes} bytes of UTF-8`)
+}
+
+/** Both sides of a network partition may have made a token of one name. Each of them is then called NAME~ID. */
+function withUniqueNames(records: readonly TokenRecord[]): TokenRecord[] {
+  const counts = new Map<string, number>()
+  for (const { name } of records) counts.set(name, (counts.get(name) ?? 0) + 1)
+  return records.map((record) =>
+    counts.get(record.name) === 1 ? record : { ...record, name: `${record.name}~${idOf(record)}` },
+  )
 }
 
 export const listTokens = control({
@@ -118,7 +132,7 @@ export const listTokens = control({
   answers: { 200: { content: inJson(object({ tokens: listOf(TOKEN) })) } },
   work({ exchange }) {
     const { live } = exchange.edge.database.tokenBook
-    const byName = [...live].sort((one, other) => (one.name < other.name ? -1 : 1))
+    const byName = withUniqueNames(live).sort((one, other) => (one.name < other.name ? -1 : 1))
     sendJson(exchange, { tokens: byName.map(tokenJson) })
   },
 })
@@ -130,7 +144,7 @@ export const makeToken = control({
   takesProof: true,
   summary: 'Make an API token',
   description:
-    'Answered once this node has its hash on its disk; the others hear of it at once. `rotunda token create` makes the token itself and sends its hash alone. Besides an admin token, whoever knows the secret of the cluster may ask: docs/tokens.md says how.',
+    'Answered once this node has its hash on its disk; the others hear of it at once. A known `hash` with another name, other scopes or another end is refused. `rotunda token create` makes the token itself and sends its hash alone. Besides an admin token, whoever knows the secret of the cluster may ask: docs/tokens.md says how.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'TokenWanted',
@@ -160,7 +174,11 @@ export const makeToken = control({
     const demanded = exchange.edge.access.required
     exchange.ask<TokenChanged>(
       (done) => exchange.edge.database.changeToken(request, done),
-      () => sendJson(exchange, { ...tokenJson(record), demanded, ...(!byCertificate && token && { token }) }),
+      () => {
+        // A repeated request is told when the token was first made.
+        const made = exchange.edge.database.tokenBook.live.find((one) => one.hash === record.hash) ?? record
+        sendJson(exchange, { ...tokenJson(made), demanded, ...(!byCertificate && token && { token }) })
+      },
     )
   },
 })
@@ -199,10 +217,10 @@ export const revokeToken = control({
   },
 })
 
-/** Two nodes may have made tokens of one name at the same time: then the id tells them apart. */
+/** Finds a token by its id, its name, or NAME~ID. */
 function tokenNamed({ edge }: Exchange, named: string): TokenRecord {
   const { live } = edge.database.tokenBook
-  const found = live.filter((record) => idOf(record) === named)
+  const found = live.filter((record) => [idOf(record), `${record.name}~${idOf(record)}`].includes(named))
   if (found.length === 0) found.push(...live.filter(({ name }) => name === named))
   if (found.length > 1) throw unchanged(`${found.length} tokens have this name; use an id`)
   if (found[0] === undefined) throw new RotundaError('NOT_FOUND', 'No token has this name or id.')

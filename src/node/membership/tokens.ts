@@ -6,7 +6,10 @@
  *     A ◀── all that B knows, "and you?" ── B
  *     A ── what B lacks, if anything ▶ B
  *
- * They stand beside the membership state and not within it: earlier builds, which could read neither record nor gossip of another form, take no notice, and go
+ * A new token is first proposed to the *arbiter*, the reachable member with the lowest id. It takes the first proposal for a name or hash and answers with the records
+ * that decide the matter, so that of two concurrent requests one is refused. No majority is needed: an operator must be able to make a token to repair a cluster.
+ *
+ * Tokens stand beside the membership state and not within it: earlier builds, which could read neither record nor gossip of another form, take no notice, and go
  * on with what they know. A member that is new to a cluster knows no token for a moment; one that demands them refuses everybody until then.
  */
 import { digestOf } from '../../kernel/index.js'
@@ -17,15 +20,18 @@ import type { Hello } from '../../ports/network.js'
 import {
   decodeTokens,
   encodeTokens,
-  isForgotten,
+  isRetired,
+  isSameToken,
   mergeTokens,
+  pruneRetired,
   revoked,
   TokenBook,
   type TokenRecord,
+  wins,
 } from '../../protocol/membership/tokens.js'
 import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
-import { WIRE_OF_TOKENS } from '../../wire/versions.js'
+import { WIRE_OF_EXACT_SCOPES, WIRE_OF_TOKEN_PROPOSALS, WIRE_OF_TOKENS } from '../../wire/versions.js'
 import type { TokenChange, TokenChanged } from '../administration.js'
 import { RECORDS } from '../records.js'
 import type { Outbox } from '../requests/outbox.js'
@@ -41,10 +47,13 @@ export interface TokensParts {
   readonly clock: Clock
   readonly log: Log
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
-  readonly peers: Pick<Peers, 'ids'>
+  readonly peers: Pick<Peers, 'ids' | 'isUp'>
+  readonly membership: { readonly self: string }
   readonly outbox: Pick<Outbox, 'post'>
   wake(): void
   wireWith(peer: string): number
+  /** The wire version that all members speak. */
+  wireInUse(): number
 }
 
 interface Waiting {
@@ -54,20 +63,32 @@ interface Waiting {
   readonly done: (outcome: TokenChanged | Failure) => void
 }
 
+interface Proposal extends Omit<Waiting, 'change'> {
+  readonly record: TokenRecord
+  /** From then on this node decides without the arbiter. */
+  readonly aloneAtMs: number
+  sentTo?: string
+}
+
 export class Tokens implements Service {
   readonly takes: Takes
   readonly #parts: TokensParts
+  /** All records, as on the disk. */
+  #stored: readonly TokenRecord[] = []
+  /** The records that are not retired. */
   #book = new TokenBook()
   #digest: Uint8Array = digestOf(encodeTokens([]))
   /** Changes so far, and those that are on the disk. */
   #changes = 0
   #written = 0
   /** Nothing is written before what the disk holds is known. */
-  #isWriting = true
+  #isLoaded = false
+  #isWriting = false
   #writeAtMs = 0
   #compareAtMs = 0
   #turn = 0
   #waiting: Waiting[] = []
+  readonly #proposals = new Set<Proposal>()
 
   constructor(parts: TokensParts) {
     this.#parts = parts
@@ -76,6 +97,9 @@ export class Tokens implements Service {
         if (Buffer.compare(digest, this.#digest) !== 0) this.#tell([from], this.#book.records, true)
       },
       tokensKnown: (from, message) => this.#hear(from, message),
+      tokensProposed: (from, { tokens }) => {
+        for (const record of decodeTokens(tokens)) this.#arbitrate(from, record)
+      },
     }
     parts.guard.readSystem(RECORDS.tokens, (value) => this.#resume(value))
   }
@@ -85,15 +109,18 @@ export class Tokens implements Service {
   }
 
   /** Answered once this node has it on its disk. */
-  change(request: TokenChange, done: Waiting['done']): void {
-    const record = request.kind === 'revoke' ? revoked(request.record) : request.record
-    const problem = request.kind === 'add' ? this.#objection(record) : undefined
-    if (problem !== undefined) return done({ status: 'error', code: 'BAD_PARAM', message: problem })
-    if (this.#waiting.length >= limits.tokenChanges) return done({ status: 'error', code: 'OVERLOADED' })
-    this.#learn([record])
-    this.#tell(this.#parts.peers.ids, [record], false)
-    this.#waiting.push({ change: this.#changes, deadlineMs: request.deadlineMs, done })
-    this.#answer()
+  change({ kind, record, deadlineMs }: TokenChange, done: Waiting['done']): void {
+    if (this.#waiting.length + this.#proposals.size >= limits.tokenChanges)
+      return done({ status: 'error', code: 'OVERLOADED' })
+    if (kind === 'revoke') {
+      this.#publish(revoked(record))
+      return this.#answerWhenWritten(deadlineMs, done)
+    }
+    if (record.grants.some(({ exact }) => exact) && this.#parts.wireInUse() < WIRE_OF_EXACT_SCOPES)
+      return done(refusal('A scope for one bucket (read=BUCKET) works once all members are upgraded'))
+    const nowMs = this.#parts.clock.monotonicMs()
+    this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
+    this.#advanceProposals(nowMs)
   }
 
   peerUp(peer: string, _hello: Hello): void {
@@ -102,12 +129,13 @@ export class Tokens implements Service {
 
   /** Rows may have been lost, and this record with them. */
   reopened({ lost }: ReopenReport): void {
-    if (lost === 'nothing' || this.#book.records.length === 0) return
+    if (lost === 'nothing' || this.#stored.length === 0) return
     this.#changes++
     this.#write()
   }
 
   tick(nowMs: number): void {
+    this.#advanceProposals(nowMs)
     if (nowMs >= this.#writeAtMs) this.#write()
     const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
     if (late.length > 0) {
@@ -116,27 +144,84 @@ export class Tokens implements Service {
       for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
     }
     const { peers } = this.#parts
-    if (nowMs < this.#compareAtMs || peers.ids.length === 0) return
+    if (nowMs < this.#compareAtMs) return
     this.#compareAtMs = nowMs + COMPARE_EVERY_MS
-    this.#forget()
-    this.#compare(peers.ids[this.#turn++ % peers.ids.length]!)
+    this.#updateBook()
+    if (peers.ids.length > 0) this.#compare(peers.ids[this.#turn++ % peers.ids.length]!)
   }
 
-  #objection({ hash, name }: TokenRecord): string | undefined {
+  #advanceProposals(nowMs: number): void {
+    for (const proposal of this.#proposals) {
+      const { record, deadlineMs, done, aloneAtMs } = proposal
+      if (!this.#isLoaded && nowMs < deadlineMs) continue
+      const verdict = this.#judge(record)
+      if (verdict === 'new' && nowMs < aloneAtMs && this.#askArbiter(proposal)) continue
+      this.#proposals.delete(proposal)
+      if (verdict === 'new') this.#publish(record)
+      if (typeof verdict === 'string') this.#answerWhenWritten(deadlineMs, done)
+      else done(verdict)
+    }
+  }
+
+  /** False if this node is the arbiter. */
+  #askArbiter(proposal: Proposal): boolean {
+    const { peers, membership, outbox, wireWith, wake } = this.#parts
+    const [arbiter] = peers.ids
+      .filter(
+        (peer) => peer < membership.self && peers.isUp(peer) && wireWith(peer) >= WIRE_OF_TOKEN_PROPOSALS,
+      )
+      .sort()
+    if (arbiter === undefined) return false
+    if (proposal.sentTo !== arbiter) {
+      proposal.sentTo = arbiter
+      outbox.post(arbiter, 'control', {
+        type: 'tokensProposed',
+        id: 0,
+        tokens: encodeTokens([proposal.record]),
+      })
+      wake()
+    }
+    return true
+  }
+
+  #arbitrate(from: string, record: TokenRecord): void {
+    if (this.#judge(record) === 'new') return this.#publish(record)
+    const sameHash = this.#stored.filter(({ hash }) => hash === record.hash)
+    const sameName = this.#book.live.filter(({ name }) => name === record.name)
+    this.#tell([from], mergeTokens(sameHash, sameName), false)
+  }
+
+  /** `known`: the same request was carried out before. */
+  #judge(record: TokenRecord): 'new' | 'known' | Failure {
+    if (!this.#isLoaded) return { status: 'error', code: 'NOT_READY' }
     const { records, live } = this.#book
-    const known = records.find((record) => record.hash === hash)
-    if (known?.revoked) return 'This token was revoked; nothing was changed.'
-    // The same request again is done already.
-    if (known !== undefined) return undefined
-    if (live.some((record) => record.name === name))
-      return 'There is a token of this name already; nothing was changed.'
-    if (records.length < limits.tokens && encodeTokens(records).length < limits.tokensBytes) return undefined
-    return `A cluster knows at most ${limits.tokens} tokens, revoked ones without an end date included; nothing was changed.`
+    const known = this.#stored.find(({ hash }) => hash === record.hash)
+    if (known?.revoked) return refusal('This token was revoked')
+    if (known !== undefined && isSameToken(known, record)) return 'known'
+    if (known !== undefined && (records.includes(known) || wins(known, record)))
+      return refusal(
+        'The name, scopes and end of a token cannot be changed: create another token and revoke this one',
+      )
+    if (live.some(({ name }) => name === record.name)) return refusal('There is a token of this name already')
+    if (records.length < limits.tokens && encodeTokens(records).length < limits.tokensBytes) return 'new'
+    return refusal(
+      `A cluster knows at most ${limits.tokens} tokens, revoked ones without an end date included`,
+    )
+  }
+
+  #publish(record: TokenRecord): void {
+    this.#learn([record])
+    this.#tell(this.#parts.peers.ids, [record], false)
+  }
+
+  #answerWhenWritten(deadlineMs: number, done: Waiting['done']): void {
+    this.#waiting.push({ change: this.#changes, deadlineMs, done })
+    this.#answer()
   }
 
   /** Whoever knows of none has nothing to tell, and is told by those who do. */
   #compare(peer: string): void {
-    if (this.#book.records.length === 0 || this.#parts.wireWith(peer) < WIRE_OF_TOKENS) return
+    if (this.#stored.length === 0 || this.#parts.wireWith(peer) < WIRE_OF_TOKENS) return
     this.#parts.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
     this.#parts.wake()
   }
@@ -151,37 +236,39 @@ export class Tokens implements Service {
   #hear(from: string, { asks, tokens }: TokensKnown): void {
     const theirs = decodeTokens(tokens)
     this.#learn(theirs)
+    this.#advanceProposals(this.#parts.clock.monotonicMs())
     if (!asks) return
+    const wallMs = this.#parts.clock.wallMs()
     const known = new Map(theirs.map((record) => [record.hash, record]))
-    const lacking = this.#book.records.filter((record) => {
+    const lacking = this.#stored.filter((record) => {
       const one = known.get(record.hash)
-      return one === undefined || one.revoked !== record.revoked
+      return one === undefined ? !isRetired(record, wallMs) : wins(record, one)
     })
     if (lacking.length > 0) this.#tell([from], lacking, false)
   }
 
-  #learn(records: readonly TokenRecord[]): void {
-    this.#adopt(mergeTokens(this.#book.records, records, this.#parts.clock.wallMs()))
-  }
-
-  #forget(): void {
-    const wallMs = this.#parts.clock.wallMs()
-    const { records } = this.#book
-    if (records.some((record) => isForgotten(record, wallMs)))
-      this.#adopt(records.filter((record) => !isForgotten(record, wallMs)))
-  }
-
   /** In force at once: a token that is revoked opens nothing while the disk is slow. */
-  #adopt(records: readonly TokenRecord[]): void {
-    if (records === this.#book.records) return
-    this.#book = new TokenBook(records)
-    this.#digest = digestOf(encodeTokens(records))
+  #learn(records: readonly TokenRecord[]): void {
+    const merged = mergeTokens(this.#stored, records)
+    if (merged === this.#stored) return
+    this.#stored = pruneRetired(merged, this.#parts.clock.wallMs())
+    this.#updateBook()
     this.#changes++
     this.#write()
   }
 
+  /** Follows the wall clock in both directions. */
+  #updateBook(): void {
+    const wallMs = this.#parts.clock.wallMs()
+    const records = this.#stored.filter((record) => !isRetired(record, wallMs))
+    const before = this.#book.records
+    if (records.length === before.length && records.every((record, at) => record === before[at])) return
+    this.#book = new TokenBook(records)
+    this.#digest = digestOf(encodeTokens(records))
+  }
+
   #resume(value: Uint8Array | 'unreadable' | undefined): void {
-    this.#isWriting = false
+    this.#isLoaded = true
     try {
       if (value === 'unreadable') throw new WireError('the record cannot be read')
       if (value !== undefined) this.#learn(decodeTokens(value))
@@ -193,10 +280,10 @@ export class Tokens implements Service {
   }
 
   #write(): void {
-    if (this.#isWriting || this.#written === this.#changes) return
+    if (!this.#isLoaded || this.#isWriting || this.#written === this.#changes) return
     this.#isWriting = true
     const changes = this.#changes
-    const value = encodeTokens(this.#book.records)
+    const value = encodeTokens(this.#stored)
     this.#parts.guard.write([{ type: 'system', name: RECORDS.tokens, value }], (fault) => {
       this.#isWriting = false
       if (fault === undefined) {
@@ -216,4 +303,8 @@ export class Tokens implements Service {
     this.#waiting = this.#waiting.filter(({ change }) => change > this.#written)
     for (const { done } of ready) done({ status: 'ok' })
   }
+}
+
+function refusal(reason: string): Failure {
+  return { status: 'error', code: 'BAD_PARAM', message: `${reason}; nothing was changed.` }
 }

@@ -3,7 +3,8 @@
  *
  *   - A record is known by the SHA-256 of its token. The token itself has 256 random bits and is nowhere: a slow hash would protect nothing more.
  *   - A record never changes but once: it is revoked, and a revoked one wins over every other. So no old copy of the set brings a token back.
- *   - Revoked records stay, so that they can win. One with an end date is forgotten a while after it: by then an old copy of it opens nothing.
+ *   - Revoked records stay, so that they can win.
+ *   - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the disk, because the clock may be wrong.
  */
 import { limits } from '../../limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
@@ -16,6 +17,8 @@ export interface Grant {
   readonly scope: Scope
   /** For buckets that begin with this; '' = for all of them. */
   readonly prefix: string
+  /** `prefix` is the whole name of one bucket. */
+  readonly exact?: true
 }
 
 export interface TokenRecord {
@@ -40,7 +43,35 @@ const HASH_BYTES = 32
 /** Hash, two times, a flag, and the lengths of nothing. */
 const LEAST_BYTES = HASH_BYTES + 8 + 8 + 1 + 2 + 1
 /** Clocks of members may differ by much less. */
-const FORGOTTEN_AFTER_MS = 24 * 3_600_000
+const RETIRED_AFTER_MS = 24 * 3_600_000
+/**
+ * An exact grant is encoded as a `status` grant whose prefix is the scope's first letter and the bucket. Earlier builds reject the whole set for an unknown scope,
+ * but they keep this form and grant nothing for it.
+ */
+const EXACT_SCOPES: Readonly<Record<string, Scope>> = { r: 'read', w: 'write', a: 'admin' }
+/** Earlier builds stored prefixes that are one byte too long. */
+const STORED_PREFIX_BYTES = limits.bucketBytes + 1
+
+/** A scope as users write it: `read`, `read:PREFIX` or `read=BUCKET`. */
+export const SCOPE_PATTERN = '^(status|(read|write|admin)([:=][^]+)?)$'
+const SCOPE_TEXT = new RegExp(SCOPE_PATTERN)
+
+/** Undefined if the text is no scope, or if no bucket can have its prefix or name. */
+export function parseScope(text: string): Grant | undefined {
+  if (!SCOPE_TEXT.test(text) || /\p{Surrogate}/u.test(text)) return undefined
+  const [scope] = text.split(/[:=]/, 1) as [Scope]
+  const prefix = text.slice(scope.length + 1)
+  const bytes = Buffer.byteLength(prefix)
+  if (bytes > limits.bucketBytes) return undefined
+  // A prefix of the greatest length matches one bucket anyway, and leaves no room for the letter of EXACT_SCOPES.
+  return text[scope.length] === '=' && bytes < limits.bucketBytes
+    ? { scope, prefix, exact: true }
+    : { scope, prefix }
+}
+
+export function scopeText({ scope, prefix, exact }: Grant): string {
+  return prefix === '' ? scope : `${scope}${exact ? '=' : ':'}${prefix}`
+}
 
 /** What is left of a record that is revoked: all that is needed to know it again. */
 export function revoked({ hash, endsMs }: TokenRecord): TokenRecord {
@@ -48,30 +79,51 @@ export function revoked({ hash, endsMs }: TokenRecord): TokenRecord {
 }
 
 /** Sorted by hash. `a` itself where nothing of `b` is new. */
-export function mergeTokens(
-  a: readonly TokenRecord[],
-  b: readonly TokenRecord[],
-  wallMs = 0,
-): readonly TokenRecord[] {
+export function mergeTokens(a: readonly TokenRecord[], b: readonly TokenRecord[]): readonly TokenRecord[] {
   const known = new Map(a.map((record) => [record.hash, record]))
   let isNew = false
-  for (const record of b) {
+  for (const record of b.map(withoutOverlongGrants)) {
     const before = known.get(record.hash)
-    if (isForgotten(record, wallMs) || (before !== undefined && !wins(record, before))) continue
+    if (before !== undefined && !wins(record, before)) continue
     known.set(record.hash, record)
     isNew = true
   }
   return isNew ? [...known.values()].sort((x, y) => (x.hash < y.hash ? -1 : 1)) : a
 }
 
-/** It ended so long ago that nobody needs to know of it. */
-export function isForgotten({ endsMs }: TokenRecord, wallMs: number): boolean {
-  return endsMs > 0 && endsMs + FORGOTTEN_AFTER_MS < wallMs
+/** Such a grant matches no bucket, and earlier builds cannot decode it. */
+function withoutOverlongGrants(record: TokenRecord): TokenRecord {
+  const grants = record.grants.filter(({ prefix }) => Buffer.byteLength(prefix) <= limits.bucketBytes)
+  return grants.length === record.grants.length ? record : { ...record, grants }
 }
 
-/** Two live records of one token differ only if somebody made both by hand: then any fixed choice will do. */
-function wins(a: TokenRecord, b: TokenRecord): boolean {
+export function isRetired({ endsMs }: TokenRecord, wallMs: number): boolean {
+  return endsMs > 0 && endsMs + RETIRED_AFTER_MS < wallMs
+}
+
+/** Drops the retired records that exceed `limits.retiredTokensBytes`, earliest end first. All valid tokens fit, so a wrong clock drops none of them. */
+export function pruneRetired(records: readonly TokenRecord[], wallMs: number): readonly TokenRecord[] {
+  const retired = records.filter((record) => isRetired(record, wallMs)).sort((x, y) => y.endsMs - x.endsMs)
+  const dropped = new Set<TokenRecord>()
+  let bytes = 0
+  for (const record of retired) {
+    bytes += encodeTokens([record]).length
+    if (bytes > limits.retiredTokensBytes) dropped.add(record)
+  }
+  return dropped.size === 0 ? records : records.filter((record) => !dropped.has(record))
+}
+
+/** True if two live records of one hash say the same, whenever they were made. */
+export function isSameToken(a: TokenRecord, b: TokenRecord): boolean {
+  const terms = ({ name, endsMs, byCertificate, grants }: TokenRecord) =>
+    JSON.stringify([name, endsMs, byCertificate, [...new Set(grants.map(scopeText))].sort()])
+  return terms(a) === terms(b)
+}
+
+/** Live records of one hash differ if both sides of a network partition were given it. The later one wins. */
+export function wins(a: TokenRecord, b: TokenRecord): boolean {
   if (a.revoked !== b.revoked) return a.revoked
+  if (a.madeMs !== b.madeMs) return a.madeMs > b.madeMs
   return Buffer.compare(encodeTokens([a]), encodeTokens([b])) > 0
 }
 
@@ -87,9 +139,9 @@ export function encodeTokens(records: readonly TokenRecord[]): Buffer {
     writer.u8(STATES.indexOf(revoked ? 'revoked' : byCertificate ? 'byCertificate' : 'live'))
     writer.text(name)
     writer.u8(grants.length)
-    for (const { scope, prefix } of grants) {
-      writer.u8(SCOPES.indexOf(scope))
-      writer.text(prefix)
+    for (const { scope, prefix, exact } of grants) {
+      writer.u8(SCOPES.indexOf(exact ? 'status' : scope))
+      writer.text(exact ? `${scope[0]}${prefix}` : prefix)
     }
   }
   return writer.take()
@@ -117,7 +169,9 @@ function decodeRecord(reader: ByteReader): TokenRecord {
   for (let left = reader.u8(); left > 0; left--) {
     const scope = SCOPES[reader.u8()]
     if (scope === undefined) throw new WireError('a scope is unknown')
-    grants.push({ scope, prefix: reader.text(limits.bucketBytes) })
+    const prefix = reader.text(STORED_PREFIX_BYTES)
+    const exactScope = scope === 'status' && prefix.length > 1 ? EXACT_SCOPES[prefix[0]!] : undefined
+    grants.push(exactScope ? { scope: exactScope, prefix: prefix.slice(1), exact: true } : { scope, prefix })
   }
   if (grants.length > limits.tokenGrants) throw new WireError('a token has more scopes than it may')
   const record = { hash, name, madeMs, endsMs, revoked: state === 'revoked', grants }
@@ -129,13 +183,13 @@ export function allows(record: TokenRecord, scope: Scope, bucket: Uint8Array | u
   if (scope === 'status') return true
   return record.grants.some(
     // Whoever may take a backup, restore one and make tokens reads and writes all that there is.
-    (grant) => (grant.scope === scope || grant.scope === 'admin') && covers(grant.prefix, bucket),
+    (grant) => (grant.scope === scope || grant.scope === 'admin') && covers(grant, bucket),
   )
 }
 
 const prefixes = new Map<string, Uint8Array>()
 
-function covers(prefix: string, bucket: Uint8Array | undefined): boolean {
+function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined): boolean {
   if (prefix === '') return true
   if (bucket === undefined) return false
   let bytes = prefixes.get(prefix)
@@ -144,7 +198,7 @@ function covers(prefix: string, bucket: Uint8Array | undefined): boolean {
     if (prefixes.size >= limits.tokens) prefixes.clear()
     prefixes.set(prefix, bytes)
   }
-  if (bytes.length > bucket.length) return false
+  if (exact ? bytes.length !== bucket.length : bytes.length > bucket.length) return false
   for (let at = 0; at < bytes.length; at++) if (bytes[at] !== bucket[at]) return false
   return true
 }
