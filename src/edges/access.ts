@@ -28,6 +28,8 @@ export const TOKEN_PREFIX = 'rotunda_'
 const TOKEN = /^rotunda_[A-Za-z0-9_-]{43}$/
 const BEARER = /^bearer +(\S+) *$/i
 const PROOF = /^rotunda-secret +([A-Za-z0-9_-]{43}) *$/i
+/** Stands for the hash of a text that cannot be a token. No record has it. */
+const MALFORMED = 'malformed'
 const ID_DIGITS = 16
 const PROOF_INFO = 'rotunda operator v1'
 
@@ -117,17 +119,19 @@ export class Access {
     return caller
   }
 
-  /** From now on the caller is whoever has this token, or nobody. Throws UNAUTHENTICATED. */
-  introduce(caller: Caller, token: string): void {
+  /** Makes this the caller's token. Throws UNAUTHENTICATED if it is not valid; later requests of the caller then fail for the same reason. */
+  introduce(caller: Caller, shown: string): void {
     caller.hash = undefined
+    // A token that was read from a file has a line end.
+    const token = shown.trim()
     // Something before a node that demands none may have tokens of its own.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
     const hash = TOKEN.test(token) ? hashOf(token) : undefined
+    if (token !== '') caller.hash = hash ?? MALFORMED
     const record = hash && this.#find(hash)
     // Looked up first, then compared whole, in constant time.
     if (!record || !timingSafeEqual(Buffer.from(record.hash), Buffer.from(hash)))
       throw unauthenticated(NOT_GOOD)
-    caller.hash = hash
   }
 
   /** For the audit log. */
@@ -176,6 +180,19 @@ export class Access {
     return caller.hash === undefined
       ? this.#recordsOf(caller.certificate).length === 0
       : this.#find(caller.hash) === undefined
+  }
+
+  /** True if a request with these credentials may see the cluster's status. For routes that answer everybody. */
+  showsStatusTo(certificate: ClientCertificate | undefined, authorization: string | undefined): boolean {
+    const caller = new Caller(certificate)
+    const [, token] = BEARER.exec(authorization ?? '') ?? []
+    if (token !== undefined) caller.hash = hashOf(token)
+    return !this.isStranger(caller)
+  }
+
+  /** True if no token can make up for this certificate, or for its absence. */
+  rejectsCertificate(certificate: ClientCertificate | undefined): boolean {
+    return this.#objectionTo(certificate) !== undefined
   }
 
   /** Throws UNAUTHENTICATED unless the field proves, for this very request, that its sender knows the cluster's secret. */

@@ -2,7 +2,7 @@
  * Which Host headers this node answers to. A web page can make a browser call any address under the page's own name (DNS rebinding);
  * such a request is told by its Host, so only known names pass. IP literals and `localhost` cannot be rebound: no DNS is asked for them.
  */
-import { isIP, isIPv4, isIPv6 } from 'node:net'
+import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import { limits } from '../limits.js'
 import { toKeep } from './http/header-text.js'
 import { quoted } from './http/query.js'
@@ -57,6 +57,20 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
 }
 
+/** Loopback, and the unspecified addresses, which systems route there. Also matches IPv4 within IPv6. */
+const OWN_MACHINE = new BlockList()
+OWN_MACHINE.addSubnet('127.0.0.0', 8)
+OWN_MACHINE.addAddress('0.0.0.0')
+OWN_MACHINE.addSubnet('::', 127, 'ipv6')
+
+function namesOwnMachine(host: string): boolean {
+  if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost')
+  return OWN_MACHINE.check(host, isIPv4(host) ? 'ipv4' : 'ipv6')
+}
+
+/** `loopback`: the name leads every client to its own machine. */
+type HostKind = 'refused' | 'loopback' | 'public'
+
 /** What is said to whoever calls the node by a name that it does not answer to. */
 export function hostRefusal(authority: string): string {
   if (authority === '') return 'The request names no host.'
@@ -68,7 +82,7 @@ export function hostRefusal(authority: string): string {
 /** Remembers what it understood of each spelling, within a bound: a Host costs one map lookup a request. */
 export class Hosts {
   readonly #names = new Set(['localhost'])
-  readonly #spellings = new Map<string, boolean>()
+  readonly #spellings = new Map<string, HostKind>()
 
   /** Names without port: where the node listens, what it advertises, what it was told to answer to. */
   constructor(names: readonly string[]) {
@@ -80,15 +94,20 @@ export class Hosts {
 
   /** May this Host header (or authority of an absolute target) be answered? */
   allows(authority: string): boolean {
-    if (authority.length > LONGEST_AUTHORITY) return false
+    return this.kindOf(authority) !== 'refused'
+  }
+
+  kindOf(authority: string): HostKind {
+    if (authority.length > LONGEST_AUTHORITY) return 'refused'
     return this.#spellings.get(authority) ?? this.#learn(authority)
   }
 
-  #learn(authority: string): boolean {
+  #learn(authority: string): HostKind {
     const host = hostOfAuthority(authority)
     const allowed = host !== undefined && (isIP(host) !== 0 || this.#names.has(host))
+    const kind = !allowed ? 'refused' : namesOwnMachine(host) ? 'loopback' : 'public'
     if (this.#spellings.size >= limits.hostSpellings) this.#spellings.clear()
-    this.#spellings.set(toKeep(authority), allowed)
-    return allowed
+    this.#spellings.set(toKeep(authority), kind)
+    return kind
   }
 }

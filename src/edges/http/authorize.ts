@@ -12,6 +12,11 @@ export interface Guarded {
 /** What is asked at paths and by methods that there are not. */
 export const UNKNOWN: Guarded = { needs: 'status' }
 
+/** For routes that answer everybody: true if this caller may be told about the cluster. */
+export function maySeeStatus({ edge, request }: Exchange): boolean {
+  return edge.access.showsStatusTo((request.socket as EdgeSocket).certificate, request.fields.authorization)
+}
+
 /** Throws UNAUTHENTICATED or FORBIDDEN, and BAD_KEY of a bucket that is none. */
 export function authorize(exchange: Exchange, { needs, takesProof = false }: Guarded): void {
   const { edge, request, target } = exchange

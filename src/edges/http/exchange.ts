@@ -97,6 +97,8 @@ export class Exchange implements Turn {
   owesProof = false
   /** Where it is an administrative act. */
   audited: Audited | undefined = undefined
+  /** The request named a loopback host: pages of other sites must not load the answer as a picture or script. */
+  isSameSiteOnly = false
   #admitted = false
   /** Of its connection, once it has begun. */
   #turns: Turns | undefined
@@ -248,6 +250,7 @@ export class Exchange implements Turn {
     if (body !== undefined) {
       headers.push('Content-Length', String(typeof body === 'string' ? Buffer.byteLength(body) : body.length))
     }
+    if (this.isSameSiteOnly) headers.push('Cross-Origin-Resource-Policy', 'same-site')
     const unread = this.broken ? undefined : request.unread
     if (this.broken || (unread !== undefined && !this.#takesRest())) response.shouldKeepAlive = false
     response.writeHead(status, headers)

@@ -45,7 +45,10 @@ function checkHost(exchange: Exchange): boolean {
   const { head, httpVersion } = request
   const { host = '' } = head.fields
   const { authority = host } = target
-  if (head.hosts === 1 && edge.hosts.allows(host) && (authority === host || edge.hosts.allows(authority)))
+  const kind = edge.hosts.kindOf(host)
+  // The operator's page probes the health of other members, whose names may be of another site.
+  exchange.isSameSiteOnly = kind === 'loopback' && exchange.operation !== 'health'
+  if (head.hosts === 1 && kind !== 'refused' && (authority === host || edge.hosts.allows(authority)))
     return true
   if (head.hosts <= 1 && target.path.startsWith(HEALTH)) return true
   if (head.hosts > 1 || (head.hosts === 0 && httpVersion === '1.1'))

@@ -1,4 +1,5 @@
 /** What balancers and orchestrators ask: is the process alive, and can it take requests? */
+import { maySeeStatus } from './authorize.js'
 import type { Exchange } from './exchange.js'
 import { inJson, sendJson } from './json.js'
 import { control, type Route } from './route.js'
@@ -15,15 +16,27 @@ function health(summary: string, show: (exchange: Exchange) => void): Route {
     operation: 'health',
     needs: 'nothing',
     summary,
+    description:
+      'A node that demands a token or a client certificate gives its reasons and warnings only to callers who have it.',
     answers: { 200: { content: inJson(HEALTH) } },
     besideErrors: { 503: { schema: HEALTH } },
     work: ({ exchange }) => show(exchange),
   })
 }
 
+const WITHHELD = [
+  'the reasons are shown only with a valid API token or client certificate; see the log of the node',
+]
+
+/** Reasons and warnings name members, addresses and files. */
+function healthFor(exchange: Exchange) {
+  const state = exchange.edge.database.health()
+  return maySeeStatus(exchange) ? state : { ...state, reasons: WITHHELD, warnings: [] }
+}
+
 /** 200 while the process turns; an orchestrator restarts it otherwise. */
 export const showLive = health('Is the process alive?', (exchange) => {
-  const { live, reasons } = exchange.edge.database.health()
+  const { live, reasons } = healthFor(exchange)
   if (live) sendJson(exchange, { live })
   else exchange.fail('NOT_READY', { beside: { live, reasons } })
 })
@@ -34,7 +47,7 @@ export const showReady = health('Can this node coordinate a request now?', (exch
     exchange.fail('NOT_READY', { beside: { ready: false, reasons: ['it is stopping'] } })
     return
   }
-  const { ready, reasons, warnings } = exchange.edge.database.health()
+  const { ready, reasons, warnings } = healthFor(exchange)
   const more = warnings.length > 0 ? { warnings } : {}
   if (ready) sendJson(exchange, { ready, ...more })
   else exchange.fail('NOT_READY', { beside: { ready, reasons, ...more } })

@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import type { MemberView } from '../../node/cluster-view.js'
 import { preferenceFor } from './accept.js'
+import { maySeeStatus } from './authorize.js'
 import type { EdgeRequest } from './edge-request.js'
 import { noneMatchNames } from './etag.js'
 import type { Exchange } from './exchange.js'
@@ -31,12 +31,18 @@ export function asksForPage({ method, fields }: EdgeRequest): boolean {
   )
 }
 
-/** Nothing but the node's own script and style, no forms and frames, no text that becomes HTML; and requests to members alone. */
-function policy(members: readonly MemberView[]): string {
-  const others = members.slice(0, MEMBERS_NAMED).flatMap(({ address, tls }) => {
+/** Where the page may look for another member. A browser loads the page without its token, so the policy then names the probe's path and no address. */
+function probeSources(exchange: Exchange): string[] {
+  if (!maySeeStatus(exchange)) return ['http://*:*/health/live', 'https://*:*/health/live']
+  const { members } = exchange.edge.database.cluster()
+  return members.slice(0, MEMBERS_NAMED).flatMap(({ address, tls }) => {
     // No policy can name an IPv6 address.
     return /^[\w.-]+:\d+$/.test(address) ? [`${tls ? 'https' : 'http'}://${address}`] : []
   })
+}
+
+/** Nothing but the node's own script and style, no forms and frames, no text that becomes HTML; and requests only to the node and to `others`. */
+function policy(others: readonly string[]): string {
   return [
     "default-src 'none'",
     "script-src 'self'",
@@ -88,7 +94,7 @@ function send(exchange: Exchange, type: string, bytes: Uint8Array): void {
       'Accept',
     ],
     ...['X-Content-Type-Options', 'nosniff', 'Referrer-Policy', 'no-referrer'],
-    ...['Content-Security-Policy', policy(exchange.edge.database.cluster().members)],
+    ...['Content-Security-Policy', policy(probeSources(exchange))],
   ]
   const known = exchange.request.fields['if-none-match']
   if (known !== undefined && noneMatchNames(known, etag)) exchange.send(NOT_MODIFIED, headers)

@@ -16,6 +16,8 @@ import { ClientConnection } from './connection.js'
 import { BinaryFormat, JsonFormat } from './formats.js'
 import { topologyOf, topologySign } from './topology.js'
 
+/** Not empty: clients take that for a node without a cluster, and would never see why they are refused. */
+const WITHHELD = 'withheld'
 const LOOK_MS = 1_000
 const GOING_AWAY = 1001
 
@@ -128,25 +130,31 @@ export class ClientSockets {
         this.#connections.delete(connection)
         for (const wake of this.#whenOneGoes.splice(0)) wake()
       })
-      connection.push(this.#hello(format.protocol))
+      connection.push(this.#hello(format.protocol, caller))
       if (this.#edge.closing) connection.end(GOING_AWAY, 'this node is stopping')
       this.#lookEverySecond()
     })
   }
 
-  #hello(protocol: string): Readonly<Record<string, unknown>> {
+  #hello(protocol: string, caller: Caller): Readonly<Record<string, unknown>> {
     const { clusterId, self, versions } = this.#edge.database.cluster()
     return {
       op: 'hello',
       protocol,
-      node: self,
-      name: this.#edge.nodeName,
-      cluster: clusterId,
+      ...this.#identityFor(caller, self, clusterId),
       maxFrameBytes: this.#maxFrameBytes,
       maxInFlight: limits.socketRequests,
       maxValueBytes: this.#edge.valueBytes,
       features: featuresOf({ versions }),
     }
+  }
+
+  /** The client library compares the two random ids before it sends its token. The name follows in the answer to `auth`. */
+  #identityFor(caller: Caller, node: string, cluster: string) {
+    const { access, nodeName } = this.#edge
+    if (access.rejectsCertificate(caller.certificate))
+      return { node: WITHHELD, name: WITHHELD, cluster: WITHHELD }
+    return { node, name: access.isStranger(caller) ? node : nodeName, cluster }
   }
 
   #lookEverySecond(): void {

@@ -209,8 +209,10 @@ function authorize({ access }: Edge, caller: Caller, { needs, fields: known }: O
 
 /** From now on it is whoever has this token who asks. */
 function authenticate({ edge, caller, fields, answer }: Asked): void {
-  if (!edge.access.isOpen) edge.access.introduce(caller, textField(fields, 'token') ?? '')
-  answer({ status: 'ok' })
+  const { access, nodeName } = edge
+  if (!access.isOpen) access.introduce(caller, textField(fields, 'token') ?? '')
+  // The hello has withheld the name.
+  answer(access.required && !access.isStranger(caller) ? { status: 'ok', name: nodeName } : { status: 'ok' })
 }
 
 function thrown(edge: Edge, { op }: Fields, error: unknown): Answer {
