@@ -6,6 +6,7 @@
  * Where it comes from: the file named by the operator, else DATA/secret, else, when every address of the node is loopback,
  * a secret of this user made on first use (and copied to DATA/secret, so that the directory can be moved).
  */
+import { isUtf8 } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
 import {
   accessSync,
@@ -13,6 +14,7 @@ import {
   constants,
   linkSync,
   lstatSync,
+  readFileSync,
   renameSync,
   rmSync,
   statSync,
@@ -22,7 +24,7 @@ import { homedir, tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { limits } from '../limits.js'
 import { makeDirectory, whyNotMade } from './make-directory.js'
-import { readTextFile, TextFileError, whyUnreadable } from './text-file.js'
+import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 
 const SHORTEST_KEY_BYTES = 16
 /** Below this a key can be guessed by someone who recorded one handshake. */
@@ -45,8 +47,7 @@ export interface Secret {
 /** Reads a secret file. Throws SecretError, with one clear sentence, where it cannot be used. */
 export function readSecret(path: string): Secret {
   const warnings = permissionWarnings(path)
-  const keys = textOf(path)
-    .split(/[\r\n]+/)
+  const keys = linesOf(textOf(path))
     .map((line) => line.trim())
     .filter((line) => line !== '')
   if (keys.length === 0) throw new SecretError(`the secret file ${path} holds no key`)
@@ -65,13 +66,52 @@ export function readSecret(path: string): Secret {
   return { path, keys, warnings }
 }
 
+/** A lone CR ends a line, but to version 0.1.0 it was part of a key. A converted file that needs this begins with an empty line. */
+function linesOf(text: string): string[] {
+  const isConverted = /^\r?\n/.test(text) && text.includes('\ufffd')
+  return text.split(isConverted ? '\n' : /[\r\n]+/)
+}
+
 function textOf(path: string): string {
+  let bytes: Buffer
   try {
-    return readTextFile(path, LONGEST_FILE_BYTES)
+    bytes = readFileSync(path)
+  } catch (error) {
+    throw new SecretError(`the secret file ${path} ${whyUnreadable(error as NodeJS.ErrnoException)}`)
+  }
+  try {
+    const text = decodeText(bytes)
+    if (isUtf8(bytes) || isWrittenText(text)) return text
   } catch (error) {
     if (!(error instanceof TextFileError)) throw error
-    throw new SecretError(`the secret file ${path} ${error.message}`)
+    if (isWideText(bytes)) throw new SecretError(`the secret file ${path} ${error.message}`)
   }
+  // Version 0.1.0 read any bytes as UTF-8, with U+FFFD for what is none. An editor would convert them to another key.
+  throw new SecretError(
+    `the secret file ${path} is not in UTF-8, but random bytes or in a code page. An editor would change its key. To keep the key, convert it and name the new file with --secret-file: ${conversionOf(path, bytes)}`,
+  )
+}
+
+/** Latin, Greek, Cyrillic, Arabic, kana and other small scripts: a fifteenth of UTF-16. */
+const ALPHABETS = /[\s\u0020-\u0fff\u3000-\u30ff]/g
+
+/** Random bytes can begin with the mark of UTF-16 by chance. Read as that, they are spread over all scripts. */
+function isWrittenText(text: string): boolean {
+  const isEastAsian = /^[\s -~\u3000-\u30ff\u4e00-\u9fff\uff00-\uff5e]*$|^[\s -~\uac00-\ud7a3]*$/.test(text)
+  return isEastAsian || text.replace(ALPHABETS, '').length < text.length / 2
+}
+
+/** ASCII in UTF-16 or UTF-32: at least every second byte is 0. */
+function isWideText(bytes: Buffer): boolean {
+  return bytes.filter((byte) => byte === 0).length > bytes.length / 4
+}
+
+function conversionOf(path: string, bytes: Buffer): string {
+  const emptyLine = bytes.includes('\r') ? 'os.EOL + ' : ''
+  const convert = `node -p "${emptyLine}fs.readFileSync(process.argv[1], 'utf8')"`
+  if (process.platform === 'win32') return `${convert} "${path}" > "${path}.txt"`
+  const quoted = `'${path.replaceAll("'", "'\\''")}'`
+  return `(umask 077; ${convert} ${quoted} > ${quoted}.txt)`
 }
 
 function permissionWarnings(path: string): string[] {

@@ -1,3 +1,5 @@
+import { execSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -41,7 +43,7 @@ test('a file holds the same keys however an editor saved it; what is no Unicode 
     t.deepEqual(readSecret(secretFile(bytes)).keys, [`${first}ä`, second])
   t.throws(() => readSecret(secretFile(Buffer.from(`${first}ä`, 'latin1'))), {
     instanceOf: SecretError,
-    message: /^the secret file .* is not in UTF-8 \(line 1, column 31\), .*: save it as UTF-8$/,
+    message: /^the secret file .* is not in UTF-8, .* node -p /,
   })
 })
 
@@ -163,3 +165,24 @@ onPosix(
     }
   },
 )
+
+const randomLooking = (seed: number) => createHash('sha256').update(`${seed}`).digest()
+
+test('random bytes that begin like UTF-16 are not read as that, and text in any script is', (t) => {
+  for (let seed = 0; seed < 50; seed++)
+    for (const mark of [Buffer.of(0xff, 0xfe), Buffer.of(0xfe, 0xff)])
+      t.throws(() => readSecret(secretFile(Buffer.concat([mark, randomLooking(seed)]))), {
+        message: /node -p/,
+      })
+  for (const key of ['очень длинный общий ключ', '这是一个很长的集群密钥', '아주 긴 클러스터 비밀 열쇠'])
+    t.deepEqual(readSecret(secretFile(Buffer.from(`\ufeff${key}`, 'utf16le'))).keys, [key])
+})
+
+onPosix('the command that is named for random bytes keeps the key that version 0.1.0 read', (t) => {
+  const bytes = Buffer.concat([Buffer.of(0xff, 0xfe), randomLooking(1), Buffer.from('\rend')])
+  const path = join(root, "Ann's secret")
+  writeFileSync(path, bytes, { mode: 0o600 })
+  execSync(t.throws(() => readSecret(path)).message.split('--secret-file: ')[1]!)
+  const { keys, warnings } = readSecret(`${path}.txt`)
+  t.deepEqual([keys, warnings], [[bytes.toString('utf8')], []])
+})
