@@ -18,6 +18,9 @@ import { whyUnreadable } from './text-file.js'
 
 /** Certificate and key are written one after the other: a pair that does not fit is only told of when it stays so. */
 const LOOKS_UNTIL_TOLD = 2
+const DAY_MS = 24 * 3_600_000
+/** The doctor warns from the same day on. */
+const WARNING_DAYS = 14
 const NONE = Buffer.alloc(0)
 
 async function contentsOf(about: string, path: string): Promise<Buffer> {
@@ -56,6 +59,8 @@ export class RenewedCertificate {
   #isLooking = false
   #objection = ''
   #looksWithIt = 0
+  /** By file: the days that were left when its end was last logged. */
+  readonly #loggedDays = new Map<string, number>()
 
   private constructor(files: CertificateFiles, contents: CertificateBytes, log: Log) {
     this.#files = files
@@ -98,6 +103,7 @@ export class RenewedCertificate {
 
   /** A disk or a network drive may take its time: the next look waits for the one before it. */
   async #look(): Promise<void> {
+    this.logEnds(Date.now())
     if (this.#isLooking) return
     this.#isLooking = true
     try {
@@ -137,5 +143,25 @@ export class RenewedCertificate {
 
   #warn(): void {
     for (const warning of this.#inForce.warnings) this.#log.warn('certificate', { warning })
+    this.logEnds(Date.now())
+  }
+
+  /** Logs once a day from two weeks before an end, at the end itself, and daily after it. */
+  logEnds(nowMs: number): void {
+    const { certificate, clientAuthorities } = this.#files
+    this.#logEnd(`the certificate in ${certificate}`, this.endsMs, nowMs)
+    const { clientAuthoritiesEndMs: endMs } = this
+    if (endMs !== undefined) this.#logEnd(`the last authority in ${clientAuthorities}`, endMs, nowMs)
+  }
+
+  #logEnd(what: string, endMs: number, nowMs: number): void {
+    const days = Math.ceil((endMs - nowMs) / DAY_MS)
+    if (this.#loggedDays.get(what) === days) return
+    this.#loggedDays.set(what, days)
+    const ends = new Date(endMs).toISOString()
+    const advice = 'renew the file; the node needs no restart'
+    if (days <= 0) this.#log.error('certificate-expired', { reason: `${what} has expired`, ends, advice })
+    else if (days <= WARNING_DAYS)
+      this.#log.warn('certificate-expiring', { reason: `${what} expires soon`, ends, advice })
   }
 }

@@ -8,6 +8,8 @@ export const LOG_EVENTS = {
   'bad-frame': 'another member sent a malformed message; the connection is closed',
   bug: 'a bug in Rotunda: a request or a task has failed, and the node goes on',
   certificate: 'the certificate needs attention',
+  'certificate-expired': 'a certificate has expired: new connections of clients fail',
+  'certificate-expiring': 'a certificate expires within two weeks',
   'certificate-not-renewed': 'the new certificate files cannot be used',
   'certificate-renewed': 'the renewed certificate is in use',
   'clients-refused': 'client connections were refused: there is no room for more',

@@ -152,3 +152,20 @@ onUnix('a key that everybody may read is told of', async (t) => {
     ['unsafe', { warning: `others may read the key file ${open.key}; run: chmod 600 ${open.key}` }],
   ])
 })
+
+test('the log warns daily from two weeks before the end, and says when it has come', async (t) => {
+  const events: string[] = []
+  const note = (event: string) => void events.push(event)
+  const renewed = await RenewedCertificate.load(made.make('ending'), {
+    debug: note,
+    info: note,
+    warn: note,
+    error: note,
+  })
+  renewed.stop()
+  const logged = [15, 13.9, 13.1, 0.1, 0, -0.5].map((days) => {
+    renewed.logEnds(renewed.endsMs - days * DAY_MS)
+    return events.splice(0).join()
+  })
+  t.deepEqual(logged, ['', 'certificate-expiring', '', 'certificate-expiring', 'certificate-expired', ''])
+})
