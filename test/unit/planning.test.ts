@@ -177,3 +177,16 @@ test('nothing is remembered of a plan', (t) => {
   t.is(new Ring(membership.state).table, before)
   t.deepEqual(sharesAfter(planned({ kind: 'split' }, membership)), { n1: 96, n2: 96, n3: 96, n4: 96 })
 })
+
+test('a member plans its own removal or replacement as another one would', (t) => {
+  const { state } = cluster(4)
+  const other = new Membership(state, factsOf(state, idOf(2))!)
+  for (const request of [
+    { kind: 'remove', member: 'n1' },
+    { kind: 'replace', member: 'n1', by: 'n9' },
+  ] as const) {
+    const { members } = planned(request)
+    t.like(members[0], { name: 'n1', after: undefined })
+    t.deepEqual(members, planned(request, other).members)
+  }
+})

@@ -25,9 +25,13 @@ export function plan(
   const act = actOf(request, membership, peers)
   if ('status' in act) return act
   const { state, ring, self } = membership
+  // No member records its own removal: another one would.
+  const gone = act.kind === 'replace' ? act.replaced : act.kind === 'remove' ? act.member : undefined
+  const isOwn = gone === ring.table.cores.machineOf(self)
+  const author = isOwn ? (ring.table.machines.find((id) => id !== gone) ?? self) : self
   let prospect: Prospect
   try {
-    prospect = prospectOf(state.birth, state.changes, self, act)
+    prospect = prospectOf(state.birth, state.changes, author, act)
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return refused(error.message)
