@@ -24,8 +24,15 @@ const NEXT: Partial<Record<ErrorCode, string>> = {
 
 /** The same sentence for an error that the client library met. */
 export function withAdvice(code: string, message: string): string {
-  const next = NEXT[code as ErrorCode]
+  const next = nextOf(code, message)
   return `${code}: ${message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
+}
+
+function nextOf(code: string, message: string): string | undefined {
+  if (message.includes('"rotunda doctor"')) return undefined
+  // More time would not have helped.
+  if (code === 'TIMEOUT' && message.includes('connection to it was lost')) return 'read the key to see'
+  return NEXT[code as ErrorCode]
 }
 
 /** A token would not help. The other sentences about certificates say what does. */
@@ -44,7 +51,7 @@ export function refusal(answer: Answer, url: URL): Error {
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
-  const next = /certificate/.test(message) ? nextOfCertificate(message) : NEXT[code as ErrorCode]
+  const next = /certificate/.test(message) ? nextOfCertificate(message) : nextOf(code, message)
   const told = `${message.replace(/\.$/, '')}${facts}`
   const line = `${code}: ${told}${next === undefined ? '.' : `; ${next}`}`
   return answer.status === 400 ? new UsageError(line) : new Fault(line)

@@ -42,6 +42,7 @@ test('forward: a write goes to a second owner only if the first certainly did no
   const out = step(lost, { kind: 'lost', to: 'b' })
   t.deepEqual(sent(out), [])
   t.like(outcome(out), { code: 'TIMEOUT' })
+  t.regex(JSON.stringify(outcome(out)), /connection to it was lost.*may or may not/)
   const unsent = new ForwardMachine(3, FORWARD, targets, 3, 100)
   begin(unsent)
   t.deepEqual(sent(step(unsent, { kind: 'unsent', to: 'b' })), ['c:forwardWrite'])

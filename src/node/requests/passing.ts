@@ -123,7 +123,7 @@ export class Passing implements Service {
     this.#freight.lost(peer)
     for (const [id, { to }] of this.#answers) if (to === peer) this.#answers.delete(id)
     for (const [id, { to, request, hasLeft }] of this.#asked)
-      if (to === peer) this.#end(id, hasLeft && request.kind === 'restore' ? TIMEOUT : this.#away(to))
+      if (to === peer) this.#end(id, hasLeft && request.kind === 'restore' ? MEMBER_LOST : this.#away(to))
   }
 
   tick(nowMs: number): void {
@@ -255,6 +255,11 @@ export class Passing implements Service {
 }
 
 const TIMEOUT: Failure = { status: 'error', code: 'TIMEOUT' }
+const MEMBER_LOST: Failure = {
+  ...TIMEOUT,
+  message:
+    'The rows were passed on to a member, and the connection to it was lost before it answered. They may or may not have been restored.',
+}
 const TOO_LARGE = notPassedOn('A row is too large to be passed on: ask its member at its own address')
 
 function notPassedOn(why: string): Failure {

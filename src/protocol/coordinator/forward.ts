@@ -88,7 +88,7 @@ export class ForwardMachine implements Machine {
         return
       case 'lost':
         if (!this.#asked.has(input.to)) return
-        if (this.#isHandedOver) this.#finish(out, indeterminate())
+        if (this.#isHandedOver) this.#finish(out, { ...indeterminate(), message: OWNER_LOST })
         else this.#instead(input.to, nowMs, out)
         return
       case 'late':
@@ -172,6 +172,8 @@ export class ForwardMachine implements Machine {
   }
 }
 
+const OWNER_LOST =
+  'The write was forwarded to an owner of the key, and the connection to it was lost before it answered. The write may or may not have happened.'
 const NO_OWNER = 'No owner of the key can be reached from here; nothing was written.'
 
 function found(message: Message): Found | Written {
