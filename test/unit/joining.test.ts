@@ -181,3 +181,69 @@ test('nobody is let in under a name that one of two members bears who is there',
     t.like(answered(there)[0], { kind: 'tell', message: { type: 'joinAnswer', verdict: 'refused' } })
   t.like(answered([])[0], { kind: 'persist' }, 'it comes back as one of them')
 })
+
+/** Asks n1, which is connected to `there`, to remove n3. */
+function removal(there: readonly string[], { force = false, isConfirmed = true } = {}) {
+  const membership = new Membership(THREE, THREE.facts[0]!)
+  if (isConfirmed) membership.confirm([])
+  const changes = changesAt(membership, there)
+  let refusal = ''
+  changes.record({ kind: 'remove', member: 'n3', force, deadlineMs: 5_000 }, (outcome) => {
+    if (outcome.status === 'error') refusal = `${outcome.code} ${outcome.message}`
+  })
+  return {
+    answer: (verdict: 'ready' | 'busy', id = 1) =>
+      changes.voted(N2, { type: 'joinPrepared', id, verdict, state: new Uint8Array(0) }),
+    end() {
+      changes.expire(2_500)
+      return removed(membership.latest).includes(N3) ? 'removed' : refusal
+    },
+  }
+}
+
+test('a removal needs the answers of a majority, or force', (t) => {
+  t.regex(removal([]).end(), /^QUORUM_UNMET .*would be lost.*rotunda remove n3 --force$/)
+  t.regex(removal([N2]).end(), /^QUORUM_UNMET/, 'a connection is no answer')
+  const [agreed, outdated] = [removal([N2]), removal([N2])]
+  agreed.answer('ready')
+  t.is(agreed.end(), 'removed')
+  outdated.answer('ready', 7)
+  t.regex(outdated.end(), /^QUORUM_UNMET/)
+  t.is(removal([], { force: true, isConfirmed: false }).end(), 'removed')
+})
+
+test('a member that another one reaches, or that comes back during the vote, is not removed', (t) => {
+  const there = [N2]
+  const [reached, noticedLate, back] = [removal([N2]), removal([N2]), removal(there)]
+  reached.answer('busy')
+  t.regex(reached.end(), /n3 is alive: n2 reaches it/)
+  noticedLate.answer('busy')
+  noticedLate.answer('ready')
+  t.is(noticedLate.end(), 'removed')
+  there.push(N3)
+  back.answer('ready')
+  t.regex(back.end(), /is alive/)
+})
+
+test('a node that starts with --replace waits for a majority', (t) => {
+  const request: JoinRequest = {
+    ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n4', address: 'n4:1', peerAddress: 'n4:2' },
+    ...{
+      zone: '',
+      weight: 1,
+      boot: 1,
+      incarnation: 'f'.repeat(16),
+      place: { of: 'n3', weight: true, zone: true },
+    },
+  }
+  const effects = (isUp: SponsorView['isUp']) => {
+    const out: MembershipEffect[] = []
+    new Sponsor(new Membership(THREE, THREE.facts[0]!)).request('x', request, { ...VIEW, isUp }, 0, out)
+    return out
+  }
+  t.regex(JSON.stringify(effects(() => false)), /"later".*rotunda replace n3 n4 --force/)
+  t.like(
+    effects((id) => id === N2),
+    [{ to: N2, message: { type: 'joinPrepare' } }],
+  )
+})
