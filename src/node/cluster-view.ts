@@ -28,13 +28,13 @@ export interface MemberView {
   readonly speaks: Speaks
 }
 
-/** A node that knows the secret, and that this one does not talk to. */
+/** A node that this one does not talk to. */
 export interface RefusedNode {
   readonly id: string
   readonly name: string
   readonly peerAddress: string
   readonly build: string
-  readonly why: 'other-cluster' | 'no-common-version'
+  readonly why: 'other-cluster' | 'no-common-version' | 'other-secret'
   /** In a sentence. */
   readonly reason: string
 }
@@ -74,6 +74,8 @@ export interface ClusterView {
 export interface ReapHistoryView extends HistoryMark {
   /** It goes back to the foundation of the cluster. */
   readonly fromFoundation: boolean
+  /** The run of the member that it covers in full (`runOf`). Earlier builds do not say it. */
+  readonly run?: string
 }
 
 /** Partitions on their way to other owners because of the present change. */

@@ -386,7 +386,7 @@ function birthProblem(n: number, partitions: number): string | undefined {
 const UNREADABLE =
   'The data directory holds data, but not who it belongs to: the identity or membership record in its database'
 const WHAT_TO_DO =
-  'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members fill it again.'
+  'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members fill it again. "rotunda backup --data DIR OUT" reads what the old one holds.'
 const LOST =
   'The database in this directory is empty, although it was used before. Start with --join to be filled again by the other members, or on a new directory.'
 

@@ -14,6 +14,7 @@ import {
   weightAndZone,
 } from '../protocol/membership/state.js'
 import { speaksOf } from '../protocol/membership/versions.js'
+import { runOf } from '../protocol/reaping/history.js'
 import { WireError } from '../wire/bytes.js'
 import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
@@ -65,7 +66,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
       .filter(({ id }) => isJoined(membership, id))
       .map(({ id }) => memberView(running, id, statusOf(id))),
     versions: versions.inUse,
-    refused: versions.refusedNodes,
+    refused: running.keeper.refusedNodes,
     pendingHints: replica.hints.count.hints,
     tombstones: replica.tombstones.count,
     reapingStoppedBy: reaper.stoppedBy.map(({ member, reason }) => {
@@ -81,6 +82,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
       history: history.name,
       rounds: history.rounds,
       fromFoundation: history.fromFoundation,
+      run: runOf(membership.own),
     },
     waitsFor: undefined,
     get condition() {

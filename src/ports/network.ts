@@ -102,6 +102,8 @@ export interface Network {
   isUp(peerId: string): boolean
   /** Peers whose connection is not encrypted although this node encrypts. Absent: nothing is known of that. */
   inTheClear?(): readonly string[]
+  /** Peers of `setPeers` that answer at their address with another secret. Absent: this network has no secrets. */
+  withOtherSecret?(): readonly string[]
   /**
    * So much waits for this peer on `data` that what can wait had better wait with its owner until `room`. The rest of the window is for the words between it: questions,
    * and answers without a value.

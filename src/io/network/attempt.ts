@@ -54,6 +54,8 @@ export type Outcome =
       readonly peerId?: string
       /** Of a node that has proven itself. */
       readonly hello?: Hello
+      /** The other side hung up on our proof of the secret, or its own proof was wrong. */
+      readonly isProofRefused: boolean
     }
   | { readonly kind: 'aborted' }
 
@@ -284,7 +286,8 @@ export class Attempt implements OpenDial {
   #fail(reason: DialFailure, text: string, hello?: Hello): void {
     const { peerId } = this
     const whom = { ...(peerId === undefined ? {} : { peerId }), ...(hello === undefined ? {} : { hello }) }
-    this.#finish({ kind: 'failed', reason, text, ...whom }, text)
+    const isProofRefused = this.challenged && (reason === 'refused' || reason === 'bad-proof')
+    this.#finish({ kind: 'failed', reason, text, isProofRefused, ...whom }, text)
   }
 
   #finish(outcome: Outcome, text: string): void {

@@ -4,6 +4,9 @@ import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { Attempt, type Outcome, type Surroundings } from './attempt.js'
 import { Backoff } from './backoff.js'
 
+/** A node that stops or is crowded also hangs up, but not at the proof several times in a row. */
+const REFUSALS_OF_OTHER_SECRET = 2
+
 export interface DiallerListener {
   /** An attempt failed. Not called where another link of the same two nodes won. */
   dialFailed(dialler: Dialler, outcome: Outcome & { readonly kind: 'failed' }): void
@@ -26,6 +29,8 @@ export class Dialler {
   #attempt: Attempt | undefined
   #timer: NodeJS.Timeout | undefined
   #stopped = false
+  /** In a row. */
+  #proofsRefused = 0
 
   /** `expected` is the node that must live there; `undefined` takes whoever does. */
   constructor(
@@ -49,6 +54,11 @@ export class Dialler {
     return this.#expected?.id ?? this.#reachedId
   }
 
+  /** The node at this address runs, and has another secret than this one. */
+  get hasOtherSecret(): boolean {
+    return this.#proofsRefused >= REFUSALS_OF_OTHER_SECRET && !this.#linked()
+  }
+
   /** Dials now, unless there is a link, or an attempt is under way. */
   dialNow(): void {
     this.#clearTimer()
@@ -59,6 +69,7 @@ export class Dialler {
 
   /** The link with this node is gone; it was made at `sinceMs` (monotonic), or never complete. */
   linkLost(sinceMs: number | undefined): void {
+    this.#proofsRefused = 0
     if (sinceMs !== undefined && this.#clock.monotonicMs() - sinceMs >= this.#around.timing.stableMs)
       this.#backoff.reset()
     this.#dialLater()
@@ -72,6 +83,9 @@ export class Dialler {
 
   #over(outcome: Outcome): void {
     this.#attempt = undefined
+    this.#proofsRefused = outcome.kind === 'failed' && outcome.isProofRefused ? this.#proofsRefused + 1 : 0
+    // The second attempt settles it, so it comes soon.
+    if (this.#proofsRefused === 1) this.#backoff.reset()
     switch (outcome.kind) {
       case 'linked':
         this.#found(outcome.peerId)

@@ -49,6 +49,7 @@ export class WsNetwork implements Network {
   }
   #sink: NetworkSink | undefined
   #ticker: NodeJS.Timeout | undefined
+  #secretsCheckedMs = Number.NEGATIVE_INFINITY
 
   /** Throws RangeError for an unusable secret or window. */
   constructor(options: WsNetworkOptions) {
@@ -136,6 +137,10 @@ export class WsNetwork implements Network {
     return [...this.#links.all()]
       .filter(({ state, isEncrypted }) => state === 'up' && !isEncrypted)
       .map(({ peerId }) => peerId)
+  }
+
+  withOtherSecret(): readonly string[] {
+    return [...this.#named].filter(([, dialler]) => dialler.hasOtherSecret).map(([id]) => id)
   }
 
   isCrowded(peerId: string): boolean {
@@ -232,6 +237,15 @@ export class WsNetwork implements Network {
     const who = proven === undefined ? {} : { peer: proven.nodeId, name: proven.name }
     this.#quiet.warn('peer-refused', reason, { reason, text, remote, ...who })
     this.#tellRefused(reason, text, proven)
+    if (reason === 'bad-proof') this.#checkSecrets()
+  }
+
+  /** A caller without the secret can claim any name. Dialling the missing members shows whether it is one of them. */
+  #checkSecrets(): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#secretsCheckedMs < this.#timing.backoffMostMs) return
+    this.#secretsCheckedMs = nowMs
+    for (const dialler of this.#named.values()) if (!dialler.hasOtherSecret) dialler.dialNow()
   }
 
   #dialler(address: string, expected?: NamedPeer): Dialler {

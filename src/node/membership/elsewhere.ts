@@ -28,7 +28,7 @@ export class Elsewhere {
     if (isStray({ state, self, hearsOthers, wallMs: this.#clock.wallMs() }))
       return `${known}, but this node has begun or joined another one on an empty disk`
     const isNew = this.warning === undefined
-    this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Stop the members of the one that is wrong, and start them on empty directories with --join`
+    this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`
     this.#heardMs = this.#clock.monotonicMs()
     if (isNew) this.#log.error('known-elsewhere', { reason: this.#warning })
     return undefined
@@ -42,5 +42,5 @@ export class Elsewhere {
 
 /** Of a node that has taken keys in the cluster that it gives up: what they are worth only people know. */
 export function whatToDo(mistake: string, through: string): string {
-  return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again. Or start it with --new-cluster if what it holds is what is wanted.`
+  return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

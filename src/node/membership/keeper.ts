@@ -1,5 +1,6 @@
 /** Performs what membership asks for: writes its state before it is adopted, tells peers, keeps the connections that it calls for. */
 
+import { isCoreName, machineName } from '../../core-names.js'
 import { limits } from '../../limits.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
@@ -16,6 +17,7 @@ import type { MemberFacts } from '../../protocol/membership/state.js'
 import { type ClusterState, presentMembers, removed } from '../../protocol/membership/state.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
 import { FIRST, SPEAKS, type Speaks, WIRE_OF_NEWS } from '../../wire/versions.js'
+import type { RefusedNode } from '../cluster-view.js'
 import type { StartFailure } from '../options.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
@@ -100,6 +102,19 @@ export class Keeper implements Service {
 
   get holdsWrites(): boolean {
     return this.#sponsor.holdsWrites
+  }
+
+  /** Nodes that this one does not talk to, and why. */
+  get refusedNodes(): readonly RefusedNode[] {
+    const { membership, network } = this.#parts
+    const ids = new Set(network.withOtherSecret?.())
+    const withOtherSecret = membership.state.facts
+      .filter(({ id, name }) => ids.has(id) && !isCoreName(name))
+      .map(({ id, name, peerAddress }) => {
+        const reason = `${machineName(membership.own.name)} refuses ${name}: their secrets differ`
+        return { id, name, peerAddress, build: '', why: 'other-secret', reason } as const
+      })
+    return [...withOtherSecret, ...this.versions.refusedNodes]
   }
 
   /** Opens the connections that the adopted state calls for; a member alone needs nobody to confirm who it is. */

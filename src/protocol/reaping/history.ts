@@ -32,6 +32,17 @@ export interface HistoryMark {
   readonly rounds: number
 }
 
+/** Names a member's run: from a start, or a reopening of its storage, to the next. Its history has no gap within a run. */
+export function runOf({
+  session,
+  incarnation,
+}: {
+  readonly session: string
+  readonly incarnation: string
+}): string {
+  return `${session}${incarnation}`
+}
+
 export class ReapHistory {
   /** 16 hex digits, never used for another one. */
   readonly name: string
