@@ -1,13 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCoreName } from '../core-names.js'
+import { clocks } from '../findings/agreement.js'
 import { count } from '../findings/amounts.js'
+import { Arrivals, type Arrived } from '../findings/arrivals.js'
 import { machinesOf } from '../findings/cores.js'
 import { type Move, moveLines } from '../findings/move.js'
 import { named, sharedAddresses } from '../findings/names.js'
-import { ask } from './ask.js'
+import { bytesAwaited } from './arrivals.js'
+import { ask, Fault } from './ask.js'
+import { lookBy } from './doctor/look.js'
 import { json } from './refusal.js'
 import type { Invocation } from './resolve.js'
 import { CLEAR, jsonText, oneLine, personReads, print, printLine, table } from './terminal.js'
+import { Ways } from './ways.js'
 
 type Settings = Invocation['settings']
 
@@ -51,6 +56,10 @@ interface Ring {
 }
 
 const WATCH_MS = 2_000
+/** Other members get this long to tell their time. */
+const CLOCK_MS = 500
+/** The pace of a move is measured over two such pauses. */
+const PACE_MS = 750
 
 /** `rotunda status`: the members as one node sees them. */
 export async function status({ settings }: Invocation): Promise<number> {
@@ -86,7 +95,42 @@ async function statusNow({
   // Whoever has several must see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
-  return which + statusText(cluster, copiesOwned(json<Ring>(answers[1], url, ['members', 'partitions'])))
+  const owned = copiesOwned(json<Ring>(answers[1], url, ['members', 'partitions']))
+  const [arrived, wrongClocks] = await Promise.all([
+    measureMove(url, cluster, timeoutMs).catch(ignoreFault),
+    clockLines(url, cluster).catch(ignoreFault),
+  ])
+  return which + statusText(cluster, owned, arrived, wrongClocks ?? [])
+}
+
+/** The table is worth showing without the lines that take further requests. */
+function ignoreFault(error: unknown): undefined {
+  if (!(error instanceof Fault)) throw error
+  return undefined
+}
+
+/** Large partitions all arrive at the very end, so the pace is measured in bytes. */
+async function measureMove(
+  url: URL,
+  first: Cluster,
+  timeoutMs: number | undefined,
+): Promise<Arrived | undefined> {
+  const [arrivals, ways] = [new Arrivals(), new Ways(url)]
+  const look = async (cluster: Cluster) => arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
+  await look(first)
+  for (let pauses = 0; pauses < 2 && arrivals.arrived !== undefined; pauses++) {
+    await sleep(PACE_MS)
+    await look(
+      json<Cluster>(await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }), url, ['members']),
+    )
+  }
+  return arrivals.arrived
+}
+
+async function clockLines(url: URL, { condition }: Cluster): Promise<string[]> {
+  if (condition == null) return []
+  const look = await lookBy(url, CLOCK_MS)
+  return typeof look === 'string' ? [] : clocks(look).map(({ problem }) => problem)
 }
 
 /** For each member's id the number of partitions that it holds a copy of. */
@@ -96,7 +140,12 @@ function copiesOwned({ members, partitions }: Ring): Map<string, number> {
   return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
-function statusText(cluster: Cluster, owned: ReadonlyMap<string, number>): string {
+function statusText(
+  cluster: Cluster,
+  owned: ReadonlyMap<string, number>,
+  arrived: Arrived | undefined,
+  wrongClocks: readonly string[],
+): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
   const machines = machinesOf(members)
@@ -117,7 +166,7 @@ function statusText(cluster: Cluster, owned: ReadonlyMap<string, number>): strin
   const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
   const work = [
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
-    ...(cluster.move == null ? [] : moveLines(cluster.move)),
+    ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
     // A node of an earlier build says nothing of them.
     reapingStoppedBy?.length > 0 &&
@@ -134,6 +183,7 @@ function statusText(cluster: Cluster, owned: ReadonlyMap<string, number>): strin
         `${named(names)} tell clients the same address, ${address}: give each its own with --advertise`,
     ),
     ...refused,
+    ...wrongClocks,
     ...(cluster.condition?.exposure ?? []).map((sentence) => `unsafe: ${sentence}`),
     '',
     table(

@@ -1,10 +1,11 @@
 /** What members should have in common, and what each should have alone: clocks, builds, addresses. */
 
+import { machineName } from '../core-names.js'
 import { machinesOf } from './cores.js'
 import { type Check, ofEach } from './finding.js'
 import { named, sharedAddresses } from './names.js'
 
-/** Requests and repairs do not go by clocks; logs, `writtenAt` and certificates do. */
+/** Requests and repairs do not go by clocks; expiry, logs, `writtenAt` and certificates do. */
 const APART_MS = 1_000
 
 /** Against the clock in the middle, so that one that is wrong is named, and not those that are right. */
@@ -14,7 +15,11 @@ export const clocks: Check = ({ members }) => {
     const [surest] = clocks.toSorted((one, other) => one.uncertainMs - other.uncertainMs)
     return surest === undefined ? [] : [{ name: machine[0].name, ...surest }]
   })
-  const middle = known.toSorted((one, other) => one.aheadMs - other.aheadMs)[(known.length - 1) >> 1]
+  const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
+  // Of two in the middle, the one that is nearer to the clock of the machine that asks.
+  const [middle] = sorted
+    .slice((known.length - 1) >> 1, (known.length >> 1) + 1)
+    .sort((one, other) => Math.abs(one.aheadMs) - Math.abs(other.aheadMs))
   if (middle === undefined) return []
   return known.flatMap(({ name, aheadMs, uncertainMs }) => {
     const apartMs = aheadMs - middle.aheadMs
@@ -24,7 +29,7 @@ export const clocks: Check = ({ members }) => {
     return {
       urgency: 'soon',
       members: [name, middle.name],
-      problem: `${name}'s clock is ${inSeconds(Math.abs(apartMs))} s ${way} ${middle.name}'s, give or take ${inSeconds(unsureMs)} s`,
+      problem: `${name}'s clock is ${inSeconds(Math.abs(apartMs))} s ${way} ${middle.name}'s, give or take ${inSeconds(unsureMs)} s: values with a TTL end ${apartMs > 0 ? 'early' : 'late'} there`,
       remedy: 'Let both machines keep time by NTP: timedatectl set-ntp true',
     }
   })
@@ -84,7 +89,7 @@ export const namesakes: Check = ({ members }) => {
     urgency: 'soon',
     members: [name],
     problem: `Two members are named ${name}, one of them at ${address}`,
-    remedy: `Let that one leave, and start it again with another --name and an empty directory: rotunda leave ${id}`,
+    remedy: `Let that one leave, and when it has stopped by itself, start it with another --name and an empty directory: rotunda leave ${id}`,
   }))
 }
 
@@ -99,12 +104,32 @@ export const clusters = ofEach(({ name }, { knownElsewhere }) => {
   }
 })
 
+/** Each refused member once. */
+export const secrets: Check = ({ members }) => {
+  const refusals = members.flatMap(({ name, report }) =>
+    (report?.refused ?? [])
+      .filter(({ why }) => why === 'other-secret')
+      .map((one) => ({ ...one, by: machineName(name) })),
+  )
+  return members.flatMap(({ id, name }) => {
+    const refusal = refusals.find((one) => one.id === id)
+    if (refusal === undefined) return []
+    return {
+      urgency: 'now',
+      members: [name, refusal.by],
+      problem: refusal.reason,
+      remedy:
+        'Both are running. Restart the one whose secret was changed with the secret file of the other members: docs/operations.md#the-secret',
+    }
+  })
+}
+
 /** Several members may have refused the same node. */
 export const strangers: Check = ({ members }) => {
   const refused = new Map<string, { member: string; reason: string }>()
   for (const { name, report } of members)
-    for (const { id, reason } of report?.refused ?? [])
-      if (!refused.has(id)) refused.set(id, { member: name, reason })
+    for (const { id, why, reason } of report?.refused ?? [])
+      if (why !== 'other-secret' && !refused.has(id)) refused.set(id, { member: name, reason })
   return [...refused.values()].map(({ member, reason }) => ({
     urgency: 'soon',
     members: [member],

@@ -12,6 +12,20 @@ export interface Arrived {
   readonly leftSeconds: number | undefined
 }
 
+/** What a member says of a move. Earlier builds say nothing of bytes. */
+export type MovedBytes =
+  | { readonly bytesMoving?: number | null; readonly bytesArrived?: number }
+  | null
+  | undefined
+
+/** Undefined: no member can tell. A joining node does not know the size of its share, so another member's estimate is used. */
+export function bytesToArrive(own: MovedBytes, others: readonly MovedBytes[]): number | undefined {
+  const moves = [own, ...others]
+  const total = moves.find((move) => move?.bytesMoving != null)?.bytesMoving
+  if (own == null || total == null) return undefined
+  return Math.max(0, total - moves.reduce((sum, move) => sum + (move?.bytesArrived ?? 0), 0))
+}
+
 export class Arrivals {
   /** As it was reckoned when it was looked at first, or later when more came to it. */
   #total = 0

@@ -1,16 +1,17 @@
 /** All that `rotunda doctor` and the page look at. Of findings that are equally urgent the first one's check goes first. */
-import { addresses, builds, clocks, clusters, links, namesakes, strangers } from './agreement.js'
+import { addresses, builds, clocks, clusters, links, namesakes, secrets, strangers } from './agreement.js'
 import { certificates, clientAuthorities } from './certificates.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
 import type { Look } from './look.js'
 import { exposure, memory, openFiles, processor } from './machines.js'
-import { away, cutOff, notCome, unableToServe, unknown } from './presence.js'
+import { named } from './names.js'
+import { away, cutOff, missingMembers, network, notCome, unableToServe, unknown } from './presence.js'
 import { disk, room } from './storage.js'
 import { comparisons, deletes, hints } from './upkeep.js'
 
 /** By what they look at, in the words of the line that says that all is well. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
-  members: [unableToServe, clusters, away, cutOff, notCome, unknown],
+  members: [network, secrets, unableToServe, clusters, away, cutOff, notCome, unknown],
   disks: [room, disk],
   memory: [memory],
   'processor cores': [processor],
@@ -28,9 +29,32 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
 
 export const LOOKED_AT = Object.keys(CHECKS)
 
+/** Checks whose remedies may stop a member. While others are missing, that can cost the quorum or the last copy within reach. */
+const STOPPING = new Set([
+  clusters,
+  unknown,
+  disk,
+  memory,
+  processor,
+  openFiles,
+  exposure,
+  links,
+  addresses,
+  namesakes,
+  builds,
+])
+
 /** The most urgent first. */
 export function findingsOf(look: Look): readonly Finding[] {
-  const all = Object.values(CHECKS).flatMap((checks) => checks.flatMap((check) => check(look)))
+  const missing = missingMembers(look).map(({ name }) => name)
+  const caution = `but stop no member while ${named(missing)} ${missing.length === 1 ? 'is' : 'are'} away`
+  const all = Object.values(CHECKS)
+    .flat()
+    .flatMap((check) => {
+      const found = check(look)
+      if (missing.length === 0 || !STOPPING.has(check)) return found
+      return found.map((finding) => ({ ...finding, remedy: `${finding.remedy} (${caution})` }))
+    })
   return URGENCIES.flatMap((urgency) => all.filter((finding) => finding.urgency === urgency))
 }
 

@@ -58,6 +58,13 @@ export interface Condition {
   readonly busyPercent?: number | null
 }
 
+/** A node that a member does not talk to. */
+export interface Refused {
+  readonly id: string
+  readonly why?: string
+  readonly reason: string
+}
+
 /** GET /v1/cluster, as far as it matters here. */
 export interface Cluster {
   readonly self: string
@@ -65,7 +72,7 @@ export interface Cluster {
   readonly pendingHints: number
   readonly tombstones: number
   readonly reapingStoppedBy?: readonly { readonly name: string; readonly reason: string }[]
-  readonly refused?: readonly { readonly id: string; readonly reason: string }[]
+  readonly refused?: readonly Refused[]
   readonly waitsFor?: string | null
   /** Builds that do not say how they are have none. */
   readonly condition?: Condition | null
@@ -78,7 +85,7 @@ export interface Report {
   readonly pendingHints: number
   readonly tombstones: number
   readonly reapingStoppedBy: readonly { readonly name: string; readonly reason: string }[]
-  readonly refused: readonly { readonly id: string; readonly reason: string }[]
+  readonly refused: readonly Refused[]
   readonly condition: Condition | undefined
   /** Its wall clock less the one here, and by how much that may be wrong: it was read at some moment between question and answer. */
   readonly clock: { readonly aheadMs: number; readonly uncertainMs: number } | undefined

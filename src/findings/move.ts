@@ -1,5 +1,4 @@
 /** What people are told of partitions on their way to other owners. */
-import { machineName } from '../core-names.js'
 import { bytesText, count, duration } from './amounts.js'
 import type { Arrived } from './arrivals.js'
 
@@ -37,7 +36,7 @@ function pace({ perSecond, leftSeconds }: Move, arrived: Arrived | undefined): s
   if (arrived?.leftSeconds !== undefined)
     return `; ${bytesText(arrived.perSecond)} a second, some ${duration(arrived.leftSeconds)} left`
   if (perSecond === null) return ''
-  if (leftSeconds === null) return '; none has arrived as a whole lately'
+  if (leftSeconds === null) return '; time left unknown'
   return `; ${perSecond.toFixed(1)} a second, some ${duration(leftSeconds)} left`
 }
 
@@ -53,10 +52,8 @@ function standstill({ waitsFor }: Move): string[] {
   const away = waitsFor.filter(({ isThere }) => !isThere)
   const lines = away.slice(0, NAMED).map(({ name, task, partitions }) => {
     const what = `${count(partitions, 'partition')} wait${partitions === 1 ? 's' : ''} for ${name}, which cannot be reached`
-    const member = machineName(name)
-    return task === 'receive'
-      ? `${what}: start it; or take it out with "rotunda remove ${member}"`
-      : `${what} and has to transfer them: start it; if it is dead, "rotunda remove ${member}" or replace it`
+    // Only the doctor sees enough of the cluster to speak of a removal.
+    return `${what}${task === 'receive' ? '' : ' and has to transfer them'}: "rotunda doctor" says what to do`
   })
   return away.length > NAMED ? [...lines, `… and for ${away.length - NAMED} more`] : lines
 }

@@ -8,20 +8,63 @@ import { takesNames } from './look.js'
 import { named } from './names.js'
 
 /** It serves no requests for want of others. What its own storage lacks is told by other checks. */
-export const unableToServe: Check = ({ members }) =>
-  members.flatMap(({ name, report }) => {
+export const unableToServe: Check = (look) =>
+  look.members.flatMap(({ name, report }) => {
     const { reasons = [], storage } = report?.condition ?? {}
     if (reasons.length === 0 || storage?.state !== 'open' || storage.stalledSeconds > 0) return []
+    const missing = missingMembers(look)
+    const isOfSecrets = missing.length > 0 && missing.every((member) => isRefused(look, member))
     return {
       urgency: 'now',
       members: [name],
       problem: `${name} cannot serve requests: ${reasons.join('; ')}`,
-      remedy: 'Start members that are away, or repair the network between the peer ports (--peer-listen)',
+      remedy: isOfSecrets
+        ? 'It serves again when the secrets are the same'
+        : 'Check the network between the peer ports (--peer-listen), and start members that do not run',
     }
   })
 
-export const away: Check = (look) =>
-  look.members
+/** Members, not their further processes, that no answering member reaches. */
+export function missingMembers(look: Look): readonly Seen[] {
+  return look.members.filter(
+    (member) => member.address !== '' && !isCoreName(member.name) && !isReached(look, member),
+  )
+}
+
+/** The missing members may be the other side of a network partition: there are several, or the rest is no majority. */
+function mayBeSplit(look: Look): boolean {
+  const missing = missingMembers(look).length
+  const machines = look.members.filter(({ name }) => !isCoreName(name))
+  const reached = machines.filter((member) => isReached(look, member)).length
+  return missing > 1 || (missing === 1 && 2 * reached <= machines.length)
+}
+
+/** It runs, and another check says why members do not talk to it. */
+function isRefused({ members }: Look, { id }: Member): boolean {
+  return members.some(({ report }) =>
+    report?.refused.some((one) => one.id === id && one.why === 'other-secret'),
+  )
+}
+
+export const network: Check = (look) => {
+  const missing = missingMembers(look).filter((member) => !isRefused(look, member))
+  const [first] = missing
+  if (first === undefined || !mayBeSplit(look)) return []
+  const names = missing.map(({ name }) => name)
+  return [
+    {
+      urgency: 'now',
+      members: names,
+      problem: `The network may be split: ${look.asked} cannot reach ${named(names)}, which may still be serving clients`,
+      remedy: `Check the network between the peer ports first (docs/troubleshooting.md#several-members-are-away), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
+    },
+  ]
+}
+
+export const away: Check = (look) => {
+  const isSplit = mayBeSplit(look)
+  return look.members
+    .filter((member) => !isRefused(look, member))
     .filter((member) => member.address !== '' && !isReached(look, member) && !isAwayAsAWhole(look, member))
     .map((member) => {
       const { name } = member
@@ -35,20 +78,27 @@ export const away: Check = (look) =>
           remedy:
             'Look at its machine: the process or the machine is frozen, or the network lets nothing through',
         }
+      if (isSplit && !isCoreName(name))
+        return {
+          ...found,
+          problem: `${name} has been away ${since}`,
+          remedy: 'Does its process run? If not, start it again by the same command, on the same directory',
+        }
       if (look.members.some((other) => other.name === name && isReached(look, other)))
         return {
           ...found,
           problem: `${name} is a member twice, and as one of them it has been away ${since}`,
-          remedy: `If both are the same machine, or the other one is gone for good: rotunda remove ${member.id}`,
+          remedy: `Are both the same machine, or is the other one gone for good? Only then: rotunda remove ${member.id}`,
         }
       if (isCoreName(name))
         return { ...found, problem: `${name} has been away ${since}`, remedy: startedBy(name) }
       return {
         ...found,
         problem: `${name} has been away ${since}`,
-        remedy: `Start it again by the same command; if its machine is gone for good: rotunda replace ${name} NEW, or rotunda remove ${name}`,
+        remedy: `Start it again by the same command; if it runs, check the network. Is its machine gone for good? Only then: rotunda replace ${name} NEW, or rotunda remove ${name}`,
       }
     })
+}
 
 /** A process of a member whose first process is away, too: that is told of the member. */
 function isAwayAsAWhole(look: Look, { name }: Member): boolean {
@@ -94,7 +144,7 @@ export const notCome: Check = ({ members }) =>
       return {
         ...found,
         problem: `${name} is to replace a dead member, and has not joined yet`,
-        remedy: `Start it on an empty directory: rotunda start --name ${name} --join HOST:PORT`,
+        remedy: `If it does not run yet, start it on an empty directory: rotunda start --name ${name} --join HOST:PORT`,
       }
     })
 

@@ -9,7 +9,8 @@ const DAY_SECONDS = 24 * 3_600
 export const room = ofEachMachine(({ name }, { storage }) => {
   const { freeBytes, floorBytes } = storage
   if (freeBytes === null) return false
-  const remedy = 'Make room on its disk or enlarge it; with --engine memory give it more memory'
+  const remedy =
+    'Make room on its disk or enlarge it, but delete no file of its database; with --engine memory give it more memory'
   if (isFull(storage))
     return {
       urgency: 'now',
@@ -65,7 +66,7 @@ export const disk = ofEachMachine(({ name, incomplete }, { storage }) => {
       urgency: 'now',
       problem: `${name} has a damaged table: it lists nothing, and is not compared with the others`,
       remedy:
-        'Start members that are away: table repair goes on then; if it does not: docs/operations.md#a-lost-disk',
+        'Start members that are away: table repair goes on then; only if it does not with all members up: docs/operations.md#a-lost-disk',
     }
   if (incomplete)
     return {

@@ -12,7 +12,8 @@ const hintsNearLimit = ofEach(({ name }, { hints: { bytes, limitBytes } }) => {
     bytes > limitBytes / 2 && {
       urgency: 'soon',
       problem: `${name} keeps ${bytesText(bytes)} of hints for others, and no more than ${bytesText(limitBytes)}`,
-      remedy: 'Start the members that are away, or take them out: rotunda remove NAME',
+      remedy:
+        'Bring back the members that are away, and keep its directory: hints may be the only copies of writes',
     }
   )
 })

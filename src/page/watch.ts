@@ -3,7 +3,7 @@
  * of themselves. While nobody sees the page it asks for nothing.
  */
 
-import { Arrivals, type Arrived } from '../findings/arrivals.js'
+import { Arrivals, type Arrived, bytesToArrive } from '../findings/arrivals.js'
 import { findingsOf, notBegun } from '../findings/checks.js'
 import { coresOf } from '../findings/cores.js'
 import type { Finding } from '../findings/finding.js'
@@ -171,12 +171,8 @@ export class Watch {
   /** Only a new owner knows what it has. */
   #arrived({ move }: Cluster): Arrived | undefined {
     if (move == null) this.#arrivals = new Arrivals()
-    if (move?.bytesMoving == null) return undefined
-    const others = [...this.#views.values()].map(
-      ({ cluster }) => (cluster as Cluster).move?.bytesArrived ?? 0,
-    )
-    const arrived = others.reduce((sum, bytes) => sum + bytes, move.bytesArrived ?? 0)
-    this.#arrivals.look(performance.now(), Math.max(0, move.bytesMoving - arrived))
+    const others = [...this.#views.values()].map(({ cluster }) => (cluster as Cluster).move)
+    this.#arrivals.look(performance.now(), bytesToArrive(move, others))
     return this.#arrivals.arrived
   }
 

@@ -202,11 +202,12 @@ test('clocks: told when they are apart for more than a second and what the way m
     well(name, {}, { clock: { aheadMs, uncertainMs } })
   t.deepEqual(clocks(look(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
   t.deepEqual(problems(clocks(look(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
-    "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s",
+    "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL end early there",
   ])
   t.deepEqual(problems(clocks(look(at('n1', 70_000, 5), at('n2', 64_000, 5), at('n3', 70_000, 5)))), [
-    "n2's clock is 6.00 s behind n1's, give or take 0.01 s",
+    "n2's clock is 6.00 s behind n1's, give or take 0.01 s: values with a TTL end late there",
   ])
+  t.like(clocks(look(at('n1', -9_000, 5), at('n2', 0, 5))), [{ members: ['n1', 'n2'] }])
   t.deepEqual(clocks(look(at('n1', 5_000, 5))), [])
   t.deepEqual(clocks(look({ ...member('n1'), report: undefined })), [])
 })
@@ -368,5 +369,48 @@ test('what the processes of a member share is told once, of the member', (t) => 
     well('n2'),
     well('n3'),
   )
-  t.deepEqual(problems(clocks(hurried)), ["n1's clock is 5.00 s ahead of n3's, give or take 0.01 s"])
+  t.deepEqual(problems(clocks(hurried)), [
+    "n1's clock is 5.00 s ahead of n3's, give or take 0.01 s: values with a TTL end early there",
+  ])
+})
+
+/** The members in `here` reach each other, and none of `gone`. */
+function without(
+  here: readonly string[],
+  gone: readonly string[],
+  condition: Partial<Condition> = {},
+  more: Partial<Report> = {},
+): Look {
+  const misses = gone.map((name) => ({ ...member(name, { liveness: 'down' }), report: undefined }))
+  const [asked, ...others] = here.map((name) => well(name, condition, { misses, ...more }))
+  return look(asked!, ...others, ...misses)
+}
+
+test('with several members or half of them away, the network comes first and no finding suggests removal', (t) => {
+  const troubled = { reasons: ['too few'], hints: { bytes: 3 * GB, limitBytes: 4 * GB, stillSeconds: 0 } }
+  for (const [here, gone] of [
+    ['a', 'bc'],
+    ['ab', 'cde'],
+    ['abc', 'de'],
+    ['a', 'b'],
+  ] as const) {
+    const found = findingsOf(without([...here], [...gone], troubled))
+    t.regex(found[0]!.problem, /^The network may be split/)
+    t.deepEqual(found[0]!.members, [...gone])
+    t.notRegex(JSON.stringify(found), /remove|replace/)
+  }
+  const [one, ...others] = findingsOf(without(['n1', 'n2'], ['n3']))
+  t.regex(one!.remedy, /gone for good\? Only then: .*rotunda remove n3$/)
+  t.deepEqual(others, [])
+})
+
+test('advice to restart a member says to wait while another one is away', (t) => {
+  const few = { means: { ...MEANS, openFilesLimit: 256 } }
+  t.regex(findingsOf(without(['n1', 'n2'], ['n3'], few)).at(-1)!.remedy, /stop no member while n3 is away/)
+  t.notRegex(findingsOf(without(['n1', 'n2'], [], few)).at(-1)!.remedy, /stop no member/)
+})
+
+test('a member with another secret is told once, and not as away', (t) => {
+  const refused = [{ id: 'id-n3', why: 'other-secret', reason: 'n1 refuses n3: their secrets differ' }]
+  t.deepEqual(problems(findingsOf(without(['n1', 'n2'], ['n3'], {}, { refused }))), [refused[0]!.reason])
 })
