@@ -253,6 +253,8 @@ export class Exchange implements Turn {
     if (this.isSameSiteOnly) headers.push('Cross-Origin-Resource-Policy', 'same-site')
     const unread = this.broken ? undefined : request.unread
     if (this.broken || (unread !== undefined && !this.#takesRest())) response.shouldKeepAlive = false
+    // Tells clients that a node has answered, and not a gateway in front of it.
+    headers.push('Rotunda-Api', '1')
     response.writeHead(status, headers)
     this.answered = true
     this.#turns?.answered(this.isRead)

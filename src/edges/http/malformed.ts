@@ -62,6 +62,7 @@ export function rawAnswer({ code, message }: Refusal, requestId: string, wallMs:
     'Content-Type: application/json',
     'Cache-Control: no-store',
     'X-Content-Type-Options: nosniff',
+    'Rotunda-Api: 1',
     `Rotunda-Request-Id: ${requestId}`,
     `Content-Length: ${Buffer.byteLength(body)}`,
     'Connection: close',

@@ -20,6 +20,8 @@ import { topologyOf, topologySign } from './topology.js'
 const WITHHELD = 'withheld'
 const LOOK_MS = 1_000
 const GOING_AWAY = 1001
+/** Part of the protocol: clients tell a node's 1001 from a proxy's by these words. */
+const STOPPING = 'this node is stopping'
 
 /** What ws itself closes with, by its code; it gives no reason. */
 const REASONS: Readonly<Record<number, string>> = {
@@ -83,7 +85,7 @@ export class ClientSockets {
 
   /** Answers what was begun and closes all; after `graceMs` they are cut. */
   async close(graceMs: number): Promise<void> {
-    for (const connection of this.#connections) connection.end(GOING_AWAY, 'this node is stopping')
+    for (const connection of this.#connections) connection.end(GOING_AWAY, STOPPING)
     const cut = setTimeout(() => {
       for (const connection of this.#connections) connection.cut()
     }, graceMs)
@@ -131,7 +133,7 @@ export class ClientSockets {
         for (const wake of this.#whenOneGoes.splice(0)) wake()
       })
       connection.push(this.#hello(format.protocol, caller))
-      if (this.#edge.closing) connection.end(GOING_AWAY, 'this node is stopping')
+      if (this.#edge.closing) connection.end(GOING_AWAY, STOPPING)
       this.#lookEverySecond()
     })
   }

@@ -9,6 +9,7 @@ import { type Cleared, clearStep } from '../clear.js'
 import type { Edge } from '../edge.js'
 import { expiresAt, expiryOf, lastEndMs, touchRequest } from '../expiry.js'
 import { auditedName } from '../http/audited.js'
+import { digestText } from '../http/etag.js'
 import { asText } from '../http/header-text.js'
 import type { Operation } from '../http/http-measurements.js'
 import { afterCursor, cursorAt } from '../http/listing.js'
@@ -276,7 +277,8 @@ function shown(
   const context = edge.tokens.seal('context', bucket, key, fastest, seen)
   if (live.length === 0) return { status: 'missing', context }
   const status = live.length === 1 ? 'value' : 'siblings'
-  return showsValues ? { status, context, versions: live.map(versionOf) } : { status, context }
+  const etag = digestText(object)
+  return showsValues ? { status, context, etag, versions: live.map(versionOf) } : { status, context, etag }
 }
 
 function versionOf(sibling: Sibling): Record<string, unknown> {
