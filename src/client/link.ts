@@ -3,6 +3,7 @@ import { MsgpackReader, MsgpackWriter } from '../msgpack.js'
 import { AnswerTimes } from './answer-times.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Target } from './target.js'
+import { answerTimer } from './waiting.js'
 
 /** The server's greeting. */
 export interface Hello {
@@ -26,6 +27,8 @@ export interface LinkEvents {
   closed(link: Link, reason: string): void
   /** It has room again, or has answered. */
   stirred(): void
+  /** It is late in answering a probe. */
+  stalled(): void
   /** What the server says without being asked. */
   told(link: Link, message: Reply & { readonly op: string }): void
 }
@@ -44,6 +47,13 @@ const UNSENT_BYTES = 4 * 1024 * 1024
 /** About what a request takes beside its value. */
 const AROUND_VALUE_BYTES = 2_048
 const GOING_AWAY = 1001
+/** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
+const NODE_STOPS = 'this node is stopping'
+/** An idle link is probed this often: a NAT may forget a connection after a minute. */
+const KEEP_ALIVE_MS = 20_000
+/** A second connection is raced after this share of a call's time, and no later than that. */
+const RACE_SHARE = 0.1
+const RACE_AT_MOST_MS = 500
 const LONGEST_OPENING_MS = 5_000
 /**
  * A node that leaves a probe unanswered for this share of a call's time, and no longer than that, is given up, and with it whatever waits for it. No sooner, where there is time: one that stood
@@ -66,7 +76,10 @@ export class Link implements Target {
   /** About what the queue and its values take. */
   #queuedBytes = 0
   #flushIsDue = false
-  #wasOpen = false
+  #keepAlive: Timer | undefined
+  #isRetired = false
+  #missedProbe = false
+  wasOpen = false
   #ids = 0
   #reason = ''
   hello: Hello | undefined
@@ -100,9 +113,20 @@ export class Link implements Target {
     return this.#doubt !== undefined
   }
 
+  get isUsable(): boolean {
+    return this.state === 'open' && !this.isDoubted && !this.#isRetired
+  }
+
+  /** It is slow to open or to answer a probe: another connection to its address may do better. */
+  get isStalled(): boolean {
+    if (this.state !== 'opening') return this.#missedProbe
+    const raceMs = Math.min(this.#timeoutMs * RACE_SHARE, RACE_AT_MOST_MS)
+    return this.#platform.monotonicMs() - this.lastHeardMs >= raceMs
+  }
+
   get hasRoom(): boolean {
     return (
-      this.state === 'open' &&
+      this.isUsable &&
       this.#pending.size < this.hello!.maxInFlight &&
       this.#socket.unsentBytes + this.#queuedBytes < UNSENT_BYTES
     )
@@ -135,6 +159,27 @@ export class Link implements Target {
     this.#doubtFor(SILENT_LOOKS)
   }
 
+  /** True if the keep-alive is overdue: the process was frozen, and the connection may be gone. */
+  isStale(nowMs: number): boolean {
+    return nowMs - this.lastHeardMs >= KEEP_ALIVE_MS
+  }
+
+  #keepAliveLater(): void {
+    const dueMs = this.lastHeardMs + KEEP_ALIVE_MS - this.#platform.monotonicMs()
+    const look = (): void => {
+      if (this.state === 'open' && this.isStale(this.#platform.monotonicMs())) this.probe()
+      this.#keepAliveLater()
+    }
+    this.#keepAlive?.cancel()
+    this.#keepAlive = this.#platform.later(dueMs > 0 ? dueMs : KEEP_ALIVE_MS, look, true)
+  }
+
+  /** Another connection has taken its place. Writes that it carries must still be answered or given up as usual. */
+  retire(): void {
+    this.#isRetired = true
+    if (!this.wasOpen || this.#pending.size === 0) this.abandon('another connection has replaced it')
+  }
+
   /** A look for which this process itself came late counts half: what the node has said may lie unread. */
   #doubtFor(looks: number): void {
     const lookMs = Math.min(SILENT_AT_MOST_MS, this.#timeoutMs * SILENT_SHARE) / SILENT_LOOKS
@@ -142,6 +187,8 @@ export class Link implements Target {
     const look = (): void => {
       const isLate = this.#platform.monotonicMs() - dueMs > lookMs / 4
       const left = looks - (isLate ? 0.5 : 1)
+      if (!this.#missedProbe) this.#events.stalled()
+      this.#missedProbe = true
       if (left > 0) this.#doubtFor(left)
       else this.abandon('it has fallen silent')
     }
@@ -151,6 +198,7 @@ export class Link implements Target {
   #trust(): void {
     this.#doubt?.cancel()
     this.#doubt = undefined
+    this.#missedProbe = false
   }
 
   abandon(reason: string): void {
@@ -192,6 +240,7 @@ export class Link implements Target {
   }
 
   #received(message: Uint8Array): void {
+    if (this.state === 'closed') return
     this.#trust()
     this.lastHeardMs = this.#platform.monotonicMs()
     const reader = new MsgpackReader(message)
@@ -200,6 +249,7 @@ export class Link implements Target {
     } catch (error) {
       this.abandon(`it speaks no ${PROTOCOL}: ${(error as Error).message}`)
     }
+    if (this.#isRetired) this.retire()
     this.#events.stirred()
   }
 
@@ -249,22 +299,24 @@ export class Link implements Target {
 
   #openInTime(): Timer {
     const openMs = Math.min(this.#timeoutMs, LONGEST_OPENING_MS)
-    return this.#platform.later(openMs, () => this.abandon(`it did not answer within ${openMs} ms`), true)
+    return answerTimer(this.#platform, openMs, () => this.abandon(`it did not answer within ${openMs} ms`))
   }
 
   #opened(): void {
     if (this.state !== 'greeted') return
     this.#opening.cancel()
     this.state = 'open'
-    if (this.#wasOpen) this.#events.stirred()
+    if (this.wasOpen) this.#events.stirred()
     else this.#events.opened(this)
-    this.#wasOpen = true
+    this.wasOpen = true
+    this.#keepAliveLater()
   }
 
   #closed(code: number, said: string): void {
     if (this.state === 'closed') return
     this.state = 'closed'
     this.#opening.cancel()
+    this.#keepAlive?.cancel()
     this.#trust()
     const reason = this.#reason || said || `the connection was closed (${code})`
     const waiting = [...this.#pending.values()]
@@ -272,8 +324,9 @@ export class Link implements Target {
     this.#queue = []
     this.#events.closed(this, reason)
     // A node that goes away has answered whatever it had begun.
+    const isNodeStopping = code === GOING_AWAY && said === NODE_STOPS
     for (const { done, isSent } of waiting)
-      done({ status: 'lost', reason, mayHaveBegun: isSent && code !== GOING_AWAY })
+      done({ status: 'lost', reason, mayHaveBegun: isSent && !isNodeStopping })
   }
 }
 

@@ -21,7 +21,8 @@ interface Place {
   readonly address: string
   /** The member that is to answer there; undefined: a URL that was given. */
   readonly member: string | undefined
-  link: Link | undefined
+  /** Several while connections race. */
+  links: Link[]
   failures: number
   notBeforeMs: number
   trouble: string
@@ -34,6 +35,10 @@ const LONGEST_PAUSE_MS = 5_000
 const ELSEWHERE_PAUSE_MS = 60_000
 /** Connections of one client. */
 const MOST_LINKS = 64
+/** Connections that may race to one address. */
+const MOST_RACING = 4
+/** Calls under way for each open link: what a node takes on one connection. */
+const CALLS_PER_LINK = 1_024
 const LOOK_MS = 50
 /** So long a node may take to hang up. */
 const CLOSE_MS = 1_000
@@ -78,6 +83,16 @@ export class Links implements Targets, LinkEvents {
     return [...this.#links].filter(({ state }) => state === 'open')
   }
 
+  get isReachable(): boolean {
+    return this.open.some((link) => link.isUsable)
+  }
+
+  get capacity(): number {
+    let open = 0
+    for (const { state } of this.#links) if (state === 'open') open++
+    return CALLS_PER_LINK * Math.max(1, open)
+  }
+
   /** Hangs up; resolves when all sockets have gone. */
   async close(): Promise<void> {
     this.#looking?.cancel()
@@ -94,10 +109,16 @@ export class Links implements Targets, LinkEvents {
   }
 
   choose({ fields, isWrite, tried }: Asked): Target | undefined {
-    const links = this.open.filter((link) => link.hasRoom)
+    const nowMs = this.#platform.monotonicMs()
+    const links: Link[] = []
+    for (const link of this.#links) {
+      if (!link.hasRoom) continue
+      if (link.isStale(nowMs)) link.probe()
+      else links.push(link)
+    }
     if (links.length < this.#places.length) this.#dialDue()
     if (links.length === 0) return undefined
-    const fresh = links.filter((link) => !link.isDoubted && !tried.includes(link))
+    const fresh = tried.length === 0 ? links : links.filter((link) => !tried.includes(link))
     const owners = this.#near(this.#ownersAmong(fresh, fields), isWrite)
     if (isWrite && owners.length > 0) return owners[0]
     return this.#leastBusy(owners.length > 0 ? owners : fresh.length > 0 ? this.#near(fresh, isWrite) : links)
@@ -127,6 +148,7 @@ export class Links implements Targets, LinkEvents {
     const place = this.#placeOf(link)
     if (place !== undefined) Object.assign(place, { failures: 0, trouble: '' })
     this.#options.tell({ type: 'connected', address: link.address, node: link.hello!.name })
+    for (const other of place?.links ?? []) if (other !== link) other.retire()
     this.#informant ??= this.#askTopology(link)
     this.stirred()
   }
@@ -135,12 +157,15 @@ export class Links implements Targets, LinkEvents {
     this.#links.delete(link)
     if (this.#links.size === 0) this.#whenClosed?.()
     const place = this.#placeOf(link)
-    if (place !== undefined) this.#rest(place, reason)
+    if (place !== undefined) place.links = place.links.filter((other) => other !== link)
+    const isReplaced = place?.links.some((other) => other.isUsable)
+    if (place !== undefined && !isReplaced) this.#rest(place, reason)
     if (this.#informant === link) {
       const [other] = this.open
       this.#informant = other && this.#askTopology(other)
     }
-    this.#options.tell({ type: 'disconnected', address: link.address, reason })
+    if (link.wasOpen || !isReplaced)
+      this.#options.tell({ type: 'disconnected', address: link.address, reason })
     this.stirred()
   }
 
@@ -148,7 +173,6 @@ export class Links implements Targets, LinkEvents {
   #rest(place: Place, trouble: string): void {
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** place.failures, LONGEST_PAUSE_MS)
     const untilMs = this.#platform.monotonicMs() + pauseMs * (0.5 + this.#platform.random())
-    place.link = undefined
     place.trouble = trouble
     place.failures++
     place.notBeforeMs = Math.max(place.notBeforeMs, untilMs)
@@ -160,6 +184,11 @@ export class Links implements Targets, LinkEvents {
       this.#waiting.delete(again)
       again()
     }
+  }
+
+  /** What took one connection (a NAT, a sleep) may have taken all. Probing them together costs one wait, not one each. */
+  stalled(): void {
+    for (const link of this.open) if (link.underWay === 0) link.probe()
   }
 
   told(_link: Link, message: Reply & { readonly op: string }): void {
@@ -184,7 +213,7 @@ export class Links implements Targets, LinkEvents {
       const isGone = place.member !== undefined && !present.has(`${place.member} ${place.address}`)
       if (!isGone) continue
       this.#places.splice(this.#places.indexOf(place), 1)
-      place.link?.close()
+      for (const link of place.links) link.close()
     }
     for (const member of message.members) {
       const url = this.#urlOf(member)
@@ -202,8 +231,10 @@ export class Links implements Targets, LinkEvents {
     return `${isSecure ? 'https' : 'http'}://${address.replace(/\/$/, '')}`
   }
 
-  /** A member that answers at a URL that was given needs no second link. */
-  #mayDial({ member }: Place): boolean {
+  /** A member that answers at a URL that was given needs no second link. Connections race only while none works. */
+  #mayDial({ member, links }: Place): boolean {
+    if (links.length > 0)
+      return links.length < MOST_RACING && links.every((link) => link.isStalled) && !this.isReachable
     if (member === undefined) return true
     return this.open.length < MOST_LINKS && !this.open.some(({ hello }) => hello?.node === member)
   }
@@ -212,14 +243,15 @@ export class Links implements Targets, LinkEvents {
   #dialDue(): void {
     const nowMs = this.#platform.monotonicMs()
     for (const place of this.#places) {
-      if (place.link !== undefined || nowMs < place.notBeforeMs || !this.#mayDial(place)) continue
-      place.link = new Link(this.#platform, place.address, this.#options.timeoutMs, this)
-      this.#links.add(place.link)
+      if (nowMs < place.notBeforeMs || !this.#mayDial(place)) continue
+      const link = new Link(this.#platform, place.address, this.#options.timeoutMs, this)
+      place.links.push(link)
+      this.#links.add(link)
     }
   }
 
   #placeOf(link: Link): Place | undefined {
-    return this.#places.find((place) => place.link === link)
+    return this.#places.find((place) => place.links.includes(link))
   }
 
   /** Links to owners of the key, in the order of its preference list; those that the cluster sees answering first. */
@@ -265,7 +297,7 @@ export class Links implements Targets, LinkEvents {
 }
 
 function placeOf(address: string, member: string | undefined): Place {
-  return { address, member, link: undefined, failures: 0, notBeforeMs: 0, trouble: '' }
+  return { address, member, links: [], failures: 0, notBeforeMs: 0, trouble: '' }
 }
 
 function isUp({ liveness }: Member): boolean {

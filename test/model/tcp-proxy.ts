@@ -9,6 +9,8 @@ export class TcpProxy {
   port = 0
   /** What arrives passes so much later. */
   delayMs = 0
+  /** So many of the next connections lead to a dead backend. */
+  deadEnds = 0
   /** Connections that came. */
   connections = 0
   /** Pieces that arrived, in both directions. */
@@ -35,6 +37,11 @@ export class TcpProxy {
     for (const socket of this.#sockets) socket.pause()
   }
 
+  /** Open connections pass nothing any more, as behind a NAT that has forgotten them. New ones work. */
+  forget(): void {
+    for (const socket of this.#sockets) socket.pause()
+  }
+
   thaw(): void {
     this.#isFrozen = false
     for (const socket of this.#sockets) socket.resume()
@@ -52,6 +59,7 @@ export class TcpProxy {
 
   #pass(near: Socket): void {
     this.connections++
+    const isDeadEnd = this.deadEnds-- > 0
     const far = connect(this.#target, '127.0.0.1')
     for (const [from, to] of [
       [near, far],
@@ -68,7 +76,7 @@ export class TcpProxy {
         this.#sockets.delete(from)
         to.destroy()
       })
-      if (this.#isFrozen) from.pause()
+      if (this.#isFrozen || isDeadEnd) from.pause()
     }
   }
 }
