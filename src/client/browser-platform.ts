@@ -3,6 +3,10 @@ import { joined } from './codecs.js'
 import type { Platform, PlatformSocket } from './platform.js'
 import { refusedSocket } from './refused-socket.js'
 
+// Taken now, so that fake timers in a program's tests neither hold calls up nor time them out.
+const { setTimeout, clearTimeout } = globalThis
+const monotonicMs = performance.now.bind(performance)
+
 function openSocket(url: string, protocol: string): PlatformSocket {
   try {
     return socketOf(new WebSocket(url, protocol))
@@ -39,6 +43,11 @@ export const browserPlatform: Platform = {
   },
   // A message comes after the microtasks of this turn, and is not slowed down in a page that nobody looks at.
   afterTurn(work) {
+    // jsdom and Cloudflare Workers have no channels.
+    if (typeof MessageChannel === 'undefined') {
+      void Promise.resolve().then(work)
+      return
+    }
     const { port1, port2 } = new MessageChannel()
     port1.addEventListener('message', () => {
       port1.close()
@@ -47,7 +56,8 @@ export const browserPlatform: Platform = {
     port1.start()
     port2.postMessage(undefined)
   },
-  monotonicMs: () => performance.now(),
+  monotonicMs,
+  isolatesRequests: 'WebSocketPair' in globalThis,
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
 }

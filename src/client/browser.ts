@@ -12,6 +12,6 @@ export function open(urls: string | readonly string[], options?: ClientOptions):
 }
 
 /** A client that has reached a node. Rejects by the deadline (`timeoutMs`), naming each address and why. */
-export function connect(urls: string | readonly string[], options?: ClientOptions): Promise<Client> {
-  return answering(open(urls, options))
+export async function connect(urls: string | readonly string[], options?: ClientOptions): Promise<Client> {
+  return await answering(open(urls, options))
 }

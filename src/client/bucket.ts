@@ -1,13 +1,16 @@
 /** Keys of one bucket, with values of one kind. */
+import { isPromise } from '../realms.js'
+import { badArgument, checkFields, checkOption, checkOptions } from './arguments.js'
 import { type ClearOptions, clearKeys, type EntriesOptions, entriesOf, forMany, type Many } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { CODECS, type Codec, type CodecName } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
+import type { Draft, KeyQueue } from './key-queue.js'
 import { listedKeys } from './keys.js'
 import type { Merge } from './merges.js'
 import { issueText, type Schema } from './schema.js'
-import type { Fields } from './target.js'
+import type { Fields, Reply } from './target.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'
 
@@ -50,12 +53,15 @@ export interface Present<Value> {
   readonly value: Value
   /** "I have seen this": a write that carries it replaces it. */
   readonly context: string
+  /** Equal in two reads if they show the same versions, which contexts are not. Nodes of earlier builds give it by HTTP only. */
+  readonly etag?: string
   /** When the value expires; absent if it never does. A merged value expires with the last of its versions. */
   readonly expiresAt?: Date
 }
 
 export interface Absent {
   readonly found: false
+  readonly etag?: undefined
   readonly expiresAt?: undefined
   readonly value?: undefined
   /** Null where nothing is known of the key; else it covers the deletion. */
@@ -66,6 +72,8 @@ export type Read<Value> = Present<Value> | Absent
 
 export interface Versions<Value> {
   readonly versions: readonly Version<Value>[]
+  /** As in the result of `get`. */
+  readonly etag?: string
   /** Covers them all; null where nothing is known of the key. */
   readonly context: string | null
 }
@@ -87,6 +95,26 @@ interface RawVersion {
 }
 
 type Key = string | Uint8Array
+
+/** Reads of one `getMany` that are under way at a time. */
+const READS_AT_ONCE = 1_000
+/** How often an update merges a key's siblings to make room for its own write. */
+const MOST_MERGES = 16
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** The same for a text and its UTF-8. No valid key has half of a surrogate pair, so one marks other bytes. */
+function idOf(name: Key): string {
+  try {
+    return typeof name === 'string' ? name : utf8.decode(name)
+  } catch {
+    return `\ud800${(name as Uint8Array).join()}`
+  }
+}
+
+function isAtSiblingCap(error: unknown): boolean {
+  return error instanceof RotundaError && error.code === 'TOO_MANY_SIBLINGS' && !error.isIndeterminate
+}
 
 /** `ttlMs` as the `ttl` of a request, in seconds. The node checks the upper limit. */
 function ttlOf(ttlMs: number | undefined): number | 'none' {
@@ -117,7 +145,11 @@ export class Bucket<Value> {
   readonly #merge: Merge<Value> | undefined
   readonly #schema: Schema<Value> | undefined
 
-  constructor(caller: Caller, name: Key, { codec = 'json', merge, schema }: BucketOptions<Value>) {
+  constructor(caller: Caller, name: Key, options: BucketOptions<Value>) {
+    checkOptions(options)
+    const { codec = 'json', merge, schema } = options
+    checkOption('merge', merge, typeof merge === 'function', 'a function')
+    checkOption('ttlMs', (options as SetOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
     this.#codec = typeof codec === 'string' ? CODECS[codec] : (codec as Codec)
@@ -126,24 +158,63 @@ export class Bucket<Value> {
     this.#schema = schema
   }
 
-  async get(key: Key, { r, ...options }: ReadOptions = {}): Promise<Read<Value>> {
-    return this.#one(key, await this.#versions(key, r, this.#caller.deadline(options)))
+  async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
+    const deadline = this.#caller.deadline(options)
+    return this.#one(key, await this.#versions(key, await this.#read(key, options.r, deadline), deadline))
   }
 
-  /** In the order of the keys; rejects where one of them does. They share their way there. */
-  getMany(keys: readonly Key[], options: ReadOptions = {}): Promise<Read<Value>[]> {
-    return Promise.all(keys.map((key) => this.get(key, options)))
+  /** Any number of keys within one time limit. Results are in the order of the keys; it rejects where one of them does. */
+  async getMany(keys: readonly Key[], options: ReadOptions = {}): Promise<Read<Value>[]> {
+    if (!Array.isArray(keys)) throw badArgument('getMany takes an array of keys')
+    const deadline = this.#caller.deadline(options)
+    const all: Key[] = [...keys]
+    const reads = new Array<Read<Value>>(all.length)
+    let next = 0
+    const readOn = async (): Promise<void> => {
+      while (next < all.length) {
+        const index = next++
+        const key = all[index]!
+        reads[index] = this.#one(
+          key,
+          await this.#versions(key, await this.#read(key, options.r, deadline), deadline),
+        )
+      }
+    }
+    const readers = Math.min(all.length, READS_AT_ONCE)
+    this.#caller.admit(deadline, 0, readers)
+    const reading = Array.from({ length: readers }, readOn)
+    void Promise.allSettled(reading).then(() => this.#caller.release(deadline))
+    try {
+      await Promise.all(reading)
+      return reads
+    } finally {
+      next = all.length
+    }
   }
 
   /** All that is there, unmerged. No versions: nothing. */
-  async versions(key: Key, { r, ...options }: ReadOptions = {}): Promise<Versions<Value>> {
-    return await this.#versions(key, r, this.#caller.deadline(options))
+  async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
+    const deadline = this.#caller.deadline(options)
+    return await this.#versions(key, await this.#read(key, options.r, deadline), deadline)
   }
 
-  /** Replaces what is there now. Of two at the same moment both stay, as versions. */
-  async set(key: Key, value: Value, { w, ttlMs, ...options }: SetOptions = {}): Promise<Written> {
+  /** Replaces what is there now. If two clients do so at the same moment, both values stay, as versions. */
+  async set(key: Key, value: Value, options: SetOptions = {}): Promise<Written> {
+    const deadline = this.#caller.deadline(options)
+    const { w, ttlMs } = options
     const how = { replace: true, w, ...ttlField(ttlMs) }
-    return await this.#put(key, value, how, this.#caller.deadline(options))
+    const context = await this.#admitted(key, deadline, () => {
+      const group = `overwrite ${w}`
+      const bytes = this.#encoded(key, value, deadline)
+      if (!isPromise(bytes))
+        return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
+      // The call takes its place now, and fails if the schema refuses, even where a later value has replaced it.
+      const written = this.#queueOf(key).add(group, deadline, async () =>
+        this.#put(key, await bytes, how, deadline),
+      )
+      return Promise.all([written, bytes]).then(() => written)
+    })
+    return { context }
   }
 
   /** Replaces what `context` has seen, and nothing else. */
@@ -154,24 +225,49 @@ export class Bucket<Value> {
         'put takes { context }: that of what it replaces, or null; set replaces what is there',
       )
     const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
-    return await this.#put(key, value, how, this.#caller.deadline(rest))
+    const deadline = this.#caller.deadline(rest)
+    // Its context says what it replaces, so it needs no place in the key's queue.
+    const write = async (): Promise<string> =>
+      this.#put(key, await this.#encoded(key, value, deadline), how, deadline)
+    return { context: await this.#admitted(key, deadline, write) }
   }
 
   /**
-   * Builds on what is there: reads, calls `change` once, writes the result with the context of what it was made from. This is no lock: of two updates at the same moment both
-   * results stay, as versions for `merge`, and two that each added 1 may count once. Without `ttlMs` the value keeps its expiry.
+   * Builds on what is there: reads, calls `change` once, writes the result with the context of what it was made from. Without `ttlMs` the value keeps its expiry.
+   * One client runs its updates of a key in turn, each on the result of the one before. This is no lock between clients: of two at the same moment both results stay, as
+   * versions for `merge`, and two that each added 1 may count once.
    */
   async update(
     key: Key,
     change: (value: Value | undefined) => Value | Promise<Value>,
-    { r, w, ttlMs, ...options }: ReadOptions & SetOptions = {},
+    options: ReadOptions & SetOptions = {},
   ): Promise<Updated<Value>> {
-    const ttl = ttlField(ttlMs)
+    if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     const deadline = this.#caller.deadline(options)
-    const read = this.#one(key, await this.#versions(key, r, deadline))
-    const value = await deadline.holds(change(read.value))
-    const how = { context: read.context ?? undefined, w, ...(ttl ?? sameExpiry(read)) }
-    const { context } = await this.#put(key, value, how, deadline)
+    const { r, w, ttlMs } = options
+    const ttl = ttlField(ttlMs)
+    let value!: Value
+    const context = await this.#admitted(key, deadline, () => {
+      const group = `update ${r} ${w}`
+      const queue = this.#queueOf(key)
+      return queue.add(group, deadline, {
+        read: () => this.#read(key, r, deadline),
+        change: async (reply, before) => {
+          const read = this.#one(
+            key,
+            await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
+          )
+          value = await deadline.holds(queue.runChange(() => change(read.value)))
+          const bytes = await this.#encoded(key, value, deadline)
+          return {
+            value: bytes,
+            contentType: this.#codec.contentType,
+            expiry: ttl ?? before?.expiry ?? sameExpiry(read),
+          }
+        },
+        write: (draft, context, shared) => this.#putDraft(key, draft, { context, w }, shared),
+      })
+    })
     return { value, context }
   }
 
@@ -182,23 +278,32 @@ export class Bucket<Value> {
   async touch(key: Key, options: TouchOptions): Promise<boolean> {
     const { ttlMs, w, ...rest } = options ?? {}
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
-    const reply = await this.#caller.call(fields, true, this.#caller.deadline(rest))
+    const deadline = this.#caller.deadline(rest)
+    const reply = await this.#admitted(key, deadline, async () => {
+      // After the writes that were called before it. It makes no sibling, so later ones need not wait.
+      await this.#queueOf(key).add('touch', deadline, async () => undefined)
+      return this.#caller.call(fields, true, deadline)
+    })
     return reply.status === 'written'
   }
 
   /** Removes what `context` has seen; without one, what is there now. */
-  async delete(
-    key: Key,
-    { context, w, ...options }: WriteOptions & { readonly context?: string } = {},
-  ): Promise<Written> {
-    const operation = this.#caller.operation()
-    const fields = { op: 'delete', bucket: this.#name, key, context, operation, w }
-    const reply = await this.#caller.call(fields, true, this.#caller.deadline(options))
-    return { context: reply.context as string }
+  async delete(key: Key, options: WriteOptions & { readonly context?: string } = {}): Promise<Written> {
+    const deadline = this.#caller.deadline(options)
+    const { context, w } = options
+    const fields = { op: 'delete', bucket: this.#name, key, context, operation: this.#caller.operation(), w }
+    checkFields(fields)
+    const group = context === undefined ? `overwrite ${w}` : `delete ${w} ${context}`
+    const send = async (): Promise<string> =>
+      (await this.#caller.call(fields, true, deadline)).context as string
+    return {
+      context: await this.#admitted(key, deadline, () => this.#queueOf(key).add(group, deadline, send)),
+    }
   }
 
   /** Live keys in the order of their bytes, page by page as they are wanted. */
   keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
+    checkOptions(options)
     return listedKeys(this.#caller, this.#name, options)
   }
 
@@ -225,36 +330,101 @@ export class Bucket<Value> {
     return clearKeys(this.#caller, this, this.#name, options)
   }
 
-  async #versions(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Versions<Value>> {
-    const reply = await this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
+  /** Runs a write as one call of the client, however long it waits and however many requests it makes. */
+  async #admitted<Result>(key: Key, deadline: Deadline, write: () => Promise<Result>): Promise<Result> {
+    checkFields({ bucket: this.#name, key })
+    if (deadline.signal?.aborted) throw deadline.signal.reason
+    this.#caller.admit(deadline)
+    try {
+      return await write()
+    } catch (error) {
+      // It was made in the queue, where the caller is not in the stack.
+      if (error instanceof RotundaError)
+        (Error as { captureStackTrace?(error: Error): void }).captureStackTrace?.(error)
+      throw error
+    } finally {
+      this.#caller.release(deadline)
+    }
+  }
+
+  #queueOf(key: Key): KeyQueue {
+    const bucket = idOf(this.#name)
+    return this.#caller.queueOf(`${bucket.length} ${bucket}${idOf(key)}`)
+  }
+
+  #read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {
+    return this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
+  }
+
+  async #versions(key: Key, reply: Reply, deadline: Deadline): Promise<Versions<Value>> {
     const raw = (reply.versions ?? []) as readonly RawVersion[]
     const versions = await Promise.all(raw.map((version) => this.#decoded(key, version, deadline)))
-    return { versions, context: (reply.context as string | undefined) ?? null }
+    const { context = null, etag } = reply as { context?: string; etag?: string }
+    return etag === undefined ? { versions, context } : { versions, context, etag }
   }
 
-  #one(key: Key, { versions, context }: Versions<Value>): Read<Value> {
+  #one(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
     const [first, second] = versions
     if (first === undefined) return { found: false, context }
+    let { value } = first
+    if (second !== undefined) {
+      if (this.#merge === undefined) throw new SiblingsError(this.#nameOf(key), versions, context!)
+      value = this.#merge(
+        versions.map((version) => version.value),
+        versions,
+      )
+    }
     const expiry = lastExpiry(versions)
-    if (second === undefined) return { found: true, value: first.value, context: context!, ...expiry }
-    if (this.#merge === undefined) throw new SiblingsError(this.#nameOf(key), versions, context!)
-    const values = versions.map(({ value }) => value)
-    return { found: true, value: this.#merge(values, versions), context: context!, ...expiry }
+    if (etag === undefined) return { found: true, value, context: context!, ...expiry }
+    return { found: true, value, context: context!, etag, ...expiry }
   }
 
-  async #put(key: Key, given: Value, how: Fields, deadline: Deadline): Promise<Written> {
-    const value = await this.#encoded(key, given, deadline)
+  /** Resolves with the context of the write. */
+  async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<string> {
     const { contentType } = this.#codec
     const operation = this.#caller.operation()
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
-    const reply = await this.#caller.call(fields, true, deadline)
-    return { context: reply.context as string }
+    return (await this.#caller.call(fields, true, deadline)).context as string
   }
 
-  async #encoded(key: Key, value: Value, deadline: Deadline): Promise<Uint8Array> {
-    const checked = await this.#checked(key, value, deadline)
+  /** If other clients have filled the key with siblings since the read, it reads again and merges them, which makes room. */
+  async #putDraft(key: Key, { value, expiry }: Draft, how: Fields, deadline: Deadline): Promise<string> {
+    for (let merges = 0; ; merges++) {
+      try {
+        if (merges > 0) await this.#mergeSiblings(key, how.w, deadline)
+        return await this.#put(key, value, { ...how, ...expiry }, deadline)
+      } catch (error) {
+        if (!isAtSiblingCap(error) || merges === MOST_MERGES) throw error
+      }
+    }
+  }
+
+  async #mergeSiblings(key: Key, w: unknown, deadline: Deadline): Promise<void> {
+    const all = await this.#versions(key, await this.#read(key, undefined, deadline), deadline)
+    if (all.versions.length < 2) return
+    const read = this.#one(key, all)
+    await this.#put(
+      key,
+      this.#bytesOf(key, read.value!),
+      { context: read.context, w, ...sameExpiry(read) },
+      deadline,
+    )
+  }
+
+  /** Checks and encodes a value, and counts its bytes for the call. Without a schema it does so at once. */
+  #encoded(key: Key, value: Value, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
+    const encode = (checked: Value): Uint8Array => {
+      const bytes = this.#bytesOf(key, checked)
+      // An aborted call has been released already.
+      if (deadline.heldBytes > 0) this.#caller.charge(deadline, bytes?.length ?? 0)
+      return bytes
+    }
+    return this.#schema === undefined ? encode(value) : this.#checked(key, value, deadline).then(encode)
+  }
+
+  #bytesOf(key: Key, value: Value): Uint8Array {
     try {
-      return this.#codec.encode(checked)
+      return this.#codec.encode(value)
     } catch (error) {
       throw new CodecError(
         `${this.#nameOf(key)} was not written: ${(error as Error).message}`,
@@ -272,8 +442,8 @@ export class Bucket<Value> {
   ): Promise<Version<Value>> {
     let value: unknown
     try {
-      // A copy: the bytes are part of a frame, which would stay in memory with them.
-      value = this.#codec.decode(bytes.slice())
+      // A copy: the bytes are part of a frame, which would stay in memory with them. A Buffer's own slice() does not copy.
+      value = this.#codec.decode(Uint8Array.prototype.slice.call(bytes))
     } catch (error) {
       const why = (error as Error).message
       throw new CodecError(
@@ -290,7 +460,7 @@ export class Bucket<Value> {
 
   async #checked(key: Key, value: unknown, deadline: Deadline, bytes?: Uint8Array): Promise<Value> {
     if (this.#schema === undefined) return value as Value
-    const checked = await deadline.holds(this.#schema['~standard'].validate(value))
+    const checked = await deadline.awaits(this.#schema['~standard'].validate(value))
     if (checked.issues === undefined) return checked.value
     const does = bytes === undefined ? 'was not written' : 'holds a value that the schema refuses'
     throw new CodecError(

@@ -4,15 +4,17 @@
  * A read that is late is asked of a second node as well, and the first answer counts. A write goes to a second node only when the first has failed or was given
  * up, under the same operation name, with the same value and context: then it is one write, whoever took it.
  */
-import { ERRORS, type ErrorCode } from '../errors.js'
+import type { ErrorCode } from '../errors.js'
 import type { Deadline } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Target, Targets } from './target.js'
+import { afterInput, onAbort } from './waiting.js'
 
 export type Outcome =
   | { readonly reply: Reply }
   | { readonly failure: ErrorFacts }
+  /** The reason of the signal, or whatever was thrown within the call. */
   | { readonly aborted: unknown }
 
 export interface CallRequest {
@@ -23,6 +25,16 @@ export interface CallRequest {
   readonly hasToken: boolean
 }
 
+/** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
+export const RETRYABLE: readonly ClientErrorCode[] = [
+  'REQUEST_TIMEOUT',
+  'OVERLOADED',
+  'QUORUM_UNMET',
+  'NOT_READY',
+  'NOT_PASSED_ON',
+  'STORAGE_FULL',
+  'TIMEOUT',
+]
 /** The last ones say enough. */
 const ATTEMPTS_TOLD = 32
 /** A node gets this share of the time that is left, so that another one can still be asked. */
@@ -31,6 +43,8 @@ const SHORTEST_TRY_MS = 100
 /** After this share of the time, and no later than that, a call looks after what it has asked: late reads are hedged, silent nodes probed. */
 const LOOK_SHARE = 0.1
 const LOOK_AT_MOST_MS = 250
+/** After this share of the time, a read that has no other node to go to takes a second connection. */
+const RACE_SHARE = 0.2
 const FIRST_PAUSE_MS = 10
 const LONGEST_PAUSE_MS = 1_000
 
@@ -54,13 +68,16 @@ export class Call {
   /** Asked since the last pause. */
   #tried: Target[] = []
   #timer: Timer | undefined
+  #dueMs = 0
+  #isStarted = false
+  #stopListening: (() => void) | undefined
   #stopWaiting: (() => void) | undefined
   #pauseMs = FIRST_PAUSE_MS
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
   #mayBeWritten = false
   /** Each of them was shown another token since it refused the last one. */
-  readonly #renewed = new Set<Target>()
+  #renewed: Target[] | undefined
   #isSettled = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -77,14 +94,21 @@ export class Call {
     this.#lookMs = Math.min(request.deadline.timeoutMs * LOOK_SHARE, LOOK_AT_MOST_MS)
   }
 
+  /** Waits for `start`, until the deadline or the signal. */
+  queue(): void {
+    this.#stopListening = onAbort(this.#request.deadline.signal, this.#abort)
+    this.#wakeIn(this.#leftMs)
+  }
+
   start(): void {
     const { signal } = this.#request.deadline
-    if (signal?.aborted === true) {
-      this.#abort()
-      return
+    this.#stopListening ??= onAbort(signal, this.#abort)
+    if (signal?.aborted === true) this.#abort()
+    else if (this.#leftMs <= 0) this.#expire()
+    else {
+      this.#isStarted = true
+      this.#ask()
     }
-    signal?.addEventListener('abort', this.#abort)
-    this.#ask()
   }
 
   get #leftMs(): number {
@@ -99,13 +123,22 @@ export class Call {
   /** Asks the next node, or waits for one. */
   #ask(): void {
     this.#stopWaiting = undefined
-    const target = this.#choose()
-    if (target !== undefined) {
-      this.#send(target)
-      return
+    try {
+      if (this.#leftMs <= 0) {
+        this.#expire()
+        return
+      }
+      const target = this.#choose()
+      if (target !== undefined) {
+        this.#send(target)
+        return
+      }
+      this.#stopWaiting = this.#targets.wait(() => this.#ask())
+      this.#wakeIn(this.#leftMs)
+    } catch (error) {
+      // The call must end, or it would keep its slot for ever.
+      this.#end({ aborted: error })
     }
-    this.#stopWaiting = this.#targets.wait(() => this.#ask())
-    this.#wakeIn(this.#leftMs)
   }
 
   #send(target: Target): void {
@@ -123,15 +156,19 @@ export class Call {
 
   #wakeIn(ms: number): void {
     this.#timer?.cancel()
+    this.#dueMs = this.#platform.monotonicMs() + ms
     this.#timer = this.#platform.later(Math.max(0, Math.ceil(ms)), () => this.#wake())
   }
 
   /** Time has passed: the deadline, a pause before another try, or a while without an answer. */
   #wake(): void {
     const leftMs = this.#leftMs
-    if (leftMs <= 0) this.#expire()
+    const lateMs = this.#platform.monotonicMs() - this.#dueMs
+    if (leftMs <= 0 && this.#tries.length > 0)
+      this.#timer = afterInput(this.#platform, lateMs, () => this.#expire())
+    else if (leftMs <= 0) this.#expire()
     else if (this.#tries.length > 0) this.#lookAfter()
-    else if (this.#stopWaiting === undefined) this.#ask()
+    else if (this.#isStarted && this.#stopWaiting === undefined) this.#ask()
     else this.#wakeIn(leftMs)
   }
 
@@ -140,11 +177,16 @@ export class Call {
     this.#wakeIn(Math.min(this.#leftMs, this.#lookMs))
     for (const { target, sinceMs } of this.#tries)
       if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#lookMs / 2) target.probe()
-    if (!this.#request.isWrite && this.#tries.length === 1) this.#askAnother()
+    if (this.#request.isWrite) return
+    const [first, second] = this.#tries
+    if (second !== undefined && !this.#tries.every(({ target }) => target.isDoubted)) return
+    if (this.#askAnother() || !first!.target.hasPool) return
+    if (nowMs - first!.sinceMs >= this.#request.deadline.timeoutMs * RACE_SHARE) this.#send(first!.target)
   }
 
   /** Somebody who has not been asked yet, if there is one. */
   #askAnother(): boolean {
+    if (this.#leftMs <= 0) return false
     const target = this.#choose()
     if (target === undefined || this.#tried.includes(target)) return false
     this.#send(target)
@@ -175,9 +217,11 @@ export class Call {
 
   /** Would the same request get the same answer again? */
   #isFinal(code: ErrorCode, target: Target): boolean {
-    if (code !== 'UNAUTHENTICATED' || !this.#request.hasToken || this.#renewed.has(target))
-      return ERRORS[code]?.retry !== true
-    this.#renewed.add(target)
+    // Each attempt to replace reads anew, and then covers the siblings that have come since.
+    if (code === 'TOO_MANY_SIBLINGS' && this.#request.fields.replace === true) return false
+    if (code !== 'UNAUTHENTICATED' || !this.#request.hasToken || this.#renewed?.includes(target))
+      return !RETRYABLE.includes(code)
+    this.#renewed = [...(this.#renewed ?? []), target]
     return false
   }
 
@@ -199,6 +243,8 @@ export class Call {
       })
       this.#fail('TIMEOUT', `no answer within ${timeoutMs} ms`, [...this.attempts, ...unanswered])
     } else if (this.#error !== undefined) this.#fail(this.#error.code, this.#error.message)
+    else if (this.attempts.length === 0 && this.#targets.isReachable !== false)
+      this.#fail('TIMEOUT', `the call did not get its turn within ${timeoutMs} ms; nothing was sent`)
     else {
       const unreached = this.#targets.troubles.map((one) => ({ ...one, ms: Math.round(timeoutMs) }))
       this.#fail('UNREACHABLE', 'no node could be reached', [...this.attempts, ...unreached])
@@ -216,7 +262,7 @@ export class Call {
       failure: {
         code,
         message: why === '' ? said : `${said} (${why})`,
-        isRetryable: code === 'UNREACHABLE' || ERRORS[code as ErrorCode]?.retry === true,
+        isRetryable: code === 'UNREACHABLE' || RETRYABLE.includes(code),
         isIndeterminate: this.#request.isWrite && (this.#mayBeWritten || this.#tries.length > 0),
         attempts: told ?? this.attempts,
         numbers: Object.fromEntries(numbers) as Record<string, number>,
@@ -230,7 +276,7 @@ export class Call {
     this.#timer?.cancel()
     this.#stopWaiting?.()
     for (const { forget } of this.#tries) forget()
-    this.#request.deadline.signal?.removeEventListener('abort', this.#abort)
+    this.#stopListening?.()
     this.#settle(outcome)
   }
 }

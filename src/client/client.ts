@@ -2,12 +2,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** A client of one cluster: calls, each with its deadline, and the buckets that make them. */
 
-import { isBytes } from '../realms.js'
+import { checkFields, checkOptions } from './arguments.js'
 import { Bucket, type BucketOptions } from './bucket.js'
 import { Call, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
-import { type ClientErrorCode, RotundaError } from './errors.js'
+import { RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
+import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
 
@@ -20,7 +21,7 @@ export interface ClientOptions {
   readonly direct?: boolean
   /** `http`: one `fetch` a call, and nothing kept between calls. Default `websocket`. */
   readonly transport?: 'websocket' | 'http'
-  /** Calls under way at a time; beyond it they are refused with OVERLOADED. Default 10,000. */
+  /** Calls at a time, waiting or under way; more are refused with OVERLOADED. Default: as many as fit into 256 MiB. */
   readonly maxPending?: number
   readonly onEvent?: (event: ClientEvent) => void
 }
@@ -37,23 +38,45 @@ export interface Caller {
   /** A name for a write that nobody else takes. */
   operation(): string
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply>
+  /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
+  admit(deadline: Deadline, bytes?: number, requests?: number): void
+  /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
+  charge(deadline: Deadline, bytes: number): void
+  /** Must follow an `admit` that did not throw. */
+  release(deadline: Deadline): void
+  /** The queue of a key's writes. A job must be added at once. */
+  queueOf(id: string): KeyQueue
 }
 
 /** How a client reaches its nodes; made by those who open one. */
 export interface Connections extends Targets {
+  /** Requests that may be under way; more wait for their turn. */
+  readonly capacity?: number
   close?(): Promise<void>
 }
 
 const DEFAULT_TIMEOUT_MS = 5_000
-const MOST_PENDING = 10_000
+const DEFAULT_CAPACITY = 1_024
+/** Memory for the calls of one client, and about what one takes beside its value. */
+const PENDING_MIB = 256
+const CALL_BYTES = 4_096
 
 export class Client implements Caller {
   readonly #timeoutMs: number
   readonly #platform: Platform
   readonly #connections: Connections
   readonly #options: ClientOptions
-  readonly #calls = new Set<Call>()
-  readonly #name: string
+  readonly #queues = new Map<string, KeyQueue>()
+  /** Admitted calls of the program. */
+  #pending = 0
+  #pendingBytes = 0
+  /** Their requests. */
+  #underWay = 0
+  readonly #waiting = new Set<Call>()
+  /** Kept, because a new iterator would walk over all entries deleted so far. */
+  #nextWaiting: Iterator<Call> | undefined
+  #isStarting = false
+  #name: string | undefined
   #operations = 0
   #closed: Promise<void> | undefined
   #whenIdle: (() => void) | undefined
@@ -63,7 +86,6 @@ export class Client implements Caller {
     this.#connections = connections
     this.#options = options
     this.#timeoutMs = checkedTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS)
-    this.#name = Array.from({ length: 3 }, () => platform.random().toString(36).slice(2, 9)).join('')
   }
 
   /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
@@ -71,20 +93,65 @@ export class Client implements Caller {
     return new Bucket(this, name, options)
   }
 
-  deadline({ timeoutMs = this.#timeoutMs, signal }: CallOptions): Deadline {
+  deadline(options: CallOptions): Deadline {
+    checkOptions(options)
+    const { timeoutMs = this.#timeoutMs, signal } = options
     return new Deadline(this.#platform, timeoutMs, signal)
   }
 
   operation(): string {
+    // Not in the constructor: Cloudflare Workers give no random values while a module loads.
+    this.#name ??= Array.from({ length: 3 }, () => this.#platform.random().toString(36).slice(2, 9)).join('')
     this.#operations++
     return `${this.#name}-${this.#operations.toString(36)}`
   }
 
   async call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply> {
+    checkFields(fields)
+    const isAdmitted = deadline.heldBytes > 0
+    if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
     const outcome = await this.#outcome(fields, isWrite, deadline)
+    if (!isAdmitted) this.release(deadline)
     // Here, where the caller still stands in the stack.
     if ('reply' in outcome) return outcome.reply
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
+  }
+
+  admit(deadline: Deadline, bytes = 0, requests = 1): void {
+    if (this.#closed !== undefined)
+      throw new RotundaError({ code: 'CLOSED', message: 'the client was closed' })
+    if (this.#pending >= (this.#options.maxPending ?? Number.POSITIVE_INFINITY)) throw this.#overloaded('')
+    this.charge(deadline, requests * CALL_BYTES + bytes)
+    this.#pending++
+  }
+
+  charge(deadline: Deadline, bytes: number): void {
+    if (this.#pendingBytes >= PENDING_MIB * 2 ** 20)
+      throw this.#overloaded(`, and take all of its ${PENDING_MIB} MiB`)
+    deadline.heldBytes += bytes
+    this.#pendingBytes += bytes
+  }
+
+  #overloaded(more: string): RotundaError {
+    const message = `${this.#pending} calls of this client are under way${more}`
+    return new RotundaError({ code: 'OVERLOADED', message, isRetryable: true })
+  }
+
+  release(deadline: Deadline): void {
+    this.#pendingBytes -= deadline.heldBytes
+    deadline.heldBytes = 0
+    if (--this.#pending === 0) this.#whenIdle?.()
+  }
+
+  queueOf(id: string): KeyQueue {
+    let queue = this.#queues.get(id)
+    // A write from within an update of the same key would wait for itself.
+    if (queue?.isChanging || this.#platform.isolatesRequests) return new KeyQueue(this.#platform, () => {})
+    if (queue === undefined) {
+      queue = new KeyQueue(this.#platform, () => this.#queues.delete(id))
+      this.#queues.set(id, queue)
+    }
+    return queue
   }
 
   /** Lets calls finish until their deadlines, then hangs up. May be repeated. */
@@ -98,7 +165,7 @@ export class Client implements Caller {
   }
 
   async #close(): Promise<void> {
-    if (this.#calls.size > 0)
+    if (this.#pending > 0)
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve
       })
@@ -106,28 +173,47 @@ export class Client implements Caller {
   }
 
   #outcome(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Outcome> {
-    if (this.#closed !== undefined) return Promise.resolve(refusal('CLOSED', 'the client was closed', false))
-    const most = this.#options.maxPending ?? MOST_PENDING
-    if (this.#calls.size >= most)
-      return Promise.resolve(refusal('OVERLOADED', `${most} calls of this client are under way`, true))
-    const odd = Object.keys(fields).find((name) => !canBeSent(fields[name], name === 'meta'))
-    if (odd !== undefined) {
-      const code = odd === 'bucket' || odd === 'key' ? 'BAD_KEY' : 'BAD_PARAM'
-      return Promise.resolve(refusal(code, `${odd} is nothing that a node could be told`, false))
-    }
     return new Promise((resolve) => {
       const startMs = this.#platform.monotonicMs()
       const hasToken = this.#options.token !== undefined
       const request = { fields, isWrite, deadline, hasToken }
       const call = new Call(this.#platform, this.#connections, request, (outcome) => {
-        this.#calls.delete(call)
-        this.#report(fields, call, outcome, startMs)
+        if (!this.#waiting.delete(call)) this.#underWay--
         resolve(outcome)
-        if (this.#calls.size === 0) this.#whenIdle?.()
+        this.#report(fields, call, outcome, startMs)
+        this.#startWaiting()
       })
-      this.#calls.add(call)
-      call.start()
+      if ((this.#hasRoom && this.#waiting.size === 0) || deadline.signal?.aborted) this.#start(call)
+      else {
+        this.#waiting.add(call)
+        call.queue()
+      }
     })
+  }
+
+  get #hasRoom(): boolean {
+    return (
+      this.#platform.isolatesRequests || this.#underWay < (this.#connections.capacity ?? DEFAULT_CAPACITY)
+    )
+  }
+
+  #start(call: Call): void {
+    this.#underWay++
+    call.start()
+  }
+
+  #startWaiting(): void {
+    // A call may end as it starts; thousands of those would overflow the stack.
+    if (this.#isStarting) return
+    this.#isStarting = true
+    while (this.#waiting.size > 0 && this.#hasRoom) {
+      this.#nextWaiting ??= this.#waiting.values()
+      const call: Call = this.#nextWaiting.next().value
+      this.#waiting.delete(call)
+      this.#start(call)
+    }
+    if (this.#waiting.size === 0) this.#nextWaiting = undefined
+    this.#isStarting = false
   }
 
   #report({ op, bucket, key }: Fields, { attempts }: Call, outcome: Outcome, startMs: number): void {
@@ -150,15 +236,4 @@ export class Client implements Caller {
       // Nothing of the client depends on it.
     }
   }
-}
-
-/** Programs without types may give anything. Half of a surrogate pair has no bytes: on its way it would become another text. */
-function canBeSent(value: unknown, isMap = false): boolean {
-  if (isMap) return Object.values(value ?? {}).every((text) => canBeSent(text))
-  if (typeof value === 'string') return !/\p{Surrogate}/u.test(value)
-  return ['undefined', 'number', 'boolean'].includes(typeof value) || isBytes(value)
-}
-
-function refusal(code: ClientErrorCode, message: string, isRetryable: boolean): Outcome {
-  return { failure: { code, message, isRetryable, isIndeterminate: false, attempts: [], numbers: {} } }
 }

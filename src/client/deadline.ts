@@ -1,8 +1,10 @@
 /** The time that one call of the application has, over everything that it does: waiting, all attempts, and what the application itself computes within it. */
 
 import { isPromise } from '../realms.js'
+import { checkOption } from './arguments.js'
 import { RotundaError } from './errors.js'
 import type { Platform } from './platform.js'
+import { onAbort } from './waiting.js'
 
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
 
@@ -15,24 +17,40 @@ export class Deadline {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly #platform: Platform
-  readonly #endMs: number
+  /** On the platform's monotonic clock. */
+  readonly endMs: number
+  /** What the call has taken of its client's memory budget. Above 0, the call is admitted, with all requests that it makes. */
+  heldBytes = 0
 
-  constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined) {
+  constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined, endMs?: number) {
+    checkOption('signal', signal, typeof signal?.addEventListener === 'function', 'an AbortSignal')
     this.timeoutMs = checkedTimeout(timeoutMs)
-    this.signal = signal
+    this.signal = signal ?? undefined
     this.#platform = platform
-    this.#endMs = platform.monotonicMs() + timeoutMs
+    this.endMs = endMs ?? platform.monotonicMs() + timeoutMs
   }
 
   get leftMs(): number {
-    return this.#endMs - this.#platform.monotonicMs()
+    return this.endMs - this.#platform.monotonicMs()
   }
 
-  /** What the application computes within a call, as long as the call's time lasts. Nothing has been written when that is over. */
+  /** For requests of an admitted call that another signal ends. */
+  withSignal(signal: AbortSignal): Deadline {
+    const deadline = new Deadline(this.#platform, this.timeoutMs, signal, this.endMs)
+    deadline.heldBytes = 1
+    return deadline
+  }
+
+  /** What the application computes before a write, as long as the call's time lasts. Nothing has been written when that is over. */
   async holds<T>(work: T | Promise<T>): Promise<T> {
-    const result = isPromise(work) ? await this.#firstOf(work) : work
+    const result = await this.awaits(work)
     if (this.leftMs <= 0) throw this.#tooLate()
     return result
+  }
+
+  /** Waits no longer than the call's time lasts, but takes a result that is there. */
+  awaits<T>(work: T | Promise<T>): T | Promise<T> {
+    return isPromise(work) ? this.#firstOf(work) : work
   }
 
   #tooLate(): RotundaError {
@@ -47,12 +65,12 @@ export class Deadline {
     const abort = (): void => reject(signal?.reason)
     const timer = this.#platform.later(Math.max(0, this.leftMs), () => reject(this.#tooLate()))
     if (signal?.aborted === true) abort()
-    signal?.addEventListener('abort', abort)
+    const stopListening = onAbort(signal, abort)
     try {
       return await Promise.race([work, ended])
     } finally {
       timer.cancel()
-      signal?.removeEventListener('abort', abort)
+      stopListening?.()
     }
   }
 }

@@ -1,11 +1,17 @@
 /** The same requests by HTTP, one `fetch` each, with nothing kept between them: for places where a WebSocket cannot live (workers, edge functions). */
+import type { ErrorCode } from '../errors.js'
 import type { Platform } from './platform.js'
 import type { Asked, Fields, Lost, Reply, Target, Targets } from './target.js'
+import { answerTimer } from './waiting.js'
 
 const NOT_FOUND = 404
+/** What every build says of a missing key. Its other 404s are about the path, such as one with a gateway's prefix left in it. */
+const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
 const SEVERAL = 300
 const META = 'rotunda-meta-'
+/** Each request under way takes a connection, and a process may open only so many. */
+const MOST_FETCHES = 256
 const PING_MS = 2_000
 /** A node that has its timeout from us answers by then, or says nothing at all. */
 const PATIENCE = 1.1
@@ -88,34 +94,32 @@ interface VersionJson {
 async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
-  if (status === NO_CONTENT) return { status: 'written', context }
-  if (status === NOT_FOUND && (op === 'get' || op === 'touch')) {
-    await response.body?.cancel()
-    return { status: 'missing', context }
+  // Earlier builds do not mark their answers, but all about a value have a context.
+  const isMarked = context !== undefined || headers.has('Rotunda-Api')
+  // Without quotes, and without what the form of the answer or a compressing proxy adds.
+  const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
+  if (!response.ok && status !== SEVERAL) return errorOf(response, op, context)
+  if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
+    const json = await jsonOf(response)
+    if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreign(response)
+    if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreign(response)
+    if (!Array.isArray(json?.keys) || json.cursor === undefined) return foreign(response)
+    const keys = json.keys.map((key) => (typeof key === 'string' ? key : fromBase64(key.key64)))
+    return { status: 'ok', cursor: json.cursor, keys }
   }
+  // A redirect can turn a write into a GET, or lead to another page of a node.
+  if (op === 'get' ? context === undefined : !isMarked || status !== NO_CONTENT) {
+    await response.body?.cancel()
+    return foreign(response)
+  }
+  if (status === NO_CONTENT) return { status: 'written', context }
   if (status === SEVERAL) {
     const { versions } = (await response.json()) as { versions: VersionJson[] }
     return {
       status: 'siblings',
       context,
+      etag,
       versions: versions.map((one) => ({ ...one, value: fromBase64(one.value) })),
-    }
-  }
-  if (!response.ok) return errorOf(response, op)
-  if (op === 'ping') {
-    await response.body?.cancel()
-    return { status: 'pong' }
-  }
-  if (op === 'clear' || op === 'buckets') return { status: 'ok', ...((await response.json()) as object) }
-  if (op === 'list') {
-    const { keys, cursor } = (await response.json()) as {
-      keys: (string | { key64: string })[]
-      cursor: string | null
-    }
-    return {
-      status: 'ok',
-      cursor,
-      keys: keys.map((key) => (typeof key === 'string' ? key : fromBase64(key.key64))),
     }
   }
   const value = new Uint8Array(await response.arrayBuffer())
@@ -127,30 +131,42 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
     writtenAt: new Date(headers.get('Last-Modified') ?? 0).toISOString(),
     expiresAt: headers.get('Rotunda-Expires'),
   }
-  return { status: 'value', context, versions: [version] }
+  return { status: 'value', context, etag, versions: [version] }
 }
 
-/** Something between us and the node may have answered in its own words: then nobody knows what became of a write. */
-async function errorOf(response: Response, op: unknown): Promise<Reply> {
+async function jsonOf(response: Response): Promise<Record<string, unknown> | undefined> {
   const text = await response.text()
-  const isWrite = op !== 'get' && op !== 'list'
   try {
-    const { error } = JSON.parse(text)
-    if (typeof error.code === 'string') {
-      const mayBe = isWrite && response.status >= 500 && !['OVERLOADED', 'NOT_READY'].includes(error.code)
-      return { status: 'error', ...error, written: mayBe ? 'maybe' : 'no' }
-    }
+    return JSON.parse(text)
   } catch {
-    // No answer of a node.
+    return undefined
   }
-  const message = `HTTP ${response.status} from something that is no node of Rotunda`
-  return { status: 'error', code: 'QUORUM_UNMET', message, written: isWrite ? 'maybe' : 'no' }
+}
+
+/** A gateway or a sign-in page has answered. It may have passed a write on before. */
+function foreign({ status }: Response): Reply {
+  const message = `HTTP ${status} from something that is no node of Rotunda`
+  return { status: 'error', code: 'QUORUM_UNMET', message, written: 'maybe' }
+}
+
+async function errorOf(response: Response, op: unknown, context: string | undefined): Promise<Reply> {
+  const { status, headers } = response
+  const error = (await jsonOf(response))?.error as { code: ErrorCode; message: string } | undefined
+  // Gateways have errors of the same shape. Browsers hide the header from pages of other origins.
+  const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
+  if (!isMarked || typeof error?.code !== 'string') return foreign(response)
+  if (status === NOT_FOUND && (op === 'get' || op === 'touch') && error.message === NO_SUCH_KEY)
+    return { status: 'missing', context }
+  const mayBe = status >= 500 && !['OVERLOADED', 'NOT_READY'].includes(error.code)
+  return { status: 'error', ...error, written: mayBe ? 'maybe' : 'no' }
 }
 
 class HttpTarget implements Target {
   readonly address: string
   /** There is nothing to probe: a request that takes too long is given up by its own deadline. */
   readonly lastHeardMs = Number.POSITIVE_INFINITY
+  readonly hasPool = true
+  #knowsCacheOption = true
   readonly #platform: Platform
   readonly #token: (() => Promise<string>) | undefined
 
@@ -162,7 +178,7 @@ class HttpTarget implements Target {
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     const aborter = new AbortController()
-    const late = this.#platform.later(Number(fields.timeout ?? PING_MS) * PATIENCE, () =>
+    const late = answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * PATIENCE, () =>
       aborter.abort(new Error('no answer in time')),
     )
     let isForgotten = false
@@ -184,6 +200,18 @@ class HttpTarget implements Target {
 
   probe(): void {}
 
+  /** Browsers would answer from memory. Cloudflare Workers with an older compatibility date refuse the option, before they send. */
+  async #fetchUncached(url: string, request: RequestInit): Promise<Response> {
+    try {
+      if (this.#knowsCacheOption)
+        return await this.#platform.fetch(url, { ...request, cache: 'no-store' } as RequestInit)
+    } catch (error) {
+      if (!/'cache'|cache mode/.test((error as Error).message)) throw error
+      this.#knowsCacheOption = false
+    }
+    return this.#platform.fetch(url, request)
+  }
+
   async #fetched(fields: Fields, signal: AbortSignal): Promise<Reply> {
     const token = await this.#token?.()
     const request: RequestInit = {
@@ -194,9 +222,7 @@ class HttpTarget implements Target {
     // What a token opens is for nobody but the address that it was given for.
     if (token !== undefined) request.redirect = 'manual'
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
-    // Node's types do not know it; browsers would otherwise answer from memory.
-    const uncached = { ...request, cache: 'no-store' } as RequestInit
-    const reply = await replyOf(await this.#platform.fetch(urlOf(this.address, fields), uncached), fields)
+    const reply = await replyOf(await this.#fetchUncached(urlOf(this.address, fields), request), fields)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
       return this.#fetched({ ...fields, ttl: undefined }, signal)
@@ -208,6 +234,7 @@ export class HttpTargets implements Targets {
   readonly #targets: readonly Target[]
   #turn = 0
   readonly troubles = []
+  readonly capacity = MOST_FETCHES
 
   constructor(platform: Platform, urls: readonly string[], token: (() => Promise<string>) | undefined) {
     this.#targets = urls.map((url) => new HttpTarget(platform, url, token))

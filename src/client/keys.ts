@@ -2,6 +2,7 @@
 import type { Caller, CallOptions } from './client.js'
 import { CodecError } from './errors.js'
 import type { Reply } from './target.js'
+import { onAbort } from './waiting.js'
 
 const PAGE_KEYS = 500
 
@@ -14,7 +15,7 @@ export async function* listedKeys(
   const ended = new AbortController()
   const abort = (): void => ended.abort(signal?.reason)
   if (signal?.aborted === true) abort()
-  signal?.addEventListener('abort', abort)
+  const stopListening = onAbort(signal, abort)
   /** What it rejects with is kept until somebody wants the page. */
   const page = (cursor: unknown): Promise<Reply | { readonly error: unknown }> =>
     caller
@@ -36,7 +37,7 @@ export async function* listedKeys(
       if (isLast) return
     }
   } finally {
-    signal?.removeEventListener('abort', abort)
+    stopListening?.()
     ended.abort()
   }
 }

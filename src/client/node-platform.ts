@@ -2,6 +2,7 @@
 
 import { coreIn, coreProtocol } from '../core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
+import { badArgument, checkOption } from './arguments.js'
 import type { Platform, PlatformSocket, TracedCall } from './platform.js'
 import { refusedSocket } from './refused-socket.js'
 import { WebSocket } from './ws.js'
@@ -151,10 +152,23 @@ export const nodePlatform: Platform = {
   },
 }
 
+/** Node takes a path in `ca` for a list without certificates, and then trusts nobody. The text may be a key, so it is not shown. */
+function checkTls(tls: ClientTls): void {
+  checkOption('tls', tls, typeof tls !== 'string', 'an object: { ca, cert, key }')
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const isPath = (pem: unknown): boolean =>
+      pem instanceof URL || (typeof pem === 'string' && pem !== '' && !pem.includes('-----BEGIN'))
+    if ([tls?.[name]].flat().some(isPath) || Object(tls)[`${name}File`] || Object(tls)[`${name}Path`])
+      throw badArgument(`tls.${name} takes the content of a PEM file, not its path: use readFileSync(path)`)
+  }
+}
+
 /** The same with certificates of its own. `tls` is asked anew for each connection: certificates are renewed. */
 export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
+  if (typeof tls !== 'function') checkTls(tls)
   const now = (): ConnectionOptions => {
     const options = typeof tls === 'function' ? tls() : tls
+    checkTls(options)
     return { secureContext: createSecureContext(options as SecureContextOptions) }
   }
   return {

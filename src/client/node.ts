@@ -13,11 +13,14 @@ export interface NodeClientOptions extends ClientOptions {
 
 /** A client at once; its calls wait until a node answers. */
 export function open(urls: string | readonly string[], options: NodeClientOptions = {}): Client {
-  const platform = options.tls === undefined ? nodePlatform : nodePlatformWith(options.tls)
+  const platform = options?.tls === undefined ? nodePlatform : nodePlatformWith(options.tls)
   return openOn(platform, true, urls, options)
 }
 
 /** A client that has reached a node. Rejects by the deadline (`timeoutMs`), naming each address and why. */
-export function connect(urls: string | readonly string[], options?: NodeClientOptions): Promise<Client> {
-  return answering(open(urls, options))
+export async function connect(
+  urls: string | readonly string[],
+  options?: NodeClientOptions,
+): Promise<Client> {
+  return await answering(open(urls, options))
 }

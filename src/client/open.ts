@@ -1,4 +1,5 @@
 /** Opening a client, the same wherever it runs. */
+import { badArgument, checkOption, checkOptions } from './arguments.js'
 import { Client, type ClientOptions, type Connections } from './client.js'
 import type { ClientEvent } from './events.js'
 import { HttpTargets } from './http-targets.js'
@@ -6,14 +7,24 @@ import { Links } from './links.js'
 import type { Platform } from './platform.js'
 
 /** A node's URL as people write it: `n1:7400` and `ws://…` are meant as well. */
-function normalUrl(text: string): string {
+function normalUrl(given: unknown): string {
+  const text = given instanceof URL ? given.href : given
+  const refuse = (): never => {
+    const shown =
+      typeof text === 'string' ? JSON.stringify(text) : Object(text) === text ? 'an object' : String(text)
+    throw badArgument(`${shown} is no URL of a node; one looks like http://127.0.0.1:7400`)
+  }
+  // A port alone would be read as an IP address, and a path as a host.
+  if (typeof text !== 'string' || /^\s*(\d+\s*$|\.|\/[^/])/.test(text)) return refuse()
   const withScheme = /^[a-z]+:\/\//i.test(text) ? text.replace(/^ws/i, 'http') : `http://${text}`
   let url: URL
   try {
     url = new URL(withScheme)
   } catch {
-    throw new TypeError(`${JSON.stringify(text)} is no URL of a node; one looks like http://127.0.0.1:7400`)
+    return refuse()
   }
+  // What a template makes of a variable that is not set.
+  if (/^(undefined|null|true|false)$/.test(url.hostname)) refuse()
   if (url.protocol !== 'http:' && url.protocol !== 'https:')
     throw new TypeError(`${JSON.stringify(text)} is no URL of a node: it takes http or https`)
   return `${url.origin}${url.pathname.replace(/\/$/, '')}`
@@ -24,6 +35,15 @@ function tokenOf({ token }: ClientOptions): (() => Promise<string>) | undefined 
   return async () => (typeof token === 'string' ? token : await token())
 }
 
+function checkClientOptions(options: ClientOptions): void {
+  checkOptions(options)
+  const { token, transport, maxPending, onEvent } = options
+  checkOption('token', token, /string|function/.test(typeof token), 'a string or a function')
+  checkOption('transport', transport, /^(websocket|http)$/.test(transport!), "'websocket' or 'http'")
+  checkOption('maxPending', maxPending, maxPending! >= 1, 'a number above 0')
+  checkOption('onEvent', onEvent, !onEvent || typeof onEvent === 'function', 'a function')
+}
+
 export function openOn(
   platform: Platform,
   directByDefault: boolean,
@@ -32,6 +52,7 @@ export function openOn(
 ): Client {
   const urls = [...new Set([given].flat().map(normalUrl))]
   if (urls.length === 0) throw new TypeError('a client needs the URL of one node at least')
+  checkClientOptions(options)
   const token = tokenOf(options)
   let client: Client | undefined
   const connections: Connections =

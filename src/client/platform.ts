@@ -28,6 +28,8 @@ export interface Platform {
   /** 0 to 1. */
   random(): number
   fetch(url: string, request: RequestInit): Promise<Response>
+  /** One request of the program must not wait for I/O that another began (Cloudflare Workers): calls share no queue. */
+  readonly isolatesRequests?: boolean
   /** Shows each call to whoever looks, where there is a way to (node:diagnostics_channel). */
   readonly traced?: (call: TracedCall) => void
 }

@@ -18,6 +18,10 @@ export interface Target {
   readonly address: string
   /** When it was last heard, on the platform's monotonic clock. */
   readonly lastHeardMs: number
+  /** It has been probed and has not answered yet. */
+  readonly isDoubted?: boolean
+  /** Each request has a connection of its own, so a second one may get through where the first hangs. */
+  readonly hasPool?: boolean
   /** `done` is called once, later. The function that comes back forgets the request: then it is not called. */
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void
   /** Asks for a sign of life; if none comes in time, whatever waits for this node is lost. */
@@ -37,6 +41,8 @@ export interface Targets {
   choose(asked: Asked): Target | undefined
   /** Calls `again` once, when there may be somebody; the function that comes back takes that back. */
   wait(again: () => void): () => void
+  /** False while no connection works. */
+  readonly isReachable?: boolean
   /** Why nobody can be reached, for the error. */
   readonly troubles: readonly { readonly address: string; readonly reason: string }[]
 }

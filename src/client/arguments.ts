@@ -1,0 +1,87 @@
+/** Checks of what a program passes in. They run before a call takes any resource. */
+import { isBytes } from '../realms.js'
+import { RotundaError } from './errors.js'
+import type { Fields } from './target.js'
+
+export function badArgument(message: string): TypeError {
+  return Object.assign(new TypeError(message), { code: 'BAD_PARAM' })
+}
+
+/** The options of clients, buckets and calls. Programs share one object between them, so each is allowed everywhere. */
+const OPTIONS = new Set(
+  'timeoutMs signal r w context ttlMs prefix merge codec schema token tls direct transport maxPending onEvent'.split(
+    ' ',
+  ),
+)
+
+/** What other libraries call our options. */
+const SYNONYMS: Readonly<Record<string, RegExp>> = {
+  ttlMs: /^(ex|px|maxage|expir(e|y|esin|ation|ationttl))$/,
+  timeoutMs: /^(connect|connection|request|command)timeout$/,
+  signal: /^abortsignal$/,
+  tls: /^(ssl|ca)$/,
+  token: /^(api|auth)token$/,
+}
+
+/** A name without case, separators and unit. */
+function stemOf(name: string): string {
+  return name
+    .toLowerCase()
+    .replace(/[_-]/g, '')
+    .replace(/(...)(ms|millis|(milli)?seconds|secs?|s)$/, '$1')
+}
+
+/** True if one letter is missing, added or changed, or two are swapped. */
+function isTypo(one: string, other: string): boolean {
+  let at = 0
+  while (at < one.length && one[at] === other[at]) at++
+  const [a, b] = [one.slice(at), other.slice(at)]
+  return (
+    a.slice(1) === b || a === b.slice(1) || a.slice(1) === b.slice(1) || a === `${b[1]}${b[0]}${b.slice(2)}`
+  )
+}
+
+/** Refuses an option that resembles one of ours: ignoring `{ ttl: 5 }` would keep the value for ever. Other names pass. */
+export function checkOptions(options: unknown): void {
+  if (typeof options !== 'object' || options === null)
+    throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
+  for (const name in options) {
+    if (OPTIONS.has(name) || options[name as never] === undefined) continue
+    const stem = stemOf(name)
+    for (const option of OPTIONS) {
+      const ours = stemOf(option)
+      if (stem === ours || SYNONYMS[option]?.test(stem) || (stem.length > 4 && isTypo(stem, ours)))
+        throw badArgument(`there is no option ${name}; did you mean ${option}?`)
+    }
+  }
+}
+
+/** `value` is an option that may be absent. */
+export function checkOption(name: string, value: unknown, isValid: boolean, wanted: string): void {
+  if (!isValid && value !== undefined && value !== null) throw badArgument(`${name} must be ${wanted}`)
+}
+
+/** Half of a surrogate pair has no bytes: on its way it would become another text. */
+function isTextOrBytes(value: unknown): boolean {
+  return typeof value === 'string' ? !/\p{Surrogate}/u.test(value) : isBytes(value)
+}
+
+function canBeSent(name: string, value: unknown): boolean {
+  if (name === 'bucket' || name === 'key') return isTextOrBytes(value)
+  if (name === 'meta') return Object.values(value ?? {}).every((text) => canBeSent('', text))
+  if (typeof value === 'number' || typeof value === 'boolean') return !/^(prefix|context|value)$/.test(name)
+  return value === undefined || isTextOrBytes(value)
+}
+
+/** Throws BAD_KEY or BAD_PARAM. Programs without types may give anything. */
+export function checkFields(fields: Fields): void {
+  for (const name in fields) {
+    if (canBeSent(name, fields[name])) continue
+    const message = `${name} is nothing that a node could be told`
+    if (name !== 'bucket' && name !== 'key') throw new RotundaError({ code: 'BAD_PARAM', message })
+    throw new RotundaError({
+      code: 'BAD_KEY',
+      message: `${message}: it must be a well-formed string or a Uint8Array`,
+    })
+  }
+}
