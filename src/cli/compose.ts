@@ -17,7 +17,7 @@ import type { Secret } from '../io/secret.js'
 import { crc32c, openFilesLimit } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import { RotundaNode } from '../node/node.js'
-import type { NodePorts, StartFailure } from '../node/options.js'
+import type { NodeOptions, NodePorts, StartFailure } from '../node/options.js'
 import type { HandingOver } from '../ports/handing-over.js'
 import type { Log } from '../ports/log.js'
 import { VERSION } from '../version.js'
@@ -44,6 +44,9 @@ export interface Sharing {
   readonly cores?: Pick<CoreProcesses, 'areThere' | 'handingOver' | 'metrics'> | undefined
 }
 
+/** Makes the node of its parts. A test cluster puts its faults between the two. */
+export type MakeNode = (ports: NodePorts, options: NodeOptions, config: NodeConfig) => RotundaNode
+
 const ALONE: Sharing = { processes: 1 }
 
 /** The last lines of the audit log get so long: its disk may stand still. */
@@ -54,6 +57,7 @@ export async function composeNode(
   secret: Secret,
   log: Log,
   { processes, cores }: Sharing = ALONE,
+  makeNode: MakeNode = (ports, options) => new RotundaNode(ports, options),
 ): Promise<ComposedNode> {
   const files = filesFor(log)
   const secrets = secret.keys.map((key) => Buffer.from(key))
@@ -77,7 +81,7 @@ export async function composeNode(
     network,
     ...storage,
   }
-  const node = new RotundaNode(ports, {
+  const options: NodeOptions = {
     name: config.name,
     address: clientAddressText({
       address: coreAddress(hostPortText(config.advertise), config.core),
@@ -105,7 +109,8 @@ export async function composeNode(
     tokens: true,
     exposure: exposure(config),
     build: VERSION,
-  })
+  }
+  const node = makeNode(ports, options, config)
   const api = createApi({
     database: node,
     clock: machineClock,

@@ -3,7 +3,7 @@
  * process) is up to the program here: `ended` tells it.
  */
 import { rmSync } from 'node:fs'
-import { type ComposedNode, composeNode, endAudit } from '../cli/compose.js'
+import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../cli/compose.js'
 import { prepareDataDirectory } from '../cli/data-directory.js'
 import type { NodeConfig } from '../cli/node-config.js'
 import { checkPeerListen, listen, secretOf, withPorts } from '../cli/node-surroundings.js'
@@ -30,6 +30,12 @@ const TAKEN = /EADDRINUSE|another process listens at/
 
 const NO_LOG: Log = { debug() {}, info() {}, warn() {}, error() {} }
 
+/** Parts that the caller supplies. */
+export interface OwnParts {
+  readonly makeNode?: MakeNode
+  readonly clientClass?: typeof Client
+}
+
 export class StartedNode {
   readonly name: string
   /** Where clients on this machine or others reach it. */
@@ -44,13 +50,14 @@ export class StartedNode {
   constructor(
     { name, advertise, peerAdvertise, tls }: NodeConfig,
     composed: ComposedNode,
+    client: Client,
     remove: () => void,
   ) {
     this.name = name
     this.url = `${tls === undefined ? 'http' : 'https'}://${hostPortText(advertise)}`
     this.peerAddress = hostPortText(peerAdvertise)
-    const { node, api } = composed
-    this.#client = new Client(nodePlatform, new LocalTargets(api.perform), {})
+    const { node } = composed
+    this.#client = client
     let stop = () => {}
     const end = new Promise<StartFailure | undefined>((resolve) => {
       stop = () => resolve(undefined)
@@ -95,7 +102,10 @@ async function close(
 }
 
 /** Resolves when the node serves. Rejects with one sentence where it cannot. */
-export async function startNode(settings: NodeSettings): Promise<StartedNode> {
+export async function startNode(
+  settings: NodeSettings,
+  { makeNode, clientClass = Client }: OwnParts = {},
+): Promise<StartedNode> {
   const { config: wanted, temporary } = planOf(settings)
   const remove = () => {
     if (temporary !== undefined) rmSync(temporary, { recursive: true, force: true, maxRetries: 3 })
@@ -111,7 +121,9 @@ export async function startNode(settings: NodeSettings): Promise<StartedNode> {
     for (let tries = 1; ; tries++) {
       const config = await withPorts(wanted)
       try {
-        return new StartedNode(config, await serving(config, secret, log, settings.signal), remove)
+        const composed = await serving(config, secret, log, settings.signal, makeNode)
+        const client = new clientClass(nodePlatform, new LocalTargets(composed.api.perform), {})
+        return new StartedNode(config, composed, client, remove)
       } catch (error) {
         // Others have to be told the port before the node listens there: meanwhile somebody may have taken it.
         if (!isAnyPort || tries === PORT_TRIES || !TAKEN.test(String(error))) throw error
@@ -134,10 +146,11 @@ async function serving(
   secret: Secret,
   log: Log,
   signal: AbortSignal | undefined,
+  makeNode: MakeNode | undefined,
 ): Promise<ComposedNode> {
   signal?.throwIfAborted()
   await checkPeerListen(config.peerListen)
-  const composed = await composeNode(config, secret, log)
+  const composed = await composeNode(config, secret, log, undefined, makeNode)
   const { node, api } = composed
   await listen(api, config.listen)
   const failure = await new Promise<StartFailure | 'aborted' | undefined>((resolve) => {
@@ -159,5 +172,11 @@ async function serving(
   // An old copy of its directory: the other members fill an empty one.
   const directory = await setAside(config, Date.now())
   log.warn('set-aside', { reason: failure.message, directory })
-  return serving({ ...config, join: failure.join?.map(hostPort) ?? config.join }, secret, log, signal)
+  return serving(
+    { ...config, join: failure.join?.map(hostPort) ?? config.join },
+    secret,
+    log,
+    signal,
+    makeNode,
+  )
 }

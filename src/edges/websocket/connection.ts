@@ -4,6 +4,7 @@
  */
 import type { WebSocket } from 'ws'
 import { limits } from '../../limits.js'
+import { setImmediate } from '../../real-timers.js'
 import type { Caller } from '../access.js'
 import type { Edge } from '../edge.js'
 import type { Fields } from './fields.js'

@@ -30,6 +30,8 @@ const OUTSIDE = within(
   'src/io/',
   'src/cli/',
   'src/embedded/',
+  'src/testing/',
+  'src/real-timers.ts',
   'src/adapters/',
   'src/page/',
   'src/main.ts',

@@ -7,6 +7,7 @@ const ENTRIES = [
   'src/index.ts',
   'src/client/node.ts',
   'src/client/browser.ts',
+  'src/testing/index.ts',
   'src/page/main.ts',
   'src/adapters/keyv.ts',
   'src/adapters/express-session.ts',

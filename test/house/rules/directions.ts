@@ -8,6 +8,7 @@ import type { Finding, Source } from '../repository.js'
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   main: ['*'],
   index: ['*'],
+  testing: ['embedded', 'client', 'node', 'io', 'ports', 'base'],
   embedded: ['cli', 'edges', 'client', 'node', 'io', 'ports', 'base'],
   cli: ['findings', 'edges', 'node', 'io', 'client', 'protocol', 'wire', 'kernel', 'ports', 'base'],
   edges: ['node', 'protocol', 'wire', 'kernel', 'ports', 'base'],

@@ -1,0 +1,94 @@
+/** What a test does with its cluster. Under Jest this file runs inside the sandbox and the nodes outside, so it imports only their types. */
+import type { Bucket, BucketOptions } from '../client/bucket.js'
+import type { Client } from '../client/client.js'
+import { open } from '../client/node.js'
+import type { NodeSettings } from '../embedded/settings.js'
+import type { Nodes } from './nodes.js'
+
+export type NodeName = 'n1' | 'n2' | 'n3'
+
+export type TestClusterSettings = Pick<NodeSettings, 'log' | 'allowOrigin' | 'valueBytes'>
+
+export interface TestNode {
+  readonly name: NodeName
+  readonly url: string
+  /** A bucket whose calls all go to this node, also while it is paused or cut off. */
+  bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value>
+}
+
+export class TestCluster {
+  /** The URLs of n1, n2 and n3, for the application's own `connect`. */
+  readonly urls: readonly string[]
+  readonly #nodes: Nodes
+  /** By the URLs that they use. */
+  readonly #clients = new Map<string, Client>()
+  #stopped: Promise<void> | undefined
+
+  constructor(nodes: Nodes) {
+    this.#nodes = nodes
+    this.urls = [...nodes.urls]
+  }
+
+  /** A bucket whose calls go to any node that answers. The cluster can stand in for a client. */
+  bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value> {
+    return this.#client(this.urls).bucket(name, options)
+  }
+
+  node(name: NodeName): TestNode {
+    const { url } = this.#nodes.named(name)
+    return { name, url, bucket: (bucket, options) => this.#client([url]).bucket(bucket, options) }
+  }
+
+  /** Freezes nodes, as SIGSTOP would: connections stay open, and requests wait until `heal()`. */
+  pause(...names: [NodeName, ...NodeName[]]): void {
+    this.#nodes.pause(names)
+  }
+
+  /** Cuts each of these nodes off from all other nodes. Clients still reach it. */
+  cut(...names: [NodeName, ...NodeName[]]): void {
+    this.#nodes.cut(names)
+  }
+
+  /** Ends all pauses and cuts. Resolves when the running nodes see each other and their replicas agree. */
+  heal(): Promise<void> {
+    return this.#nodes.heal()
+  }
+
+  /** Replaces a key's value by these concurrent versions, as if several clients had read it and each had written its own. A bucket given by name holds JSON. */
+  async conflict<Value>(
+    bucket: string | Bucket<Value>,
+    key: string,
+    values: readonly Value[],
+  ): Promise<void> {
+    if (!Array.isArray(values) || values.length < 2)
+      throw new TypeError('a conflict needs a list of two or more values')
+    const target = typeof bucket === 'string' ? this.bucket<Value>(bucket) : bucket
+    const { context } = await target.versions(key)
+    for (const value of values) await target.put(key, value, { context })
+  }
+
+  /** Stops these nodes for good. Without names it stops the cluster and its clients, and leaves nothing behind. May be repeated. */
+  async stop(...names: NodeName[]): Promise<void> {
+    if (names.length > 0) return this.#nodes.stop(names)
+    this.#stopped ??= this.#stopAll()
+    return this.#stopped
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  async #stopAll(): Promise<void> {
+    // Otherwise calls to a paused node would wait for their deadline.
+    this.#nodes.endFaults()
+    await Promise.all([...this.#clients.values()].map((client) => client.close()))
+    await this.#nodes.stopAll()
+  }
+
+  #client(urls: readonly string[]): Client {
+    if (this.#stopped !== undefined) throw new Error('the test cluster was stopped')
+    const client = this.#clients.get(urls.join()) ?? open(urls, { direct: urls.length > 1 })
+    this.#clients.set(urls.join(), client)
+    return client
+  }
+}
