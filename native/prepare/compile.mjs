@@ -9,6 +9,7 @@ const SOURCES = [
   'test',
   'bench',
   'tsconfig.json',
+  'package.json',
   'package-lock.json',
   'native/prepare',
   'native/load.d.cts',
@@ -26,6 +27,7 @@ export async function compile() {
   await makePage()
   // Loaded here, where the development dependencies are known to be installed.
   await (await import('./inline-ws.mjs')).inlineWs()
+  await (await import('./commonjs.mjs')).makeCommonJs()
   writeFileSync(STAMP, wanted)
 }
 
