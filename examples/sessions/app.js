@@ -9,11 +9,8 @@ const {
   NODES = 'http://localhost:7400,http://localhost:7401,http://localhost:7402',
   SECRET = 'another one in earnest',
 } = process.env
-const HOUR_MS = 60 * 60 * 1_000
 
 const store = new RotundaStore(open(NODES.split(',')))
-// Sessions whose browser never came back.
-setInterval(() => store.purge().catch(console.error), HOUR_MS)
 
 const app = express()
 app.use(session({ store, secret: SECRET, resave: false, saveUninitialized: false }))
@@ -21,6 +18,10 @@ app.use(session({ store, secret: SECRET, resave: false, saveUninitialized: false
 app.get('/', (request, response) => {
   request.session.visits = (request.session.visits ?? 0) + 1
   response.type('text').send(`Visit ${request.session.visits}\n`)
+})
+
+app.post('/logout', (request, response, next) => {
+  request.session.destroy((error) => (error ? next(error) : response.type('text').send('Logged out\n')))
 })
 
 app.listen(Number(PORT), 'localhost', (error) => {

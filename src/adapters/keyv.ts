@@ -2,60 +2,123 @@
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
-import { type Expiring, isOver, pagesOf, purge } from './expiring.js'
+import { limits } from '../limits.js'
+import { type Expiring, ExpirySupport, isOver, purge } from './expiring.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
   readonly bucket?: string
+  /** `getMany` and `has` reject when the cluster fails, and do not report a miss. Keyv's option of this name does not reach these two. */
+  readonly throwOnErrors?: boolean
 }
 
-const AT_ONCE = 100
+interface Entry extends Expiring<string> {
+  /** The whole key, if it is stored under a hash. */
+  readonly key?: string
+}
+
+const MOST_LISTENERS = 100
+
+const encoder = new TextEncoder()
+
+/** A key that is too long keeps its beginning, and so its namespace, and ends in its SHA-256. */
+async function storedKey(key: string): Promise<string> {
+  // A UTF-16 unit takes at most three bytes.
+  if (key.length * 3 <= limits.keyBytes) return key
+  const bytes = encoder.encode(key)
+  if (bytes.length <= limits.keyBytes) return key
+  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))
+  const suffix = `#${Array.from(digest, (byte) => byte.toString(16).padStart(2, '0')).join('')}`
+  const { read } = encoder.encodeInto(key, new Uint8Array(limits.keyBytes - suffix.length))
+  return key.slice(0, read) + suffix
+}
+
+/** Keyv passes on whatever it was given. Text counts as its number; 0 and anything that is no number mean that none was given. */
+function ttlMsOf(ttl: unknown): number | undefined {
+  return (typeof ttl === 'number' || typeof ttl === 'string' ? Number(ttl) : 0) || undefined
+}
 
 function prefixOf(namespace: string | undefined): { prefix?: string } {
   return namespace ? { prefix: `${namespace}:` } : {}
 }
 
 export class KeyvRotunda {
-  /** Keyv sets it, and puts it before each key. */
-  namespace: string | undefined
   /** Keyv iterates over stores of the dialects that it knows, and over no others. It asks for the dialect for nothing else. */
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
-  readonly #bucket: Bucket<Expiring<string>>
+  readonly #bucket: Bucket<Entry>
+  readonly #expiry = new ExpirySupport()
+  readonly #errorListeners: ((error: unknown) => void)[] = []
+  #namespace: string | undefined
+  /** A Keyv that takes this store calls `on`, and sets the namespace right after. */
+  #isAttaching = false
+  #isAttached = false
+  /** The namespaces of the Keyv instances that took this store before the last one. */
+  readonly #earlierNamespaces = new Set<string | undefined>()
 
   constructor(db: Pick<Client, 'bucket'>, options: KeyvRotundaOptions = {}) {
     this.opts = { ...options, dialect: 'redis', url: '' }
     // Of two values that were set at the same moment a cache wants one, and any will do.
-    this.#bucket = db.bucket<Expiring<string>>(options.bucket ?? 'keyv', { merge: newest })
+    this.#bucket = db.bucket<Entry>(options.bucket ?? 'keyv', { merge: newest })
   }
 
-  /** Keyv listens for errors. Here each is a rejection of the call that it belongs to. */
-  on(): this {
+  /** Keyv sets it, and puts it before each key. */
+  get namespace(): string | undefined {
+    return this.#namespace
+  }
+
+  set namespace(namespace: string | undefined) {
+    if (this.#isAttaching && this.#isAttached) this.#earlierNamespaces.add(this.#namespace)
+    this.#isAttached ||= this.#isAttaching
+    this.#isAttaching = false
+    this.#namespace = namespace
+  }
+
+  /** `error`: a read failed. Failed writes reject, and Keyv reports them itself. */
+  on(event?: string, listener?: (error: unknown) => void): this {
+    if (event !== 'error' || listener === undefined) return this
+    // A program may make a Keyv for each request, and none ever removes its listener.
+    if (this.#errorListeners.length === MOST_LISTENERS) this.#errorListeners.pop()
+    this.#errorListeners.push(listener)
+    this.#isAttaching = true
+    queueMicrotask(() => {
+      this.#isAttaching = false
+    })
     return this
   }
 
+  /** Keyv turns a rejection into a miss, unless it has `throwOnErrors`. */
   async get(key: string): Promise<string | undefined> {
-    return (await this.getMany([key]))[0]
+    return (await this.#read([key], true))[0]
   }
 
-  async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
-    const nowMs = Date.now()
-    const found = await this.#bucket.getMany(keys)
-    return found.map((read) => (read.found && !isOver(read.value, nowMs) ? read.value.value : undefined))
-  }
-
-  async set(key: string, value: string, ttlMs?: number): Promise<void> {
-    await this.#bucket.set(key, { value, until: ttlMs === undefined ? null : Date.now() + ttlMs })
+  getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
+    return this.#read(keys)
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.get(key)) !== undefined
+    return (await this.#read([key]))[0] !== undefined
+  }
+
+  async hasMany(keys: readonly string[]): Promise<boolean[]> {
+    return (await this.#read(keys)).map((value) => value !== undefined)
+  }
+
+  /** Without a `ttl`, in milliseconds, the bucket's default applies. */
+  async set(key: string, value: string, ttl?: number | string): Promise<void> {
+    const stored = await storedKey(key)
+    const content = stored === key ? { value } : { value, key }
+    const ttlMs = ttlMsOf(ttl)
+    if (ttlMs === undefined) await this.#bucket.set(stored, { ...content, until: null })
+    else if (ttlMs < 0) await this.#bucket.delete(stored)
+    else await this.#expiry.set(this.#bucket, stored, content, ttlMs)
   }
 
   async delete(key: string): Promise<boolean> {
-    const read = await this.#bucket.get(key)
+    const stored = await storedKey(key)
+    const read = await this.#bucket.get(stored)
     if (!read.found) return false
-    await this.#bucket.delete(key, { context: read.context })
-    return !isOver(read.value, Date.now())
+    await this.#bucket.delete(stored, { context: read.context })
+    return !isOver(read.value)
   }
 
   /** True where one of them was there. */
@@ -65,21 +128,40 @@ export class KeyvRotunda {
 
   /** All that has not expired, of the namespace where one is given. Keys have it before them, as Keyv gave them. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
-    for await (const page of pagesOf(this.#bucket.keys(prefixOf(namespace)), AT_ONCE)) {
-      const values = await this.getMany(page)
-      for (const [index, value] of values.entries()) if (value !== undefined) yield [page[index]!, value]
-    }
+    this.#refuseIfShared('iterator')
+    for await (const [key, entry] of this.#bucket.entries(prefixOf(namespace)))
+      if (!isOver(entry)) yield [entry.key ?? key, entry.value]
   }
 
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
-    for await (const page of pagesOf(this.#bucket.keys(prefixOf(this.namespace)), AT_ONCE))
-      await Promise.all(page.map((key) => this.#bucket.delete(key)))
+    this.#refuseIfShared('clear')
+    await this.#bucket.clear(prefixOf(this.namespace))
   }
 
-  /** Removes what has expired and was not asked for again: call it now and then. */
+  /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
   purge(): Promise<number> {
-    return purge(this.#bucket, Date.now())
+    return purge(this.#bucket)
+  }
+
+  async #read(keys: readonly string[], throws = this.opts.throwOnErrors): Promise<(string | undefined)[]> {
+    try {
+      const found = await this.#bucket.getMany(await Promise.all(keys.map(storedKey)))
+      return found.map((read) => (read.found && !isOver(read.value) ? read.value.value : undefined))
+    } catch (error) {
+      for (const listener of this.#errorListeners) listener(error)
+      if (throws || this.#errorListeners.length === 0) throw error
+      return keys.map(() => undefined)
+    }
+  }
+
+  /** Keyv does not tell a store which instance is calling. A guess would delete or show another cache's values. */
+  #refuseIfShared(call: string): void {
+    const others = [...this.#earlierNamespaces].filter((other) => other !== this.#namespace)
+    if (others.length === 0) return
+    throw new Error(
+      `${call}() cannot tell which cache is meant, because "${others[0]}" and "${this.#namespace}" share one store: give each Keyv its own new KeyvRotunda(db)`,
+    )
   }
 }
 
