@@ -5,6 +5,7 @@ const REFUSALS: Readonly<Record<string, (what: string) => string>> = {
   EROFS: (what) => `${what} is on a read-only file system: mount a writable one there`,
   ENOSPC: (what) => `there is no room left on the disk for ${what}`,
   EDQUOT: (what) => `this user has no room left on the disk for ${what}`,
+  EFBIG: (what) => `${what} would be larger than the file system or ulimit -f allows`,
   ENOENT: (what) => `${what} is missing`,
   EIO: (what) => `the disk reported an error at ${what}`,
   EMFILE: () => 'this process may not open more files: raise its limit (ulimit -n, LimitNOFILE)',
@@ -16,6 +17,11 @@ interface Refusal {
   readonly code?: string
   readonly syscall?: string
   readonly path?: string | Buffer
+}
+
+/** The error of a write names no file. This gives it the name that the sentence should have. */
+export function naming(error: unknown, path: string): unknown {
+  return error instanceof Error && 'syscall' in error ? Object.assign(error, { path }) : error
 }
 
 /** Undefined for whatever else was thrown. */

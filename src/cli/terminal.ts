@@ -1,5 +1,7 @@
 /** What commands write. Errors go to standard error as one line; results to standard output. */
+import { fstatSync, writeFileSync } from 'node:fs'
 import { plainJson } from '../io/plain-json.js'
+import { naming, surroundings } from './surroundings.js'
 
 /** Whether a person, not a program, reads the results. */
 export function personReads(): boolean {
@@ -7,13 +9,19 @@ export function personReads(): boolean {
 }
 
 /** Resolves when the bytes have been handed on. A reader that wants no more (| head) ends the command, and is no fault. */
-export function print(content: string | Uint8Array): Promise<void> {
-  return new Promise((resolve) => {
-    process.stdout.write(content, (error) => {
-      if (!error) resolve()
-      else process.exit((error as NodeJS.ErrnoException).code === 'EPIPE' ? 0 : 1)
+export async function print(content: string | Uint8Array): Promise<void> {
+  try {
+    // For a file, process.stdout reports success when the disk took only a part.
+    if (fstatSync(1).isFile()) return writeFileSync(1, content)
+    await new Promise<void>((resolve, reject) => {
+      process.stdout.write(content, (error) => (error ? reject(error) : resolve()))
     })
-  })
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (code === 'EPIPE') process.exit(0)
+    complain(surroundings(naming(error, 'standard output')) ?? `standard output failed: ${message}`)
+    process.exit(1)
+  }
 }
 
 export function printLine(line: string): Promise<void> {

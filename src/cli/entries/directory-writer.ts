@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { lstat, mkdir, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { naming } from '../surroundings.js'
 import { type Entry, NoEntry } from './entry.js'
 import type { Sink } from './sink.js'
 
@@ -66,11 +67,11 @@ class Files {
     const { value } = versions[0]!
     try {
       // Through no link, and in nobody's place.
-      await writeFile(path, value, { flag: 'wx' })
+      await create(path, value)
     } catch (error) {
       if (!isThere(error)) throw asNoEntry(error)
       await this.#makeWay(path, name)
-      await writeFile(path, value, { flag: 'wx' })
+      await create(path, value)
     }
   }
 
@@ -114,6 +115,16 @@ class Files {
     const known = basename(await realpath(path))
     if (known !== name)
       throw new NoEntry(`${JSON.stringify(known)} is there, and the file system does not tell them apart`)
+  }
+}
+
+/** Writes a new file, and leaves no part of it if the disk is full. */
+async function create(path: string, value: Uint8Array): Promise<void> {
+  try {
+    await writeFile(path, value, { flag: 'wx' })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall !== 'open') await rm(path, { force: true })
+    throw naming(error, path)
   }
 }
 

@@ -1,9 +1,11 @@
 /** Lines of JSON into a file, which is there under its name when it is whole, or to standard output. */
 import { rmSync } from 'node:fs'
 import { open, realpath, rename, stat } from 'node:fs/promises'
-import { finished } from 'node:stream/promises'
+import { PassThrough } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { Fault } from '../ask.js'
+import { naming } from '../surroundings.js'
 import { print } from '../terminal.js'
 import { lineOf } from './entry.js'
 import type { Sink } from './sink.js'
@@ -42,16 +44,18 @@ async function file(to: string) {
     throw error.code === 'ENOENT' ? new Fault(`the directory of ${to} does not exist`) : error
   })
   const stream = handle.createWriteStream()
-  const first = /\.gz$/i.test(to) ? createGzip() : undefined
-  first?.pipe(stream)
-  const input = first ?? stream
-  const done = finished(stream)
-  // Whoever writes meets it.
-  done.catch((error) => input.destroy(error))
+  const input = /\.gz$/i.test(to) ? createGzip() : new PassThrough()
+  const done = pipeline(input, stream).catch((error) => {
+    throw naming(error, to)
+  })
+  // A write that waits for room is never called back once the pipeline has failed.
+  let failWrite: ((error: unknown) => void) | undefined
+  done.catch((error) => failWrite?.(error))
   return {
     write: (text: string) =>
       new Promise<void>((resolve, reject) => {
-        input.write(text, (error) => (error ? reject(error) : resolve()))
+        failWrite = reject
+        input.write(text, (error) => resolve(error ? done : undefined))
       }),
     async end() {
       input.end()
