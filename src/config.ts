@@ -28,6 +28,7 @@ import {
   reachableHostPort,
   scopes,
   time,
+  timeToLive,
   toggle,
   webOrigins,
 } from './cli/values.js'
@@ -450,6 +451,13 @@ export const SETTINGS = {
     help: 'Replace what is there now, without a context.',
     parse: toggle,
     fallback: 'false',
+  },
+  ttl: {
+    flag: 'ttl',
+    shape: 'TIME',
+    help: 'The value expires after this time: 90s, 30m, 12h or 7d. A number alone is seconds; put also takes none.',
+    parse: timeToLive,
+    without: "put uses the bucket's ttlSeconds",
   },
   showContext: {
     flag: 'show-context',

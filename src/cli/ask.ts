@@ -12,7 +12,7 @@ export class Fault extends Error {
 }
 
 export interface Question {
-  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
+  readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
   /** Below the URL's own path, with its leading slash. */
   readonly path: string
   readonly query?: Readonly<Record<string, string | undefined>>

@@ -3,6 +3,7 @@ import { kvPath, shownKey } from './kv-path.js'
 import { isOfNode, json, refusal } from './refusal.js'
 import type { Invocation } from './resolve.js'
 import { complain, personReads, print, printJson } from './terminal.js'
+import { expiryOf, expirySentence } from './written.js'
 
 /** `rotunda get BUCKET KEY`: the value's bytes on standard output, or every version as JSON. */
 export async function get({ settings, operands }: Invocation): Promise<number> {
@@ -25,7 +26,7 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
     throw fault
   }
   if (every) await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
-  else if (answer.status === 200 && isOfNode(answer)) await printValue(answer.body)
+  else if (answer.status === 200 && isOfNode(answer)) await printValue(answer)
   else if (answer.status === 300) {
     const { versions } = json<{ versions: unknown[] }>(answer, settings.url, ['versions'])
     throw new Fault(severalVersions(versions, name))
@@ -46,10 +47,14 @@ function showContext({ headers }: Answer): void {
   else complain('this answer has no context: nothing was ever known of the key')
 }
 
-/** On a terminal the prompt should not follow the value on its last line. */
-async function printValue(body: Buffer): Promise<void> {
+/** On a terminal the prompt should not follow the value on its last line, and a person is told when the value expires. */
+async function printValue(answer: Answer): Promise<void> {
+  const { body } = answer
   await print(body)
-  if (personReads() && body.at(-1) !== 0x0a) await print('\n')
+  if (!personReads()) return
+  if (body.at(-1) !== 0x0a) await print('\n')
+  const expiresAt = expiryOf(answer)
+  if (expiresAt !== undefined) process.stderr.write(`${expirySentence(expiresAt)}\n`)
 }
 
 function severalVersions(versions: readonly unknown[], name: string): string {

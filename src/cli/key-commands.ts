@@ -14,7 +14,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, KEY],
     settings: ['versions', 'showContext', 'key64', 'r', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'The bytes go to standard output as they are. Exit code 1 where nothing is stored.',
+      'The bytes go to standard output as they are. Exit code 1 where nothing is stored. A terminal also shows when the value expires; --json has it as expiresAt.',
       'Where a key has several siblings (values written concurrently), none is printed: --versions shows them all, with the context to write the merged value with.',
     ],
     examples: ['rotunda get carts alice', 'rotunda get carts alice --versions'],
@@ -39,6 +39,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'file',
       'key64',
       'replaceValue',
+      'ttl',
       'context',
       'showContext',
       'contentType',
@@ -56,9 +57,23 @@ export const KEY_COMMANDS: readonly Command[] = [
     ],
     examples: [
       "rotunda put carts alice 'milk, eggs' --replace",
+      'rotunda put codes alice 4711 --replace --ttl 30m',
       `echo '["milk"]' | rotunda put carts bob --content-type application/json`,
     ],
     load: async () => (await import('./put.js')).put,
+  },
+  {
+    name: 'touch',
+    alsoCalled: ['expire', 'extend', 'ttl'],
+    summary: 'Extend the life of a value that expires.',
+    operands: [BUCKET, KEY],
+    settings: ['ttl', 'key64', 'w', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'The value lives at least --ttl from now. Exit code 1 where nothing is stored, or it has expired.',
+      'To shorten a life, or to add or remove an expiry, put the value again.',
+    ],
+    examples: ['rotunda touch codes alice --ttl 2h'],
+    load: async () => (await import('./touch.js')).touch,
   },
   {
     name: 'delete',
@@ -103,7 +118,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'under', 'json', 'url', 'config'],
     notes: [
-      'FILE, or - for standard input, has one JSON object a line: {"key": "alice", "value": "milk"}. A value that is no text is stored as JSON. There may be contentType and meta, and key64 and value64 for bytes in base64. gzip is unpacked.',
+      'FILE, or - for standard input, has one JSON object a line: {"key": "alice", "value": "milk"}. A value that is no text is stored as JSON. There may be contentType, meta and expiresAt, and key64 and value64 for bytes in base64. gzip is unpacked.',
       'Of a directory each file is stored: its path from there on is the key, such as css/page.css.',
       'What is there under a key is replaced; other keys stay. Stopped, begin it again: what is stored twice is there once.',
       'Exit code 1 where something was not stored. What "rotunda backup" made is brought back by "rotunda restore".',
@@ -122,7 +137,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'json', 'url', 'config'],
     notes: [
-      'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; packed where its name ends with .gz. Siblings are all there.',
+      'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; packed where its name ends with .gz. Siblings and expiry times are all there.',
       'DIR, one that is there or a name that ends with /, gets a file for each key, with the value alone. Files of the same names are replaced. Exit code 1 where a key cannot be the name of a file, or has siblings.',
       'This is no backup: deletions and contexts are not in it, nor is it of one moment. "rotunda backup" keeps all of a cluster.',
     ],

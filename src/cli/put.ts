@@ -20,6 +20,7 @@ export async function put({ settings, operands }: Invocation): Promise<number> {
     path: kvPath(bucket, key, settings.key64),
     query: {
       w: settings.w,
+      ttl: settings.ttl?.toString(),
       timeout: settings.timeout?.toString(),
       replace: settings.replaceValue ? 'true' : undefined,
     },

@@ -172,6 +172,18 @@ export function bytesText(value: number): string {
   return String(value)
 }
 
+const SECONDS_IN: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, min: 60, h: 3_600, d: 86_400 }
+
+/** In seconds: 90, 500ms, 30m, 1.5h, 7d; or none. */
+export function timeToLive(text: string): number | 'none' {
+  if (text === 'none') return text
+  const [, amount, unit = 's'] = /^(\d{1,15}(?:\.\d{1,6})?) ?(ms|s|m|min|h|d)?$/.exec(text) ?? []
+  const seconds = Math.round(Number(amount) * SECONDS_IN[unit]! * 1_000) / 1_000
+  return seconds > 0 && seconds <= limits.ttlSeconds
+    ? seconds
+    : wants(`a time from 1ms to ten years, such as 90s, 30m or 12h, or none`, text)
+}
+
 /** In any letter case: LOG_LEVEL=INFO is the custom elsewhere. The choices are in small letters. */
 export function oneOf<const T extends string>(...choices: readonly T[]): Parser<T> {
   return (text) =>

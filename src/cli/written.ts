@@ -1,4 +1,5 @@
 import type { Settings } from '../config.js'
+import { timeText } from '../findings/replicas.js'
 import type { Answer } from './ask.js'
 import { isOfNode, refusal } from './refusal.js'
 import { personReads, printJson, printLine } from './terminal.js'
@@ -10,4 +11,13 @@ export async function reportWrite(answer: Answer, settings: Settings, sentence: 
   if (settings.json) await printJson({ context: context ?? null })
   else if (settings.showContext) await printLine(String(context ?? ''))
   else if (personReads()) await printLine(sentence)
+}
+
+/** In ISO 8601; undefined if the value never expires. */
+export function expiryOf({ headers }: Answer): string | undefined {
+  return headers['rotunda-expires']?.toString()
+}
+
+export function expirySentence(expiresAt: string): string {
+  return `It expires ${timeText(expiresAt)}.`
 }

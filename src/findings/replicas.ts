@@ -4,6 +4,7 @@ import { bytesText } from './amounts.js'
 export interface Version {
   readonly dot: { readonly actor: string; readonly counter: number }
   readonly writtenAt: string
+  readonly expiresAt?: string
   /** Of a deletion there is neither this nor a size. */
   readonly contentType?: string
   readonly valueBytes?: number
@@ -39,7 +40,8 @@ export function lettered(replicas: readonly Replica[]): {
   const letters = new Map<string, Lettered>()
   const held = replicas.map(({ versions, tombstones }) =>
     [...versions, ...tombstones].map((version) => {
-      const name = `${version.dot.actor} ${version.dot.counter}`
+      // A replica that missed a touch holds the same dot with an earlier expiry.
+      const name = `${version.dot.actor} ${version.dot.counter} ${version.expiresAt}`
       const known = letters.get(name) ?? { letter: letterOf(letters.size), version }
       letters.set(name, known)
       return known.letter
@@ -58,10 +60,20 @@ export function answerText({ answer, reason }: Replica): string {
   return `no answer: ${reason ?? answer}`
 }
 
-export function versionText({ writtenAt, contentType, valueBytes }: Version): string {
-  const when = `${writtenAt.slice(0, 19).replace('T', ' ')} UTC`
-  if (valueBytes === undefined) return `deleted, ${when}`
-  return `${bytesText(valueBytes)}, ${contentType ?? ''}, written ${when}`
+/** An ISO 8601 time in UTC, to the second. */
+export function timeText(iso: string): string {
+  return `${iso.slice(0, 19).replace('T', ' ')} UTC`
+}
+
+/** When a value was written, and when it expires. Replicas still hold it for a while after that. */
+export function lifeText({ writtenAt, expiresAt }: Pick<Version, 'writtenAt' | 'expiresAt'>): string {
+  return `written ${timeText(writtenAt)}${expiresAt === undefined ? '' : `, expires ${timeText(expiresAt)}`}`
+}
+
+export function versionText(version: Version): string {
+  const { writtenAt, contentType, valueBytes } = version
+  if (valueBytes === undefined) return `deleted, ${timeText(writtenAt)}`
+  return `${bytesText(valueBytes)}, ${contentType ?? ''}, ${lifeText(version)}`
 }
 
 /** Whether they agree, in a sentence. */

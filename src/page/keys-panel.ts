@@ -1,6 +1,6 @@
 /** A key looked up: its versions side by side, who holds which, and how several become one. */
 import { count } from '../findings/amounts.js'
-import { answerText, lettered, type Replica, verdict, versionText } from '../findings/replicas.js'
+import { answerText, lettered, lifeText, type Replica, verdict, versionText } from '../findings/replicas.js'
 import { type Child, html } from './dom.js'
 import { type Found, type Key, type Keys, listKeys, lookUp, remove, replace, type Version } from './keys.js'
 import { compacted, isJson, readable, reindented, sizeText, textIn } from './value-text.js'
@@ -162,7 +162,7 @@ export class KeysPanel {
   }
 
   #version(found: Found, version: Version, letter: string | undefined, asks: Asks): Node {
-    const { value, contentType, contentEncoding, meta, writtenAt } = version
+    const { value, contentType, contentEncoding, meta } = version
     const { kind, text, isCut } = readable(value, contentType, contentEncoding)
     const marks = [
       contentType,
@@ -178,7 +178,7 @@ export class KeysPanel {
         'header',
         {},
         letter !== undefined && html('b', { class: 'letter' }, letter),
-        html('span', {}, `${sizeText(value)}, written ${writtenAt.slice(0, 19).replace('T', ' ')} UTC`),
+        html('span', {}, `${sizeText(value)}, ${lifeText(version)}`),
       ),
       html('small', {}, marks.filter(Boolean).join(' · ')),
       isEdited

@@ -9,6 +9,7 @@ export interface Version {
   readonly contentEncoding?: string
   readonly meta: Readonly<Record<string, string>>
   readonly writtenAt: string
+  readonly expiresAt?: string
 }
 
 /** Bytes where it is no text. */
@@ -69,7 +70,7 @@ export async function listKeys(bucket: string, prefix: string, cursor?: string):
 
 /** In the place of all versions that were found, and of nothing that came since. By HTTP: the library would leave out what stands beside the value. */
 export async function replace({ bucket, key, context }: Found, by: Version): Promise<void> {
-  const { value, contentType, contentEncoding, meta } = by
+  const { value, contentType, contentEncoding, meta, expiresAt } = by
   const beside = Object.entries(meta).map(([name, text]) => [`Rotunda-Meta-${name}`, asHeader(text)])
   const headers = {
     'Content-Type': asHeader(contentType),
@@ -78,13 +79,14 @@ export async function replace({ bucket, key, context }: Found, by: Version): Pro
     ...Object.fromEntries(beside),
   }
   const body = value as Uint8Array<ArrayBuffer>
-  await askText(`v1/kv64/${base64url(bucket)}/${base64url(key)}`, { method: 'PUT', headers, body }).catch(
-    (error: Error) => {
-      throw error instanceof Silence
-        ? new Silence(`${error.message}; it may have been written all the same: look again`)
-        : error
-    },
-  )
+  // An edit keeps the expiry, also "never" in a bucket with a default.
+  const expiry = new URLSearchParams(expiresAt === undefined ? { ttl: 'none' } : { expiresAt })
+  const path = `v1/kv64/${base64url(bucket)}/${base64url(key)}?${expiry}`
+  await askText(path, { method: 'PUT', headers, body }).catch((error: Error) => {
+    throw error instanceof Silence
+      ? new Silence(`${error.message}; it may have been written all the same: look again`)
+      : error
+  })
 }
 
 /** In UTF-8: a browser would take each character for a byte. */

@@ -1,10 +1,12 @@
 /** `rotunda import` and `export` against a real node: what went in comes out, and what was not stored is said. */
+import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { rotunda } from './run.js'
+import { cleanEnvironment, LAUNCHER, rotunda } from './run.js'
 
 async function world(t: Parameters<typeof TestCluster.start>[0]) {
   const { nodes, directory } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
@@ -79,4 +81,53 @@ test.serial('a directory goes in, and comes out as it was', async (t) => {
     ...['css', join('css', 'page.css'), 'index.html', 'latin.txt'].map((name) => join('v2', name)),
   ])
   t.is(readFileSync(join(to, 'v2', 'index.html'), 'utf8'), '<p>ä')
+})
+
+test.serial('an expiry is set, extended, shown, exported and imported', async (t) => {
+  const { url, run } = await world(t)
+  const expiry = async (bucket: string) =>
+    String((await http('GET', kv(url, bucket, 'a'))).headers['rotunda-expires'])
+  await run('put b a x --ttl 30m')
+  const [version] = JSON.parse((await run('get b a --json')).stdout.toString()).versions
+  t.is(Date.parse(version.expiresAt) - Date.parse(version.writtenAt), 30 * 60_000)
+  const { expiresAt } = JSON.parse((await run('touch b a --ttl 1.5d --json')).stdout.toString())
+  t.is(Math.round((Date.parse(expiresAt) - Date.now()) / 3_600_000), 36)
+  t.true((await run('explain b a')).stdout.includes(`, expires ${expiresAt.slice(0, 10)}`))
+
+  const line = (await run('export b -')).stdout.toString()
+  t.deepEqual(JSON.parse(line), { key: 'a', value: 'x', expiresAt })
+  const others =
+    '{"key":"old","value":"x","expiresAt":"2020-01-01"}\n{"key":"odd","value":"x","expiresAt":60}'
+  const imported = await run('import c -', line + others)
+  t.regex(imported.stderr, /line 3: its expiresAt wants a day .*\nrotunda: 1 key had expired already/)
+  t.is(await expiry('c'), expiresAt)
+  t.like(await run('touch c old --ttl 1h'), {
+    code: 1,
+    stderr: 'rotunda: nothing is stored at c/old, or it has expired\n',
+  })
+  for (const unusable of ['touch b a', 'touch b a --ttl none', 'put b a x --ttl 0', 'put b a x --ttl 1M'])
+    t.is((await run(unusable)).code, 2, unusable)
+})
+
+const onPosix = process.platform === 'win32' ? test.skip : test.serial
+
+onPosix('an export that does not fit says so in one line, and leaves no part of a file', async (t) => {
+  const { url, directory, run } = await world(t)
+  const value64 = randomBytes(100_000).toString('base64')
+  await run('import b -', [...'abcdefgh'].map((key) => JSON.stringify({ key, value64 })).join('\n'))
+  const cwd = join(directory, 'exports')
+  mkdirSync(cwd)
+  // With one key the only write is cut short, and no later one fails.
+  for (const to of ['b.gz', 'b.gz --prefix a', 'b.ndjson', './', '- --prefix a >../redirected']) {
+    // The limit acts like a full disk, and needs no root.
+    const command = `ulimit -f 8; "${process.execPath}" "${LAUNCHER}" export --url ${url} b ${to}`
+    const { status, stderr } = spawnSync('sh', ['-c', command], {
+      cwd,
+      env: cleanEnvironment(),
+      encoding: 'utf8',
+    })
+    t.is(status, 1, to)
+    t.regex(stderr, /^rotunda: (b\.\w+|.*exports.a|standard output) would be larger than .*\n$/, to)
+    t.deepEqual(readdirSync(cwd), [], to)
+  }
 })

@@ -9,6 +9,7 @@
 import { isUtf8 } from 'node:buffer'
 import { plainJson } from '../../io/plain-json.js'
 import { JsonMistake, parseJsonObject } from '../json-object.js'
+import { time } from '../values.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -16,6 +17,8 @@ export interface Version {
   readonly contentType?: string | undefined
   readonly contentEncoding?: string | undefined
   readonly meta?: Readonly<Record<string, string>> | undefined
+  /** ISO 8601. Undefined: the default of the bucket that it is imported into. */
+  readonly expiresAt?: string | undefined
 }
 
 export interface Entry {
@@ -45,12 +48,19 @@ function text(bytes: Uint8Array): string {
   return plainJson(JSON.stringify(Buffer.from(bytes).toString()))
 }
 
-function fieldsOf({ value, contentType = USUAL_TYPE, contentEncoding, meta = {} }: Version): string {
+function fieldsOf({
+  value,
+  contentType = USUAL_TYPE,
+  contentEncoding,
+  meta = {},
+  expiresAt,
+}: Version): string {
   const document = contentType === JSON_TYPE ? documentIn(value) : undefined
   const rest = {
     ...(contentType !== USUAL_TYPE && document === undefined && { contentType }),
     ...(contentEncoding !== undefined && { contentEncoding }),
     ...(Object.keys(meta).length > 0 && { meta }),
+    expiresAt,
   }
   const others = plainJson(JSON.stringify(rest)).slice(1, -1)
   return `${valueField(value, document)}${others === '' ? '' : `,${others}`}`
@@ -80,7 +90,7 @@ function documentIn(value: Uint8Array): string | undefined {
   }
 }
 
-const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta']
+const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta', 'expiresAt']
 const VALUES = ['value', 'value64']
 const OF_VERSION = [...VALUES, ...ATTRIBUTES]
 const OF_ENTRY = ['key', 'key64', 'versions', ...OF_VERSION]
@@ -179,7 +189,16 @@ function versionIn(fields: Fields, source: () => string): Version {
     !(isObject(meta) && Object.values(meta).every((text) => typeof text === 'string'))
   )
     throw new NoEntry('its meta is no object of texts')
-  return { value, contentType, contentEncoding, meta } as Version
+  return { value, contentType, contentEncoding, meta, ...expiryIn(fields) } as Version
+}
+
+function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
+  if (expiresAt === undefined || expiresAt === null) return {}
+  try {
+    return { expiresAt: time(typeof expiresAt === 'string' ? expiresAt : JSON.stringify(expiresAt)) }
+  } catch (error) {
+    throw new NoEntry(`its expiresAt ${(error as Error).message}`)
+  }
 }
 
 /** How the value of a member stands in the text of an object: numbers may be more exact there than any that JavaScript has. The text is known to be JSON. */

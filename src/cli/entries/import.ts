@@ -52,6 +52,8 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   }
   const { keys, bytes, leftOut } = writer
   leftOut.complain()
+  if (writer.expired > 0)
+    complain(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
   if (keys + leftOut.count === 0) complain(`nothing is in ${from}${settings.prefix ? ' that begins so' : ''}`)
   const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })

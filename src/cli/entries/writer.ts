@@ -42,6 +42,8 @@ export class Writer {
   readonly leftOut = new LeftOut()
   keys = 0
   bytes = 0
+  /** Stored keys whose expiry has passed: no read shows them. */
+  expired = 0
   #failedInARow = 0
   #trouble: Error | undefined
   /** Ends what is under way, too: it would only wait for the same. */
@@ -83,6 +85,8 @@ export class Writer {
       // The first one takes the place of what is there; the others replace nothing, and stay beside it.
       for (const [index, version] of versions.entries()) await this.#put(key, version, index === 0)
       this.keys++
+      if (versions.every(({ expiresAt }) => expiresAt !== undefined && Date.parse(expiresAt) <= Date.now()))
+        this.expired++
       this.bytes += versions.reduce((sum, { value }) => sum + value.length, 0)
       this.#failedInARow = 0
     } catch (error) {
