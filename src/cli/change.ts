@@ -1,5 +1,6 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record what is to become of a member. */
 import { ask } from './ask.js'
+import { untilLeft } from './leaving.js'
 import { untilMoved } from './moving.js'
 import { json } from './refusal.js'
 import type { Invocation } from './resolve.js'
@@ -29,7 +30,7 @@ async function change(kind: string, invocation: Invocation, further: object): Pr
 /** Asks the node that --url names to record a change; `told` puts into words what has become of it. */
 export async function record(
   kind: string,
-  { settings }: Invocation,
+  { settings, operands }: Invocation,
   wanted: object,
   told: (changed: Changed) => string,
 ): Promise<number> {
@@ -45,7 +46,8 @@ export async function record(
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
   const recordedBy = answer.headers['rotunda-member'] as string | undefined
-  if (settings.wait) await untilMoved(url, recordedBy, timeoutMs, settings.json)
+  if (settings.wait && kind === 'leave') await untilLeft(operands[0]!, recordedBy, settings)
+  else if (settings.wait) await untilMoved(url, recordedBy, timeoutMs, settings.json)
   if (settings.json) await printJson(changed)
   return 0
 }

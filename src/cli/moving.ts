@@ -38,11 +38,15 @@ export async function untilMoved(
 }
 
 /** Behind a balancer others may not have heard of the change yet. Where that member is gone, as one is that was told to leave, any will do: they have heard of it by then. */
-async function look(url: URL, member: string | undefined, timeoutMs: number | undefined): Promise<Answer> {
+export async function look(
+  url: URL,
+  member: string | undefined,
+  timeoutMs: number | undefined,
+): Promise<Answer> {
   const question = { method: 'GET', path: '/v1/cluster', timeoutMs } as const
   if (member === undefined) return ask(url, question)
   const answer = await ask(url, { ...question, query: { member } })
-  return isOf(answer, member) ? answer : ask(url, question)
+  return answer.status === 200 && isOf(answer, member) ? answer : ask(url, question)
 }
 
 export interface Teller {

@@ -46,13 +46,15 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
   switch (end.kind) {
     case 'config':
       throw new UsageError(end.message)
-    case 'fault':
     case 'removed':
+      throw new Fault(end.message.replace('--data DIR', () => `--data ${config.dataDirectory}`))
+    case 'fault':
     case 'stuck':
       throw new Fault(end.message)
     case 'superseded': {
       const directory = await setAside(config, Date.now())
-      log.warn('set-aside', { reason: end.message, directory })
+      const advice = `it may hold writes that the cluster lacks: "rotunda backup --data ${directory} OUT" reads them, and "rotunda restore OUT" merges them`
+      log.warn('set-aside', { reason: end.message, directory, advice })
       return runNode({ ...run, config: { ...config, join: end.join?.map(hostPort) ?? config.join } })
     }
     case 'left':
@@ -82,9 +84,13 @@ async function runOnce({ config, secret, log, asked, processes, cores, serves }:
   // No new requests, those in flight finish, then the node closes. Where its storage is stuck neither can.
   const late = setTimeout(() => giveUp(log, 'gave-up', 'stopping takes too long; giving up'), LONGEST_STOP_MS)
   const isStuck = end !== 'asked' && end.kind === 'stuck'
+  const stopNode = () => new Promise<void>((resolve) => node.stop(resolve))
+  // A node that has left serves nothing any more. Its port closes last, which tells `leave --wait` that its directory is free.
+  const hasLeft = end !== 'asked' && end.kind === 'left'
+  if (hasLeft) await stopNode()
   await composed.api.close(isStuck ? limits.closeMomentMs : undefined)
   if (isStuck) giveUp(log, 'gave-up', end.message)
-  await new Promise<void>((resolve) => composed.node.stop(resolve))
+  if (!hasLeft) await stopNode()
   await endAudit(composed.audit, end === 'asked' ? undefined : end)
   clearTimeout(late)
   log.info('stopped')

@@ -191,7 +191,7 @@ function untold({ members }: Look): readonly Finding[] {
   return findings
 }
 
-function urlOf({ tls, address }: Member): string {
+export function urlOf({ tls, address }: Member): string {
   return `${tls === true ? 'https' : 'http'}://${address}`
 }
 
