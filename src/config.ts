@@ -69,9 +69,10 @@ export const SETTINGS = {
   data: {
     flag: 'data',
     shape: 'DIR',
-    help: 'The data directory; it is created if it does not exist.',
+    help: 'The data directory. A node creates it if it does not exist.',
     parse: path,
-    without: 'start: none, it must be given; dev: a temporary one, removed at the end',
+    without:
+      'start: none, it must be given; dev: a temporary one, removed at the end; backup: the running cluster',
   },
   listen: {
     flag: 'listen',

@@ -23,6 +23,8 @@ export interface Command {
   readonly summary: string
   readonly operands: readonly Operand[]
   readonly settings: readonly SettingKey[]
+  /** Settings that the environment and the configuration file give to nodes, and must not give to this command. */
+  readonly flagsOnly?: readonly SettingKey[]
   /** Lines shown below the flags in its help. */
   readonly notes: readonly string[]
   /** One to three that can be typed as they are. */
@@ -190,6 +192,7 @@ const TABLE: readonly Command[] = [
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [
       'No request fails because of it. "rotunda status" shows how far it is. It never comes back under the same identity.',
+      'With --wait the command ends when its process has stopped. Keep its directory until then.',
     ],
     examples: ['rotunda leave n3 --wait'],
     load: async () => (await import('./change.js')).leave,
@@ -281,14 +284,17 @@ const TABLE: readonly Command[] = [
     alsoCalled: ['dump', 'snapshot'],
     summary: 'Copy every key of the cluster into a directory.',
     operands: [DIRECTORY],
-    settings: ['json', 'url', 'config'],
+    settings: ['json', 'url', 'data', 'name', 'mysqlUrl', 'mysqlPasswordFile', 'mysqlCa', 'config'],
+    flagsOnly: ['data', 'name'],
     notes: [
       'Clients go on meanwhile. What was acknowledged before it began is in it: versions, contexts and deletions included.',
       'One address is enough, also a balancer’s: any node passes on what is meant for another one.',
       'Exit code 1 where a member could not be asked for everything.',
       'Stopped, it goes on with what is missing when it is begun again.',
+      'With --data it reads the directory of a stopped or removed node instead, without a cluster.',
+      'ROTUNDA_DATA does not count here. --name and --mysql-… are those of the node, if its rows are in MySQL.',
     ],
-    examples: ['rotunda backup monday'],
+    examples: ['rotunda backup monday', 'rotunda backup --data ./n3 rescued'],
     load: async () => (await import('./backup/backup.js')).backup,
   },
   {

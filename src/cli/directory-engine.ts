@@ -26,7 +26,7 @@ export function hasData(directory: string): boolean {
 }
 
 /** Builds that had RocksDB alone recorded nothing. */
-function ownerOf(directory: string): string | undefined {
+export function ownerOf(directory: string): string | undefined {
   if (!hasData(directory)) return undefined
   try {
     return readFileSync(join(directory, RECORD), 'utf8').trim()

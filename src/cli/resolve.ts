@@ -37,6 +37,10 @@ export function resolve(command: Command, args: readonly string[], from = machin
     file === undefined
       ? new Map<SettingKey, Given>()
       : configurationFile(pathOf(file), file.origin, from.readBytes, (sentence) => warnings.push(sentence))
+  for (const key of command.flagsOnly ?? []) {
+    environment.delete(key)
+    inFile.delete(key)
+  }
   const layers = [flags, environment, inFile]
   const loadClusters = () => load(clustersPath(from.env), from.readBytes)
   const all = command.settings.includes('cluster') ? withCluster(layers, loadClusters) : layers

@@ -17,6 +17,12 @@ export async function setAside(config: NodeConfig, wallMs: number): Promise<stri
   return setFilesAside(config.dataDirectory, wallMs)
 }
 
+/** When a directory of this name was set aside; undefined for other names. */
+export function setAsideAtMs(name: string): number | undefined {
+  const [, hour, minute, second, ms] = /^set-aside-(.+T\d\d)-(\d\d)-(\d\d)-(\d+)Z$/.exec(name) ?? []
+  return hour === undefined ? undefined : Date.parse(`${hour}:${minute}:${second}.${ms}Z`)
+}
+
 function setFilesAside(dataDirectory: string, wallMs: number): string {
   const stamp = new Date(wallMs).toISOString().replace(/[:.]/g, '-')
   const aside = join(dataDirectory, `set-aside-${stamp}`)

@@ -10,7 +10,7 @@ import * as manifests from './manifest.js'
 import { Members } from './members.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 import { readRangeFile } from './range-file-reader.js'
-import { PARTIAL, RangeFileWriter } from './range-file-writer.js'
+import { PARTIAL, writeRange } from './range-file-writer.js'
 import { RangeSource } from './range-source.js'
 
 /** Ranges under way: enough that no node waits for the one that asks. */
@@ -18,6 +18,7 @@ const AT_ONCE = 6
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
+  if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
   const members = await Members.find(settings.url)
   try {
     const begun = await prepared(directory, members)
@@ -33,6 +34,20 @@ export async function backup({ settings, operands }: Invocation): Promise<number
   } finally {
     members.close()
   }
+}
+
+async function ofDataDirectory(
+  data: string,
+  directory: string,
+  settings: Invocation['settings'],
+): Promise<number> {
+  const { backupDirectory } = await import('./from-directory.js')
+  const manifest = await backupDirectory(data, directory, settings)
+  if (settings.json) await printJson(manifest)
+  else await printLine(summary(directory, manifest))
+  for (const damaged of manifest.absent)
+    complain(`${damaged} is damaged: the backup holds what could be read of it, and can be restored`)
+  return manifest.absent.length === 0 ? 0 : 1
 }
 
 function summary(directory: string, { rows, bytes, content }: manifests.Manifest): string {
@@ -71,6 +86,10 @@ async function prepared(directory: string, members: Members): Promise<manifests.
 function resumed(directory: string, found: manifests.Manifest, members: Members): manifests.Manifest {
   if (found.ended !== null)
     throw new Fault(`${directory} holds the backup of ${found.begun}, which is whole: name another directory`)
+  if (found.directory !== undefined)
+    throw new Fault(
+      `the backup begun in ${directory} is of the data directory ${found.directory}: name another directory`,
+    )
   if (found.cluster !== members.clusterId)
     throw new Fault(`the backup begun in ${directory} is of another cluster: name another directory`)
   return found
@@ -87,8 +106,10 @@ async function copied(
   const ends = new Map<number, RangeEnd>()
   try {
     await inTurn(Array(RANGES).keys(), AT_ONCE, async (range) => {
+      const head = { backup: begun.backup, cluster: begun.cluster, range }
       const end =
-        (await finished(directory, begun, range)) ?? (await copyRange(directory, begun, range, source, bar))
+        (await finished(directory, begun, range)) ??
+        (await writeRange(directory, head, source.read(range), bar))
       ends.set(range, end)
       bar.step()
       if (source.absent.size + begun.absent.length === absent.length) return
@@ -115,27 +136,4 @@ async function finished(
 ): Promise<RangeEnd | undefined> {
   const { head, end } = await readRangeFile(join(directory, rangeName(range)))
   return head?.backup === name && head.range === range ? end : undefined
-}
-
-async function copyRange(
-  directory: string,
-  { backup: name, cluster }: manifests.Manifest,
-  range: number,
-  source: RangeSource,
-  bar: Bar,
-): Promise<RangeEnd> {
-  const writer = await RangeFileWriter.create(directory, { backup: name, cluster, range })
-  try {
-    for await (const rows of source.read(range)) {
-      await writer.add(rows)
-      bar.read(
-        rows.length,
-        rows.reduce((sum, { object }) => sum + object.length, 0),
-      )
-    }
-    return await writer.finish()
-  } catch (error) {
-    await writer.abandon()
-    throw error
-  }
 }

@@ -14,6 +14,8 @@ export interface BackupMember {
   readonly name: string
   /** Null: it keeps none, or could not be asked. */
   readonly reapHistory: HistoryMark | null
+  /** In a backup of a data directory: the member's last run that the directory knew of. */
+  readonly run?: string
 }
 
 export interface RangeSummary extends RangeEnd {
@@ -27,6 +29,8 @@ export interface Manifest {
   /** 32 hex digits. */
   readonly backup: string
   readonly cluster: string
+  /** The data directory that it was read from; absent in a backup of a running cluster. */
+  readonly directory?: string
   readonly n: number
   readonly q: number
   readonly ring: string

@@ -21,7 +21,7 @@ interface ClusterJson {
   readonly ringDigest: string
   readonly members: readonly MemberJson[]
   /** Absent or null: the node keeps none. */
-  readonly reapHistory?: (HistoryMark & { readonly fromFoundation: boolean }) | null
+  readonly reapHistory?: (HistoryMark & { readonly fromFoundation: boolean; readonly run?: string }) | null
 }
 
 interface RingJson {

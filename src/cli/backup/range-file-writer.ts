@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type CopiedRow, encodeRows, rowBytes } from '../../wire/copied-rows.js'
+import type { Bar } from './bar.js'
 import {
   blockChecksum,
   encodeBlockHead,
@@ -96,5 +97,28 @@ export class RangeFileWriter {
   async #put(bytes: Buffer): Promise<void> {
     this.#file.update(bytes)
     await this.#handle.writeFile(bytes)
+  }
+}
+
+/** Writes the file of one range from pages of rows in key order. Leaves nothing behind if it fails. */
+export async function writeRange(
+  directory: string,
+  head: RangeHead,
+  pages: AsyncIterable<readonly CopiedRow[]>,
+  bar: Bar,
+): Promise<RangeEnd> {
+  const writer = await RangeFileWriter.create(directory, head)
+  try {
+    for await (const rows of pages) {
+      await writer.add(rows)
+      bar.read(
+        rows.length,
+        rows.reduce((sum, { object }) => sum + object.length, 0),
+      )
+    }
+    return await writer.finish()
+  } catch (error) {
+    await writer.abandon()
+    throw error
   }
 }

@@ -201,7 +201,7 @@ function joined(rows: readonly CopiedRow[], further: readonly CopiedRow[]): Copi
   return [...found.values()].sort((one, other) => Buffer.compare(one.rowKey, other.rowKey))
 }
 
-function join(one: Uint8Array, other: Uint8Array): Uint8Array {
+export function join(one: Uint8Array, other: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(mergeObjectsBound(one, other))
   const length = mergeObjects(one, other, bytes)
   if (length <= 0) throw new NotNow('an owner showed a damaged object')

@@ -44,7 +44,10 @@ export class RestoreTarget {
     const ways = await Promise.all(
       members.all.map(async (member) => {
         const history = await members.history(member)
-        const known = manifest.members.find(({ id }) => id === member.id)?.reapHistory ?? undefined
+        const noted = manifest.members.find(({ id }) => id === member.id)
+        // A data directory does not know the other members' rounds, so all of them count.
+        const isSameRun = history?.run !== undefined && history.run === noted?.run
+        const known = isSameRun ? { history: history.history, rounds: 0 } : (noted?.reapHistory ?? undefined)
         const mark = known?.history === history?.history ? known : undefined
         return { member, mark, isHere: history !== undefined, knowsAll: history?.fromFoundation === true }
       }),

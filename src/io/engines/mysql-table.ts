@@ -53,12 +53,28 @@ export async function takeTable(session: MysqlSession, table: string, durable: b
     throw new EngineError('unavailable', `the table ${table} in ${database} is not one of InnoDB's`)
 }
 
+/** The name of a table that was set aside at `wallMs`. */
+export function asideName(table: string, wallMs: number): string {
+  return `${table.slice(0, LONGEST_NAME - 20)}-aside-${wallMs}`
+}
+
+/** For readers: opening the engine would create a missing table. */
+export async function hasTable(server: MysqlServer, table: string): Promise<boolean> {
+  const session = await MysqlSession.open(server, () => {})
+  try {
+    const sql = 'SELECT 1 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?'
+    return (await session.execute(sql, [table])).length > 0
+  } finally {
+    session.end()
+  }
+}
+
 /** Renames the table: it must not be used any more, and may hold the last copy of something. */
 export async function setTableAside({ server, table, durable }: MysqlTable, wallMs: number): Promise<void> {
   const session = await MysqlSession.open(server, () => {})
   try {
     await takeTable(session, table, durable)
-    const aside = `${table.slice(0, LONGEST_NAME - 20)}-aside-${wallMs}`
+    const aside = asideName(table, wallMs)
     await session.query(`RENAME TABLE ${quoted(table)} TO ${quoted(aside)}`)
   } finally {
     session.end()

@@ -145,7 +145,7 @@ function isIncomplete({ row }: ScannedRow): boolean {
 }
 
 /** The object in a fallback's record, empty where it holds none; undefined: it cannot be read. */
-function keptObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
+export function keptObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
   if (record === 'unreadable') return undefined
   try {
     return rowObject(decodeFallback(record).row)
