@@ -14,7 +14,6 @@
  * knows all that the teller knew: because they answer its own summary (the teller has compared), or because the changes known here are those from
  * before the rumour, or those after it. Anybody else asks, with its summary.
  */
-import { limits } from '../../limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { readDigest64, writeDigest64 } from '../../wire/fields.js'
 import type { Digest64 } from '../../wire/messages.js'
