@@ -1,11 +1,14 @@
-/** Docker runs on few of the machines that test this: what it makes of compose.yaml is held to its rules here. */
+/** Docker, systemd, nginx and Grafana run on few of the machines that test this, so their files are checked here. */
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
+import { limits } from '../../src/limits.js'
 import { ROOT } from './repository.js'
 
+const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
+
 test('compose.yaml: each node has a volume of its own, with a name that Compose does not take for a drive', (t) => {
-  const text = readFileSync(path.join(ROOT, 'examples/deployment/compose.yaml'), 'utf8')
+  const text = read('examples/deployment/compose.yaml')
   const mounted = [...text.matchAll(/volumes: \['([^':]+):\/data'\]/g)].map(([, name]) => name!)
   const declared = [...text.match(/^volumes: \{(.*)\}$/m)![1]!.matchAll(/([\w-]+): \{\}/g)].map(
     ([, name]) => name!,
@@ -13,4 +16,24 @@ test('compose.yaml: each node has a volume of its own, with a name that Compose 
   t.is(new Set(mounted).size, 3)
   t.deepEqual(mounted, declared)
   t.true(mounted.every((name) => name.length > 1))
+})
+
+test('the manual publishes a development cluster on loopback only', (t) => {
+  t.regex(read('docs/deployment.md'), /docker run -p 127\.0\.0\.1:\S+ rotunda dev/)
+})
+
+test('the buffers of the nginx example hold the largest head', (t) => {
+  for (const setting of [/large_client_header_buffers \d+ (\d+)k;/, /proxy_buffer_size (\d+)k;/])
+    t.true(Number(setting.exec(read('docs/deployment.md'))?.[1]) * 1024 >= limits.headBytes, setting.source)
+})
+
+test('systemd pauses between restarts and never gives up', (t) => {
+  const [unit, service] = read('examples/deployment/rotunda.service').split('[Service]')
+  t.regex(unit!, /^StartLimitIntervalSec=0$/m)
+  t.regex(service!, /^RestartSec=[1-9]/m)
+})
+
+test('the rates of the dashboard follow the scrape interval', (t) => {
+  const windows = [...read('examples/monitoring/dashboard.json').matchAll(/\brate\(.*?\[(.*?)\]\)/g)]
+  t.deepEqual(new Set(windows.map(([, window]) => window)), new Set(['$__rate_interval']))
 })
