@@ -401,9 +401,16 @@ export const SETTINGS = {
   scope: {
     flag: 'scope',
     shape: 'SCOPE,…',
-    help: 'What the token allows: read, write, admin or status; read:PREFIX is for some buckets only.',
+    help: 'What the token allows: read, write, admin or status; read:PREFIX is for buckets that begin so, read=BUCKET for one.',
     parse: scopes,
     repeats: true,
+  },
+  out: {
+    flag: 'out',
+    shape: 'FILE',
+    help: 'Write the token to this new file, which only you can read.',
+    parse: path,
+    without: 'standard output',
   },
   byCertificate: {
     flag: 'by-certificate',

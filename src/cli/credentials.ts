@@ -1,5 +1,7 @@
 /** The API token that this command shows to nodes: one command is one process. No flag takes a token itself, since others on the machine see what a command is called with. */
+import { type Stats, statSync } from 'node:fs'
 import { readTextFile, TextFileError } from '../io/text-file.js'
+import { complain } from './terminal.js'
 import { UsageError } from './usage-error.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'
@@ -17,6 +19,13 @@ export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = proc
     throw new UsageError(`${origin} is to hold one API token and nothing else`)
   }
   token = found
+  if (path !== undefined && isReadableByAll(statSync(path)))
+    complain(`others may read the token file ${path}; run: chmod 600 ${path}`)
+}
+
+/** A group may read a token, as it may read the secret. Modes say nothing about pipes, or on Windows. */
+export function isReadableByAll(file: Stats): boolean {
+  return process.platform !== 'win32' && file.isFile() && (file.mode & 0o004) !== 0
 }
 
 function textOf(path: string): string {

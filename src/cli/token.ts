@@ -1,11 +1,13 @@
 /** `rotunda token create`, `list` and `revoke`. */
 import { randomBytes } from 'node:crypto'
+import { fstatSync, rmSync, writeFileSync } from 'node:fs'
 import { hashOf, proofOf, TOKEN_PREFIX } from '../edges/access.js'
 import { readSecret, SecretError, userSecretPath } from '../io/secret.js'
 import { ask } from './ask.js'
-import { hasToken } from './credentials.js'
+import { hasToken, isReadableByAll } from './credentials.js'
 import { json } from './refusal.js'
 import type { Invocation } from './resolve.js'
+import { scopesInWords } from './scope-words.js'
 import { complain, printJson, printLine, table } from './terminal.js'
 import { UsageError } from './usage-error.js'
 
@@ -19,18 +21,62 @@ interface Token {
   readonly byCertificate?: boolean
 }
 
+interface MadeToken extends Token {
+  readonly demanded: boolean
+}
+
 const PATH = '/v1/tokens'
 const TOKEN_BYTES = 32
 
 /** The token is made here, and only its hash leaves this machine: what is overheard on the way is worth nothing. */
-export async function createToken({ operands, settings, given }: Invocation): Promise<number> {
-  const [name] = operands as [string]
-  const { url, timeout: timeoutMs, scope: scopes, ends, secretFile, byCertificate } = settings
+export async function createToken(invocation: Invocation): Promise<number> {
+  const { scope: scopes, byCertificate, out, json: asJson } = invocation.settings
   if (scopes.length === 0)
     throw new UsageError(
       'token create needs --scope: read, write, admin or status, or read:PREFIX for some buckets',
     )
+  if (byCertificate && out !== undefined)
+    throw new UsageError('--by-certificate makes no token, so there is nothing to write to --out')
   const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}`
+  // The file comes first: a token that cannot be saved must not take its name in the cluster.
+  if (out !== undefined) saveToken(out, token)
+  const made = await register(invocation, token).catch((error: unknown) => {
+    if (out !== undefined) rmSync(out, { force: true })
+    throw error
+  })
+  const printsToken = !byCertificate && out === undefined
+  const allows = scopesInWords(made.scopes)
+  if (asJson) await printJson(printsToken ? { ...made, token } : made)
+  else if (byCertificate)
+    await printLine(`Certificates with the name ${made.name} have the scopes ${made.scopes.join(' ')}.`)
+  else await printLine(printsToken ? token : `The token is in ${out}.`)
+  if (!asJson) complain(`${made.name} ${allows}`)
+  if (printsToken && isReadableByAll(fstatSync(process.stdout.fd)))
+    complain(
+      'others may read the file that the token went to: run chmod 600 on it, or use --out FILE next time',
+    )
+  if (!made.demanded)
+    complain(
+      'until this node is started with --require-auth, it also serves requests without a token, all but those about tokens',
+    )
+  return 0
+}
+
+/** Never overwrites: an existing file may hold the only copy of another token. */
+function saveToken(path: string, token: string): void {
+  try {
+    writeFileSync(path, `${token}\n`, { mode: 0o600, flag: 'wx', flush: true })
+  } catch (error) {
+    const { code, syscall, message } = error as NodeJS.ErrnoException
+    if (syscall !== 'open') rmSync(path, { force: true })
+    const why = code === 'EEXIST' ? 'exists already' : `cannot be written (${message.split(',')[0]})`
+    throw new UsageError(`--out: the file ${path} ${why}; no token was made`)
+  }
+}
+
+async function register({ operands, settings, given }: Invocation, token: string): Promise<MadeToken> {
+  const [name] = operands as [string]
+  const { url, timeout: timeoutMs, scope: scopes, ends, secretFile, byCertificate } = settings
   const wanted = {
     ...{ name, scopes, hash: hashOf(token) },
     ...(ends !== undefined && { endsAt: ends }),
@@ -46,17 +92,7 @@ export async function createToken({ operands, settings, given }: Invocation): Pr
   const headers = secret === undefined ? {} : { Authorization }
   const query = { timeout: timeoutMs?.toString() }
   const answer = await ask(url, { method: 'POST', path: PATH, query, headers, body, timeoutMs })
-  const made = json<Token & { readonly demanded: boolean }>(answer, url, ['id', 'demanded'])
-  if (settings.json) await printJson(byCertificate ? made : { ...made, token })
-  else
-    await printLine(
-      byCertificate ? `Certificates with the name ${name} have the scopes ${made.scopes.join(' ')}.` : token,
-    )
-  if (!made.demanded)
-    complain(
-      'until this node is started with --require-auth, it also serves requests without a token, all but those about tokens',
-    )
-  return 0
+  return json<MadeToken>(answer, url, ['id', 'demanded'])
 }
 
 /** Its first line: the one that signs. */
@@ -79,9 +115,10 @@ export async function listTokens({ settings }: Invocation): Promise<number> {
   const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, byCertificate = false }) => [
     ...[id, name, byCertificate ? 'certificate' : 'token', scopes.join(' '), day(madeAt)],
     endsAt === null ? 'never' : day(endsAt),
+    scopesInWords(scopes),
   ])
   if (settings.json) await printJson(tokens)
-  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'ENDS'], rows))
+  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'ENDS', 'ACCESS'], rows))
   return 0
 }
 

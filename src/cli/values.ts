@@ -2,6 +2,7 @@
 import { BlockList, isIP } from 'node:net'
 import { usableCores } from '../io/usable-cores.js'
 import { LABEL_PATTERN, limits } from '../limits.js'
+import { parseScope } from '../protocol/membership/tokens.js'
 import { meant, unmeant } from './unmeant.js'
 import { UsageError } from './usage-error.js'
 
@@ -253,8 +254,13 @@ export function metaPair(text: string): readonly (readonly [string, string])[] {
 /** Of an API token. */
 export function scopes(text: string): readonly string[] {
   const each = text.split(',')
-  const bad = each.find((scope) => !/^(status|(read|write|admin)(:.+)?)$/s.test(scope))
-  return bad === undefined ? each : wants('read, write, admin or status, or with a prefix read:PREFIX', bad)
+  const bad = each.find((scope) => parseScope(scope) === undefined)
+  return bad === undefined
+    ? each
+    : wants(
+        `read, write, admin or status, or with a prefix read:PREFIX or a name read=BUCKET of up to ${limits.bucketBytes} bytes`,
+        bad,
+      )
 }
 
 /** A time as ISO 8601 has it, in that form whole; a day begins at midnight UTC. */

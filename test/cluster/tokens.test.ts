@@ -1,5 +1,5 @@
 /** API tokens in a real cluster: the first one, how all members learn of them, and that a revoked one stays so. */
-import { writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { connect } from '../../src/client/node.js'
@@ -29,12 +29,37 @@ test('a cluster that demands tokens, from the first one on, through restarts', a
   const admin = await run(`token create root --scope admin --secret-file ${secret}`)
   const env = { ROTUNDA_TOKEN: admin }
   const file = join(directory, 'shop.token')
-  writeFileSync(file, `${await run('token create shop --scope read,write:shop-', env)}\n`)
+  const createShop = (out: string) =>
+    rotunda(['token', 'create', 'shop', '--scope=read,write:shop-', '--out', out, '--url', first.url], {
+      env,
+    })
+  const created = await createShop(file)
+  t.is(created.stdout.toString(), `The token is in ${file}.\n`)
+  t.regex(created.stderr, /shop reads all buckets; writes those that begin with shop-/)
+  t.regex((await createShop(file)).stderr, /exists already; no token was made/)
+  t.regex((await createShop(`${file}.2`)).stderr, /a token of this name already/)
+  t.false(existsSync(`${file}.2`))
+  if (process.platform !== 'win32') {
+    t.is(statSync(file).mode & 0o777, 0o600)
+    chmodSync(file, 0o644)
+    const { stderr } = await rotunda(['status', '--token-file', file, '--url', first.url])
+    t.regex(stderr, /others may read the token file .*; run: chmod 600/)
+  }
   const asked = async (node: TestNode, token: string) =>
     (await node.request('GET', '/v1/kv/shop-a/k', { headers: { authorization: `Bearer ${token}` } })).status
   for (const node of nodes) await until('every node knows it', async () => (await asked(node, admin)) === 404)
   await run(`put shop-a k v --token-file ${file}`)
   t.is(await run(`get shop-a k --token-file ${file}`), 'v')
+
+  const wanted = {
+    headers: { authorization: `Bearer ${admin}` },
+    body: JSON.stringify({ name: 'once', scopes: ['read=catalog'] }),
+  }
+  const answers = await Promise.all(
+    nodes.map((node) => node.request('POST', '/v1/tokens?timeout=60000', wanted)),
+  )
+  t.deepEqual(answers.map(({ status }) => status).sort(), [200, 400, 400])
+  t.regex(await run('token list', env), /once .* reads the bucket catalog/)
 
   // The library shows it to all members, and asks for another one when the first is no longer taken.
   const temporary = await run('token create temporary --scope read', env)

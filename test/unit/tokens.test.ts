@@ -1,14 +1,18 @@
 /** API tokens as members know them: merged in any order, and never brought back. */
 import test from 'ava'
 import fc from 'fast-check'
+import { scopesInWords } from '../../src/cli/scope-words.js'
 import {
   allows,
   decodeTokens,
   encodeTokens,
   type Grant,
+  isRetired,
   mergeTokens,
+  parseScope,
   revoked,
   SCOPES,
+  scopeText,
   TokenBook,
   type TokenRecord,
 } from '../../src/protocol/membership/tokens.js'
@@ -65,13 +69,13 @@ test('every set comes back from its bytes; others are a WireError', (t) => {
   t.notThrows(() => fc.assert(law))
 })
 
-test('a token opens nothing from its end on, and is forgotten a day later, also by whoever hears of it again', (t) => {
+test('a token opens nothing from its end on, and is retired a day later', (t) => {
   const one = { hash: 'a'.repeat(64), name: 'x', madeMs: 1, endsMs: 1_000, revoked: false, grants: [] }
   const book = new TokenBook([one])
   t.is(book.find(one.hash, 999), one)
   t.is(book.find(one.hash, 1_000), undefined)
-  t.is(mergeTokens([], [one], 1_000 + DAY_MS).length, 1)
-  t.is(mergeTokens([], [one], 1_001 + DAY_MS).length, 0)
+  t.false(isRetired(one, 1_000 + DAY_MS))
+  t.true(isRetired(one, 1_001 + DAY_MS))
 })
 
 test('a prefix covers buckets that begin with its bytes, and nothing that concerns no single one', (t) => {
@@ -88,4 +92,54 @@ test('a prefix covers buckets that begin with its bytes, and nothing that concer
   t.false(may([shop], 'admin'))
   t.true(may([shop], 'status'))
   t.false(may([{ scope: 'write', prefix: '' }], 'read', 'b'))
+})
+
+function withScope(text: string): TokenRecord {
+  return {
+    hash: 'a'.repeat(64),
+    name: 'x',
+    madeMs: 0,
+    endsMs: 0,
+    revoked: false,
+    grants: [parseScope(text)!],
+  }
+}
+
+test('a whole name covers one bucket', (t) => {
+  const [one] = decodeTokens(encodeTokens([withScope('read=catalog')])) as [TokenRecord]
+  const read = ['catalo', 'catalog', 'catalog-internal'].filter((name) =>
+    allows(one, 'read', Buffer.from(name)),
+  )
+  t.deepEqual(read, ['catalog'])
+  t.false(allows(one, 'write', Buffer.from('catalog')))
+  t.false(allows(withScope('admin=catalog'), 'admin', undefined))
+  t.deepEqual(one.grants.map(scopeText), ['read=catalog'])
+  t.deepEqual(parseScope('read:=a'), { scope: 'read', prefix: '=a' })
+})
+
+test('every accepted scope is read back, and fits the limit of earlier builds', (t) => {
+  const longest = encodeTokens([withScope('read')]).length + 255
+  for (const start of ['read:', 'read=', 'write:', 'write=', 'admin:', 'admin=']) {
+    for (const name of ['b'.repeat(254), 'b'.repeat(255), '€'.repeat(85), '😀']) {
+      const bytes = encodeTokens([withScope(start + name)])
+      t.deepEqual(decodeTokens(bytes), [withScope(start + name)])
+      t.true(bytes.length <= longest)
+    }
+    for (const name of ['', 'b'.repeat(256), 'é'.repeat(128), '\ud800'])
+      t.is(parseScope(start + name), undefined)
+  }
+})
+
+test('scopes are said in words', (t) => {
+  const words = {
+    'read,write:shop-': 'reads all buckets; writes those that begin with shop-',
+    'read:a,read:b*': 'reads buckets that begin with a or "b*"',
+    'read=catalog,write=a,write=b,write:c':
+      'reads the bucket catalog; writes the buckets a, b and those that begin with c',
+    'read:a,read': 'reads all buckets',
+    'admin=a': 'reads, writes and configures the bucket a',
+    'read:a,admin': 'reads and writes all buckets; changes the cluster and its tokens',
+    status: 'sees status and metrics only',
+  }
+  for (const [scopes, said] of Object.entries(words)) t.is(scopesInWords(scopes.split(',')), said)
 })
