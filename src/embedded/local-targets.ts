@@ -42,9 +42,7 @@ export class LocalTargets implements Connections, Target {
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     let isWanted = true
     const given = 'value' in fields ? { ...fields, value: ownBytes(fields.value) } : fields
-    // The node keeps every value for ever, and has no field that says so.
-    const { ttl, ...withoutTtl } = given as Fields
-    this.#perform(ttl === 'none' ? withoutTtl : given, (answer) => {
+    this.#perform(given, (answer) => {
       const reply = ownReply(answer)
       // Fake timers replace queueMicrotask.
       void Promise.resolve().then(() => {
