@@ -54,7 +54,7 @@ export class Caller {
     { r, sloppy }: { readonly r: QuorumChoice; readonly sloppy: boolean },
     asked: Omit<Asked<Found>, 'host' | 'what'>,
   ): void {
-    this.#ask<Found>({ ...asked, host, what: `get of ${key} at ${host.name}` }, (deadlineMs, done) => {
+    this.ask<Found>({ ...asked, host, what: `get of ${key} at ${host.name}` }, (deadlineMs, done) => {
       const choice = typeof r === 'number' ? this.#parts.world.several.choice(r) : r
       host.node?.get({ bucket: bytes(BUCKET), key: bytes(key), r: choice, sloppy, deadlineMs }, done)
     })
@@ -66,7 +66,7 @@ export class Caller {
     asked: Omit<Asked<Written>, 'host' | 'what'>,
   ): void {
     const { key } = fields
-    this.#ask<Written>({ ...asked, host, what: `write of ${key} at ${host.name}` }, (deadlineMs, done) => {
+    this.ask<Written>({ ...asked, host, what: `write of ${key} at ${host.name}` }, (deadlineMs, done) => {
       const wallMs = host.clock.wallMs()
       const w = typeof fields.w === 'number' ? this.#parts.world.several.choice(fields.w) : fields.w
       const request = { ...fields, ...(w === undefined ? {} : { w }), wallMs, deadlineMs }
@@ -80,12 +80,12 @@ export class Caller {
     limit: number,
     asked: Omit<Asked<Listed>, 'host' | 'what'>,
   ): void {
-    this.#ask<Listed>({ ...asked, host, what: `listing at ${host.name}` }, (deadlineMs, done) => {
+    this.ask<Listed>({ ...asked, host, what: `listing at ${host.name}` }, (deadlineMs, done) => {
       host.node?.list({ bucket: bytes(BUCKET), prefix: new Uint8Array(0), after, limit, deadlineMs }, done)
     })
   }
 
-  #ask<T>(asked: Asked<T>, send: (deadlineMs: number, done: (outcome: T | Failure) => void) => void): void {
+  ask<T>(asked: Asked<T>, send: (deadlineMs: number, done: (outcome: T | Failure) => void) => void): void {
     const { host } = asked
     const { timeline } = this.#parts.world
     const process = host.process

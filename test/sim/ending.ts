@@ -14,6 +14,7 @@ import { spareActors } from './object-reader.js'
 import { removeNamesakes } from './operator.js'
 import type { Prng } from './prng.js'
 import { readFully } from './read-fully.js'
+import type { Sessions } from './sessions.js'
 
 /** By when, after everything is healed, each step must have come about. */
 const WHOLE_MS = 180_000
@@ -49,13 +50,14 @@ export class Ending {
     this.#final = new FinalCheck(parts.ledger, parts.book, parts.violations)
   }
 
-  run(): void {
+  run(sessions: Sessions | undefined): void {
     this.#heal()
     const steps = [
       () => this.#becomeWhole(),
       () => this.#comeToRest(),
       () => this.#serve(),
       () => this.#handOver(),
+      () => sessions?.finish(this.#runUntil) ?? true,
       () => this.#convergeByThemselves(),
       () => this.#readAlike(),
       () => this.#letGo(),

@@ -7,6 +7,8 @@ import type { Config } from './swarm.js'
 
 /** Shorter than most faults. */
 const SEEDS_AFTER_MS = 500
+/** Shorter than a touch may take: the rounds must be safe without it. */
+const EXPIRY_GRACE_MS = 400
 
 export function makeNode(config: Config): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
@@ -34,7 +36,11 @@ export function makeNode(config: Config): NodeMaker {
       reapAfterMs: config.reapAfterMs,
       spareEntries: config.spareEntries,
       shedAfterMs: config.reapAfterMs,
-      speaks: config.insists + config.cores > 0 || (config.mixed && builds.chance(0.6)) ? SPEAKS : FIRST,
+      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
+      speaks:
+        config.sessions || config.insists + config.cores > 0 || (config.mixed && builds.chance(0.6))
+          ? SPEAKS
+          : FIRST,
       settledAfterMs: config.settledAfterMs,
       ...(config.backups > 0 ? { reapHistory: true } : {}),
       seedsAfterMs: config.mixed || config.islands ? SEEDS_AFTER_MS : 0,

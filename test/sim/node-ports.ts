@@ -16,6 +16,7 @@ export class SimClock implements Clock {
   /** By so much timers and turns of this machine's processes are late: its cores have other things to do. */
   lateMs = 0
   #rate = 1
+  #beforeJumpsMs = 0
   #rateSinceMs = 0
   #elapsedMs = 0
 
@@ -32,8 +33,14 @@ export class SimClock implements Clock {
     return Math.max(0, Math.floor(EPOCH_MS + this.#wallOffsetMs + this.monotonicMs()))
   }
 
+  /** The latest time that the wall clock has ever shown. */
+  get latestWallMs(): number {
+    return Math.max(this.#beforeJumpsMs, this.wallMs())
+  }
+
   /** The wall clock jumps; monotonic time does not notice. */
   jump(byMs: number): void {
+    this.#beforeJumpsMs = this.latestWallMs
     this.#wallOffsetMs += byMs
   }
 

@@ -31,6 +31,7 @@ import { Nemesis } from './nemesis.js'
 import { Operator } from './operator.js'
 import { Prng } from './prng.js'
 import { Reshaper } from './reshaper.js'
+import { Sessions } from './sessions.js'
 import { Splitter } from './splitter.js'
 import { type Config, DISASTERS } from './swarm.js'
 import { Timeline } from './timeline.js'
@@ -68,6 +69,7 @@ export class Simulation {
   readonly #bounds: BoundsCheck
   readonly #archivist: Archivist
   readonly #prng: Prng
+  readonly #sessions: Sessions | undefined
 
   constructor(config: Config, make: NodeMaker, keepStory = false) {
     this.#config = config
@@ -106,6 +108,7 @@ export class Simulation {
       violations: this.#violations,
       counters: this.#counters,
     }
+    this.#sessions = config.sessions ? new Sessions(this.#parts, this.#prng.split('sessions')) : undefined
   }
 
   run(): Verdict {
@@ -113,7 +116,7 @@ export class Simulation {
     if (this.#form() && this.#safety())
       new Ending(this.#parts, this.#prng.split('ending'), this.#archivist, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run()
+      ).run(this.#sessions)
     if (!this.#violations.any) this.#bounds.atRest()
     checkMachines(this.#world.hosts, this.#violations)
     return this.#verdict()
@@ -146,6 +149,8 @@ export class Simulation {
 
   #safety(): boolean {
     const prng = this.#prng.split('workload')
+    const sessions = this.#sessions
+    sessions?.prepare((untilMs, done) => this.#runUntil(untilMs, done))
     const mayWrite = (): boolean => this.#ledger.size < this.#config.writes
     const clients: Client[] = []
     for (let number = 1; number <= this.#config.clients; number += 1) {
@@ -171,9 +176,10 @@ export class Simulation {
       mover,
       divider,
       this.#archivist,
+      ...(sessions === undefined ? [] : [sessions]),
     ]
     for (const other of others) other.start()
-    this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !mayWrite())
+    this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !mayWrite() && sessions?.isDone !== false)
     this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
     for (const other of others) other.stop()
     for (const client of clients) client.stop()
@@ -287,5 +293,6 @@ function describe(config: Config): string {
   const q = `Q=${partitions}${splits === 0 ? '' : `, split ${splits === 1 ? 'once' : 'twice'}`}${splitApart ? ', split apart' : ''}`
   const divided = cores === 0 ? '' : `, ${cores} come to use several cores`
   const taken = `${divided}${backups === 0 ? '' : `, ${backups} backups`}`
-  return `${nodes} nodes${moves}${further}, N=${n}${several}, ${q}, ${durability}, ${trees}${taken}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart` : ''
+  return `${nodes} nodes${moves}${further}, N=${n}${several}, ${q}, ${durability}, ${trees}${taken}${sessions}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

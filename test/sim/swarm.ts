@@ -127,6 +127,9 @@ export interface Config {
   readonly steadyMs: number
   /** Where one way to a machine is clogged, all are: it hears of everything late. */
   readonly clogsAll: boolean
+  /** Further clients write values with ends and touch them, on wall clocks that begin so far apart. */
+  readonly sessions: boolean
+  readonly clocksApartMs: number
 }
 
 /** Clients of seeds in which processes stand still for a minute: else it is over before the minute is. */
@@ -200,6 +203,7 @@ export function configure(seed: number, wish: Wish = {}): Config {
     steadyMs: steadyMsOf(seed),
     cores: coresOf(seed),
     clogsAll: clogsAllOf(seed),
+    ...sessionsOf(seed, drawn),
   }
   return apply(config, wish)
 }
@@ -328,6 +332,35 @@ const CLOGS_FROM = 9_000_000
 
 function clogsAllOf(seed: number): boolean {
   return seed >= CLOGS_FROM && new Prng(`seed ${seed}`).split('clogs').chance(0.5)
+}
+
+/** Recorded seeds below this one are older than expiry, and stay what they were. */
+const SESSIONS_FROM = 10_000_000
+
+/** The checker of sessions makes no excuses, so what may lose an acknowledged write or stop tombstone GC is left out. */
+function sessionsOf(
+  seed: number,
+  faults: ReadonlySet<Fault>,
+): Pick<Config, 'sessions' | 'clocksApartMs'> & Partial<Config> {
+  if (seed < SESSIONS_FROM) return { sessions: false, clocksApartMs: 0 }
+  const prng = new Prng(`seed ${seed}`).split('sessions')
+  const isKept = (fault: Fault) =>
+    fault === 'wipe' || (fault !== 'harsh-network' && !DISASTERS.includes(fault))
+  return {
+    sessions: true,
+    clocksApartMs: prng.pick([0, 0, 200, 2_000, 3_600_000]),
+    faults: new Set([...faults].filter(isKept)),
+    exchangeEveryMs: prng.pick([500, 2_000, 10_000]),
+    cores: prng.pick([0, 0, 0, 1]),
+    clients: 1,
+    thinkMs: PATIENT_MS,
+    writes: 10,
+    backups: 0,
+    unbudgeted: false,
+    unsynced: false,
+    mixed: false,
+    death: false,
+  }
 }
 
 /** Of a stream of its own, too. */

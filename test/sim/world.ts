@@ -1,6 +1,7 @@
 /** A whole cluster: hosts, wires, and the operator who starts nodes again. */
 
 import type { StartFailure } from '../../src/node/options.js'
+import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { ownersRead, ReapCheck, type ReapDisk } from './check/reap-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
@@ -55,6 +56,9 @@ export class World {
   readonly reaping: ReapCheck
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
+  /** Told of what is written for keys with ends. The other checkers do not see those. */
+  onExpiringRow: (host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array) => void =
+    () => {}
   readonly #violations: Violations
   readonly #counters: Counters
   readonly #failedStarts = new Map<string, number>()
@@ -281,7 +285,7 @@ export class World {
       ended: (host, failure) => this.#ended(host, failure),
       crashed: (host, reason) => this.#violations.add('crash', `${host.name}: ${reason}`),
       memoryLost: (host) => this.onMemoryLost(host),
-      disk: (host) => watchDisk(host, book, hints, this.reaping),
+      disk: (host) => watchDisk(host, book, hints, this),
     }
   }
 
@@ -376,23 +380,28 @@ function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
   return node === undefined ? undefined : ownersRead(node.ring(), engineKey)
 }
 
-function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, reaping: ReapCheck): DiskWatcher {
+function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World): DiskWatcher {
+  const { reaping } = world
   return {
     written: (changes, before) => {
       hints.written(host.name, changes, before)
       // One batch may let go of a row and hold the next one of the same key.
       const within = new Map<string, Uint8Array | undefined>()
-      changes.forEach((change, index) => {
+      for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
+        if (isExpiring(change.key)) {
+          world.onExpiringRow(host, change.key, row, change.value)
+          continue
+        }
         book.written(host.name, change.key, row, change.value)
         const name = rowNameOf(change.key)
-        if (name === undefined) return
+        if (name === undefined) continue
         if (row === undefined && change.value !== undefined)
           reaping.appeared(host.name, host.ups, change.key, name.key, change.value)
         else if (row !== undefined && change.value === undefined)
           reaping.dropped(host.name, host.ups, change.key, name.key, row)
-      })
+      }
     },
   }
 }

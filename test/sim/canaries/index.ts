@@ -6,6 +6,7 @@
 import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
 import { ENTROPY_CANARIES } from './entropy.js'
+import { EXPIRY_CANARIES } from './expiry.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { MOVING_CANARIES } from './moving.js'
@@ -24,6 +25,7 @@ export const CANARIES: readonly Canary[] = [
   ...REAPING_CANARIES,
   ...MOVING_CANARIES,
   ...HISTORY_CANARIES,
+  ...EXPIRY_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

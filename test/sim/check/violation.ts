@@ -15,6 +15,7 @@ export const INVARIANTS = {
   A14: 'replicas that were alike were repaired',
   reaping: 'tombstones were not let go of, though the cluster was whole',
   histories: 'a member does not remember that a value of a backup may have been deleted since',
+  expiry: 'a value ended too early or too late, or stayed on a disk',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const

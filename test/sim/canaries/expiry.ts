@@ -1,0 +1,78 @@
+/** Bugs in expiry and touch. */
+import type { Wish } from '../swarm.js'
+import { type Canary, CROWD, type Patch } from './canary.js'
+
+/** Sessions on three nodes that often miss a touch. */
+const SESSIONS: Wish = {
+  ...CROWD,
+  clients: 1,
+  writes: 10,
+  thinkMs: 600,
+  changes: 0,
+  sessions: true,
+  clocksApartMs: 0,
+  reapEveryMs: 100,
+  exchangeEveryMs: 10_000,
+  hintBytes: 0,
+  only: ['partition-single', 'reset'],
+}
+
+function canary(name: string, story: string, patches: readonly Patch[], focus: Wish = {}): Canary {
+  return { name, story, breaks: ['expiry', 'A3'], focus: { ...SESSIONS, ...focus }, rare: true, patches }
+}
+
+export const EXPIRY_CANARIES: readonly Canary[] = [
+  canary(
+    'touch-raises-own-row-only',
+    'A touch raises what its coordinator holds, without reading a quorum.',
+    [
+      {
+        file: 'src/node/requests/coordination.js',
+        find: 'new TouchMachine(looking)',
+        replace: 'new TouchMachine({ ...looking, r: 1, readChoice: 1 })',
+      },
+    ],
+  ),
+  canary('owner-expires-alone', 'An owner removes what has ended in its own row, and asks no other member.', [
+    {
+      file: 'src/protocol/reaping/round.js',
+      find: 'this.task = task;',
+      replace: 'this.task = task.keys[0].expiry ? { ...task, members: [task.self] } : task;',
+    },
+  ]),
+  canary(
+    'metadata-without-ends',
+    'Object metadata leaves ends out, so a read takes a touched replica for an equal one.',
+    [
+      {
+        file: 'src/kernel/object.js',
+        find: 'const length = objectSkeleton(object, skeleton);',
+        replace: `const blurred = Buffer.from(object);
+        for (const { operation, expiryMs } of decodeObject(blurred).siblings)
+          if (expiryMs) blurred.writeUIntBE(1, operation.byteOffset - blurred.byteOffset + operation.length, 6);
+        const length = objectSkeleton(blurred, skeleton);`,
+      },
+    ],
+  ),
+  canary(
+    'expires-by-one-clock',
+    'Members take the word of the proposer that an end is past.',
+    [{ file: 'src/node/tombstones/reap-answers.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
+    { clocksApartMs: 3_600_000 },
+  ),
+  canary(
+    'older-outlives-newest',
+    'Expiry removes the newest value of a cache and leaves the one hidden behind it.',
+    [
+      {
+        file: 'src/node/expiry/expired-rows.js',
+        find: 'resolvesNewest(membership, rowKey)',
+        replace: 'false',
+      },
+    ],
+    { linkMs: 40 },
+  ),
+  canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
+    { file: 'src/node/expiry/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
+  ]),
+]

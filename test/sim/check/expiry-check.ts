@@ -1,0 +1,196 @@
+/**
+ * Judges values that have an end, by what clients were told and what the disks hold:
+ *
+ *   nothing is shown after its end     by the clock of the node that answers, so by no more than the clocks differ
+ *   no acknowledged touch is lost      quorum reads show it, and no disk lets the value go before every clock has passed it
+ *   nothing comes back                 after a delete, after its removal, or from behind an expired newer value
+ *   nothing stays on a disk            `leftovers`
+ */
+import type { SimHost } from '../host.js'
+import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
+import type { World } from '../world.js'
+import { rowNameOf } from './row-book.js'
+import type { Violations } from './violation.js'
+
+/** These buckets are judged here and by no other checker. The second has `resolve: newest`. */
+export const SESSIONS = 'sessions'
+export const CACHE = 'cache'
+
+const NEVER = Number.POSITIVE_INFINITY
+
+export function isExpiring(engineKey: string): boolean {
+  return engineKey.includes(SESSIONS) || engineKey.includes(CACHE)
+}
+
+export interface Value {
+  readonly name: string
+  readonly endMs: number
+  /** Quorum reads must show it until then; 0 before it is acknowledged. */
+  promisedMs: number
+  /** Acknowledged ones, each with the latest time that its node's clock had ever shown. */
+  readonly touches: { readonly endMs: number; readonly clockMs: number }[]
+  mayBeReplaced: boolean
+  isReplaced: boolean
+  /** A disk has let it go for its end. */
+  hasExpired: boolean
+}
+
+export class Session {
+  readonly bucket: string
+  readonly key: string
+  readonly values: Value[] = []
+  /** Ends that touches have asked for, acknowledged or not. */
+  readonly touchEnds = new Set<number>()
+  /** Deletes and replacing puts that are under way, or whose fate is unknown. */
+  removers = 0
+
+  constructor(bucket: string, key: string) {
+    this.bucket = bucket
+    this.key = key
+  }
+}
+
+export class ExpiryCheck {
+  readonly #world: World
+  readonly #violations: Violations
+  readonly #values = new Map<string, Value>()
+  /** Members from the start. One that joins later was not asked in earlier rounds. */
+  readonly #founders: readonly SimHost[]
+  /** Values that no disk holds any more after their end. */
+  readonly #gone = new Set<Value>()
+
+  constructor(world: World, violations: Violations) {
+    this.#world = world
+    this.#violations = violations
+    this.#founders = [...world.hosts]
+  }
+
+  /** A put begins. Returns its value, which is the name. */
+  put(session: Session, endMs: number, mayBeReplaced: boolean): Value {
+    const name = `${session.key}-v${session.values.length}`
+    const value = {
+      name,
+      endMs,
+      promisedMs: 0,
+      touches: [],
+      mayBeReplaced,
+      isReplaced: false,
+      hasExpired: false,
+    }
+    session.values.push(value)
+    this.#values.set(name, value)
+    return value
+  }
+
+  /** A read or a touch begins. The result judges what it shows at `wallMs`, and gives those values with their ends. */
+  reading(
+    session: Session,
+    isStrict: boolean,
+  ): (object: Uint8Array | undefined, wallMs: number) => Map<Value, number> {
+    const before = isStrict ? session.values.map((value) => ({ ...value, value })) : []
+    return (object, wallMs) => {
+      const shown = this.#valuesOf(object && readObject(object))
+      for (const [value, endMs] of shown) {
+        if (endMs <= wallMs) this.#broken(`${value.name} is shown ${wallMs - endMs} ms after its end`)
+        if (endMs !== value.endMs && !(endMs > value.endMs && session.touchEnds.has(endMs)))
+          this.#broken(`${value.name} has an end that nobody asked for`)
+      }
+      if (session.bucket === CACHE && shown.size > 1)
+        this.#broken(`${session.key} shows more than the newest`)
+      for (const { value, promisedMs, isReplaced } of before) {
+        if (isReplaced && shown.has(value)) this.#violations.add('A3', `${value.name} is shown again`)
+        const isDue = promisedMs > wallMs && !value.mayBeReplaced && !value.hasExpired
+        if (isDue && (shown.get(value) ?? 0) < promisedMs)
+          this.#broken(`${value.name} was promised for ${promisedMs - wallMs} ms more, and ends earlier`)
+      }
+      return shown
+    }
+  }
+
+  /** A row of one of the two buckets was written on this host. */
+  written(host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array): void {
+    const name = rowNameOf(engineKey)
+    if (name === undefined) return
+    const [older, newer] = [before && readRow(before).object, after && readRow(after).object]
+    if (newer === undefined) return this.#noteGone(engineKey, name.key)
+    const kept = this.#valuesOf(newer)
+    for (const value of kept.keys())
+      if (this.#gone.has(value)) this.#violations.add('A3', `${value.name} is back on ${host.name}`)
+    for (const [value, endMs] of this.#valuesOf(older)) {
+      if ((kept.get(value) ?? NEVER) < endMs) this.#broken(`${host.name} has shortened ${value.name}`)
+      if (!kept.has(value) && !value.mayBeReplaced && !value.hasExpired) this.#expired(host, value, endMs)
+    }
+    const isUncovered = older?.clock.covers(newer.clock) && kept.size > 0 && latestMs(newer) < latestMs(older)
+    if (name.bucket === CACHE && isUncovered)
+      this.#violations.add('A3', `on ${host.name} an older value of ${name.key} outlives the newest`)
+  }
+
+  /** Keys whose replicas differ. */
+  differences(): string[] {
+    const objects = new Map<string, Set<string>>()
+    for (const { engineKey, row } of this.#rows())
+      objects.set(engineKey, (objects.get(engineKey) ?? new Set<string>()).add(row.objectBytes.join()))
+    return [...objects].flatMap(([engineKey, { size }]) => (size > 1 ? [rowNameOf(engineKey)!.key] : []))
+  }
+
+  /** What is on the disks beside values without an end. */
+  leftovers(): string[] {
+    const rows = this.#rows().flatMap(({ host, engineKey, row }) => {
+      const ends = [...this.#valuesOf(row.object).values()]
+      const stays = ends.length > 0 && ends.every((endMs) => endMs === NEVER)
+      return stays ? [] : [`${rowNameOf(engineKey)!.key} on ${host.name}`]
+    })
+    const indexed = this.#world.hosts.filter(({ disk }) => disk.keys().some((key) => key.startsWith('x')))
+    return [...rows, ...indexed.map(({ name }) => `the expiry index of ${name}`)]
+  }
+
+  #rows() {
+    return this.#world.hosts.flatMap((host) =>
+      host.disk
+        .keys()
+        .filter((engineKey) => isExpiring(engineKey) && rowNameOf(engineKey) !== undefined)
+        .map((engineKey) => ({ host, engineKey, row: readRow(host.disk.get(engineKey)!) })),
+    )
+  }
+
+  #expired(host: SimHost, value: Value, endMs: number): void {
+    value.hasExpired = true
+    const { hosts, leaving } = this.#world
+    const behind = this.#founders.find(
+      (one) => hosts.includes(one) && !leaving.has(one) && one.clock.latestWallMs < endMs,
+    )
+    if (behind !== undefined)
+      this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
+    // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
+    if (value.touches.some((touch) => touch.endMs > endMs && touch.clockMs < endMs))
+      this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
+  }
+
+  #noteGone(engineKey: string, key: string): void {
+    if (this.#world.machines.some((host) => host.disk.get(engineKey) !== undefined)) return
+    for (const value of this.#values.values())
+      if (value.hasExpired && value.name.startsWith(`${key}-`)) this.#gone.add(value)
+  }
+
+  #valuesOf(object: ReadObject | undefined): Map<Value, number> {
+    const ends = new Map<Value, number>()
+    for (const sibling of liveOf(object)) {
+      const value = this.#values.get(Buffer.from(sibling.value).toString())
+      if (value === undefined) this.#violations.add('A12', 'a session has a value that nobody wrote')
+      else ends.set(value, sibling.endMs ?? NEVER)
+    }
+    return ends
+  }
+
+  #broken(sentence: string): void {
+    this.#violations.add('expiry', sentence)
+  }
+}
+
+function liveOf(object: ReadObject | undefined): readonly ReadSibling[] {
+  return object?.siblings.filter(({ tombstone }) => !tombstone) ?? []
+}
+
+function latestMs(object: ReadObject): number {
+  return Math.max(...liveOf(object).map(({ wallMs }) => wallMs))
+}

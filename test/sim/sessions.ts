@@ -1,0 +1,222 @@
+/** Clients that write values with ends, touch, read and delete them, on clocks that are far apart and are set back. */
+import type { Found, WriteRequest, Written } from '../../src/node/requests.js'
+import { Caller, type ClientWorld } from './caller.js'
+import { CACHE, ExpiryCheck, SESSIONS, Session } from './check/expiry-check.js'
+import type { RunUntil } from './ending.js'
+import type { SimHost } from './host.js'
+import type { Prng } from './prng.js'
+
+const HOUR_MS = 3_600_000
+const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
+const CLIENTS = 4
+const REQUESTS = 600
+const TIMEOUT_MS = 3_000
+const PATIENCE_MS = 180_000
+const NOTHING = new Uint8Array(0)
+
+interface Turn {
+  readonly host: SimHost
+  readonly session: Session
+  readonly sloppy: boolean
+  readonly next: () => void
+}
+
+export class Sessions {
+  readonly #parts: ClientWorld
+  readonly #prng: Prng
+  readonly #caller: Caller
+  readonly #check: ExpiryCheck
+  readonly #sessions: Session[] = []
+  #left = REQUESTS
+
+  constructor(parts: ClientWorld, prng: Prng) {
+    this.#parts = parts
+    this.#prng = prng
+    this.#caller = new Caller(parts, prng.split('ways'))
+    this.#check = new ExpiryCheck(parts.world, parts.violations)
+    parts.world.onExpiringRow = (...change) => this.#check.written(...change)
+  }
+
+  get isDone(): boolean {
+    return this.#left <= 0
+  }
+
+  /** Sets the clocks, and `resolve: newest` on every member. */
+  prepare(runUntil: RunUntil): void {
+    const { world, violations } = this.#parts
+    this.#setClocks(0, world.config.clocksApartMs)
+    const bucket = Buffer.from(CACHE)
+    const isSet = () => world.hosts.every(({ node }) => node?.bucket(bucket)?.newest === true)
+    for (let tries = 0; tries < 20 && !isSet(); tries++) {
+      const { process, node, clock } = this.#prng.pick(world.hosts)
+      const request = { bucket, properties: { newest: true }, deadlineMs: clock.monotonicMs() + TIMEOUT_MS }
+      process?.enter('bucket', () => node?.setBucket(request, () => {}))
+      runUntil(world.timeline.nowMs + TIMEOUT_MS, isSet)
+    }
+    if (!isSet()) violations.add('A5', 'the properties of a bucket could not be set')
+  }
+
+  start(): void {
+    for (let client = 0; client < CLIENTS; client++) this.#goOn()
+  }
+
+  stop(): void {
+    this.#left = 0
+  }
+
+  /** After the faults: touches reach all replicas without a read. Then all ends pass, and the disks must be clean. */
+  finish(runUntil: RunUntil): boolean {
+    if (!this.#awaitNone(runUntil, 'replicas still differ in', () => this.#check.differences())) return false
+    this.#setClocks(3 * HOUR_MS, 0)
+    return this.#awaitNone(runUntil, 'long after the last end there is', () => this.#check.leftovers())
+  }
+
+  #awaitNone(runUntil: RunUntil, what: string, find: () => string[]): boolean {
+    const { world, violations } = this.#parts
+    for (let waitedMs = 0; waitedMs < PATIENCE_MS && !violations.any; waitedMs += 1_000) {
+      if (find().length === 0) return true
+      runUntil(world.timeline.nowMs + 1_000, () => false)
+    }
+    if (!violations.any) violations.add('expiry', `${what} ${find().join(', ')}`)
+    return false
+  }
+
+  #setClocks(aheadMs: number, apartMs: number): void {
+    const clocks = this.#parts.world.machines.map(({ clock }) => clock)
+    const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
+    for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
+  }
+
+  #goOn(): void {
+    const { world, counters } = this.#parts
+    const prng = this.#prng
+    world.timeline.after(prng.exponential(120), 'session', () => {
+      if (this.#left-- <= 0) return
+      const host = prng.pick(world.hosts)
+      if (world.config.clocksApartMs > 0 && prng.chance(0.005)) {
+        counters.count('clocks set back')
+        host.clock.jump(-prng.pick([100, 2_000, 10_000]))
+      }
+      const isNew = this.#sessions.length === 0 || prng.chance(0.07)
+      if (isNew)
+        this.#sessions.push(new Session(prng.pick([SESSIONS, SESSIONS, CACHE]), `s${this.#sessions.length}`))
+      const session = prng.pick(this.#sessions.slice(isNew ? -1 : prng.pick([-3, -3, -12])))
+      const turn = {
+        host,
+        session,
+        sloppy: prng.chance(world.config.sloppiness / 2),
+        next: () => this.#goOn(),
+      }
+      if (isNew || prng.chance(session.bucket === CACHE ? 0.3 : 0.05)) this.#put(turn)
+      else if (prng.chance(0.02)) this.#write(turn, { tombstone: true }, this.#removing(turn))
+      else if (prng.chance(0.45)) this.#touch(turn)
+      else this.#get(turn)
+    })
+  }
+
+  #put(turn: Turn): void {
+    const { host, session, sloppy } = turn
+    const expiryMs = this.#prng.chance(0.1) ? 0 : host.clock.wallMs() + this.#prng.pick(TTLS_MS)
+    // In a cache, a put that has not seen an earlier one may lose to it.
+    const mayBeReplaced = session.removers > 0 || (session.bucket === CACHE && session.values.length > 0)
+    const removed = session.bucket === CACHE ? this.#removing(turn) : undefined
+    const value = this.#check.put(session, expiryMs || Number.POSITIVE_INFINITY, mayBeReplaced)
+    // A long name pushes the end out of the bytes that hash trees see of a version.
+    const operation = Buffer.from(value.name.padEnd(this.#prng.pick([0, 64]), '.'))
+    this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, () => {
+      if (!sloppy) value.promisedMs = Math.max(value.promisedMs, value.endMs)
+      removed?.()
+    })
+  }
+
+  /** A delete or a replacing put begins. Call the result when it is acknowledged. */
+  #removing({ session, sloppy }: Turn): () => void {
+    session.removers++
+    for (const value of session.values) value.mayBeReplaced = true
+    const seen = session.values.filter(({ promisedMs }) => promisedMs > 0 && !sloppy)
+    return () => {
+      session.removers--
+      for (const value of seen) value.isReplaced = true
+    }
+  }
+
+  #touch(turn: Turn): void {
+    const { host, session, sloppy } = turn
+    const { counters, violations } = this.#parts
+    const expiryMs = host.clock.wallMs() + this.#prng.pick(TTLS_MS)
+    const judge = this.#check.reading(session, !sloppy)
+    session.touchEnds.add(expiryMs)
+    this.#write(turn, { touches: true, expiryMs, returnObject: true }, ({ object }, wallMs, clockMs) => {
+      for (const [value, endMs] of judge(object, wallMs)) {
+        counters.count('touches acknowledged')
+        if (endMs < expiryMs) violations.add('expiry', `a touch has not raised the end of ${value.name}`)
+        value.touches.push({ endMs, clockMs })
+        if (!sloppy) value.promisedMs = Math.max(value.promisedMs, endMs)
+      }
+    })
+  }
+
+  #get({ host, session, sloppy, next }: Turn): void {
+    const judge = this.#check.reading(session, !sloppy)
+    this.#caller.ask<Found>(
+      {
+        host,
+        what: `get of ${session.key} at ${host.name}`,
+        timeoutMs: TIMEOUT_MS,
+        answered: (outcome) => {
+          if (outcome.status === 'ok') judge(outcome.object, host.clock.wallMs())
+          next()
+        },
+        silence: next,
+      },
+      (deadlineMs, done) => host.node?.get({ ...namesOf(session), sloppy, deadlineMs }, done),
+    )
+  }
+
+  /** `acknowledged` also gets what the node's clock showed when it took the write, and the latest that it had ever shown. */
+  #write(
+    { host, session, sloppy, next }: Turn,
+    fields: Partial<WriteRequest>,
+    acknowledged: (written: Written, wallMs: number, clockMs: number) => void,
+  ): void {
+    const { timeline } = this.#parts.world
+    const kind = fields.touches ? 'touch' : fields.tombstone ? 'delete' : 'put'
+    const what = `${sloppy ? 'sloppy ' : ''}${kind} of ${session.key} at ${host.name}`
+    let [wallMs, clockMs] = [0, 0]
+    this.#caller.ask<Written>(
+      {
+        host,
+        what,
+        timeoutMs: TIMEOUT_MS,
+        answered: (outcome) => {
+          timeline.trace.detail(
+            timeline.nowMs,
+            () => `${what}, ${wallMs} to ${fields.expiryMs}: ${outcome.status}`,
+          )
+          if (outcome.status === 'ok') acknowledged(outcome, wallMs, clockMs)
+          next()
+        },
+        silence: next,
+      },
+      (deadlineMs, done) => {
+        wallMs = host.clock.wallMs()
+        clockMs = host.clock.latestWallMs
+        host.node?.write({ ...BLIND, ...namesOf(session), ...fields, sloppy, wallMs, deadlineMs }, done)
+      },
+    )
+  }
+}
+
+const BLIND = {
+  tombstone: false,
+  context: undefined,
+  value: NOTHING,
+  attributes: NOTHING,
+  operation: undefined,
+  preferred: '',
+  returnObject: false,
+}
+
+function namesOf({ bucket, key }: Session): { bucket: Uint8Array; key: Uint8Array } {
+  return { bucket: Buffer.from(bucket), key: Buffer.from(key) }
+}
