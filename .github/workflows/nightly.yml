@@ -27,6 +27,7 @@ jobs:
           - { name: seeds, command: 'npm run sim -- --seeds 20000 --from $((10000000 + DAY * 20000))' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
+          - { name: test runners and bundlers, command: 'npm run hosts' }
           - { name: known flaws, command: 'cargo install cargo-deny@0.19.0 --locked && bash .ci/run supply' }
     steps:
       - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
