@@ -28,6 +28,10 @@ export const limits = {
   maxTimeoutMs: 60_000,
   listPageKeys: 1_000,
   listPageKeysDefault: 100,
+  /** Each bucket of a page costs every member a seek and a short listing. */
+  listPageBuckets: 100,
+  /** Those listings at a time; a member runs its scans one after another. */
+  bucketProbes: 8,
   /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `requestsAtLeast`. */
   waveCalls: 64,
   /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */

@@ -40,6 +40,7 @@ const database: Database = {
   get: answerLater,
   write: (request: WriteRequest, done) => answerLater(request, done),
   list: nothing,
+  bucketNames: nothing,
   explain: nothing,
   bucket: () => undefined,
   setBucket: nothing,

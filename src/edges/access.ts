@@ -13,7 +13,7 @@ import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Doer } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
-import { allows, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
+import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
 import type { ClientCertificate } from './client-certificate.js'
 import { toKeep } from './http/header-text.js'
 
@@ -170,6 +170,17 @@ export class Access {
     const shown = caller.hash === undefined ? 'certificate' : 'token'
     const where = bucket === undefined ? 'all buckets' : 'this bucket'
     throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
+  }
+
+  /** The grants by which the caller may read; undefined if it may read all buckets without any. */
+  readGrantsOf(caller: Caller): readonly Grant[] | undefined {
+    if (caller.isOwner || this.isOpenTo(caller.certificate)) return undefined
+    const records =
+      caller.hash === undefined ? this.#recordsOf(caller.certificate) : [this.#find(caller.hash)]
+    if (records.length === 0 && !this.required) return undefined
+    return records
+      .flatMap((record) => record?.grants ?? [])
+      .filter(({ scope }) => scope === 'read' || scope === 'admin')
   }
 
   /** Has the connection nobody behind it who may ask for anything? */

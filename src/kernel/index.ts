@@ -60,6 +60,7 @@ export {
   earliestEndMs,
   FINGERPRINT_BYTES,
   fingerprintBytes,
+  hasConflict,
   isExtended,
   liveCount,
   liveCovered,

@@ -279,3 +279,12 @@ function readSibling(reader: Reader): Sibling {
     value,
   }
 }
+
+/** True if a reader is shown several values. Repeats of one write are no conflict. */
+export function hasConflict(object: Uint8Array): boolean {
+  if (liveCount(object) < 2) return false
+  const { siblings } = decodeObject(object)
+  const standings = new Uint8Array(siblings.length)
+  siblingStandings(object, standings)
+  return siblings.filter(({ tombstone }, at) => !tombstone && standings[at] === STANDING.SHOWN).length > 1
+}

@@ -36,6 +36,8 @@ import { plan } from './rebalance/planning.js'
 import { encodeApart, RECORDS } from './records.js'
 import { NO_EXPIRY } from './requests/refusals.js'
 import type {
+  BucketNamesRequest,
+  BucketsFound,
   Database,
   Failure,
   Found,
@@ -192,6 +194,13 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     if (request.precedesWrites && running.mayReadBacklog()) return done(STOOD_STILL)
     running.listing.begin(request, running.enter(), done)
+  }
+
+  bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.bucketNames.ask(request, done)
   }
 
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void {

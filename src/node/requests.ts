@@ -6,6 +6,7 @@
 
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
+import type { BucketRange } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 
 export type { Failure, QuorumChoice }
@@ -75,6 +76,8 @@ export interface ListRequest {
   readonly limit: number
   /** The keys will be deleted. Like a named write, it is refused by a node that has just stood still. */
   readonly precedesWrites?: boolean
+  /** Of the `limit` keys that are examined, give only those with siblings. */
+  readonly conflicts?: boolean
   readonly deadlineMs: number
 }
 
@@ -86,6 +89,16 @@ export interface Listed {
   readonly done: boolean
   /** Where the next page goes on (exclusive); undefined when done. May lie after the last key given: what was skipped was not live. */
   readonly next: Uint8Array | undefined
+}
+
+export interface BucketNamesRequest extends BucketRange {
+  readonly deadlineMs: number
+}
+
+export interface BucketsFound {
+  readonly status: 'ok'
+  /** Buckets with rows, live or not, in byte order. Fewer than the limit: the range has no more. */
+  readonly names: readonly Uint8Array[]
 }
 
 /** What an edge for applications holds of its node. */
@@ -103,6 +116,7 @@ export interface DataRequests {
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
+  bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
 }
 
 /** What an edge holds of its node. */

@@ -22,6 +22,7 @@ import { Transfers } from './rebalance/transfers.js'
 import { DiskWatch } from './replica/disk-watch.js'
 import { Mender } from './replica/mender.js'
 import { Rebuilder } from './replica/rebuilder.js'
+import { BucketNames } from './requests/bucket-names.js'
 import { Listing } from './requests/listing.js'
 import { Passing } from './requests/passing.js'
 import { type Neighbours, RequestPath } from './requests/request-path.js'
@@ -51,6 +52,7 @@ export class RunningNode implements Neighbours {
   readonly requests: RequestPath
   readonly services: Services
   readonly listing: Listing
+  readonly bucketNames: BucketNames
   readonly buckets: BucketSettings
   /** Undefined: this node keeps none. */
   readonly tokens: Tokens | undefined
@@ -107,16 +109,16 @@ export class RunningNode implements Neighbours {
       confirmed: () => this.#confirmed(),
     })
     this.keeper = keeper
-    this.listing = new Listing(common)
+    const wireInUse = () => keeper.versions.inUse.wire
+    this.listing = new Listing({ ...common, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
       keeper.setBucket(bucket, properties),
     )
     const wireWith = (peer: string) => keeper.versions.wireWith(peer)
-    this.tokens = options.tokens
-      ? new Tokens({ ...common, wireWith, wireInUse: () => keeper.versions.inUse.wire })
-      : undefined
+    this.bucketNames = new BucketNames({ ...common, wireInUse, wireWith })
+    this.tokens = options.tokens ? new Tokens({ ...common, wireWith, wireInUse }) : undefined
     const afterMs = options.settledAfterMs ?? limits.settledAfterMs
-    this.settled = new SettledOperations({ ...common, afterMs, wireInUse: () => keeper.versions.inUse.wire })
+    this.settled = new SettledOperations({ ...common, afterMs, wireInUse })
     const deliveries = new Deliveries(common)
     this.deliveries = deliveries
     this.transfers = new Transfers({ ...common, offer: (state) => keeper.offer(state) })
@@ -139,6 +141,7 @@ export class RunningNode implements Neighbours {
       new Mender({ ...common, canMend: ports.engine.mend !== undefined }),
       requests.underWay,
       this.listing,
+      this.bucketNames,
       this.buckets,
       ...(this.tokens === undefined ? [] : [this.tokens]),
       passing,
@@ -174,6 +177,7 @@ export class RunningNode implements Neighbours {
     this.deliveries.stop()
     this.requests.coordination.refuseHeld()
     this.buckets.tick(Number.POSITIVE_INFINITY)
+    this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens?.tick(Number.POSITIVE_INFINITY)
     this.keeper.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()

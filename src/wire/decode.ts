@@ -97,6 +97,21 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
       }
     case 'keyPage':
       return keyPage(id, body)
+    case 'listBuckets':
+      return {
+        type,
+        id,
+        limit: body.u32(),
+        from: bounded(body.bytes(), limits.keyBytes),
+        to: bounded(body.bytes(), limits.keyBytes),
+      }
+    case 'bucketPage':
+      return {
+        type,
+        id,
+        incomplete: body.u8() !== 0,
+        names: Array.from({ length: body.count(4) }, () => bounded(body.bytes(), limits.bucketBytes)),
+      }
     case 'ping':
     case 'pong':
     case 'forwardOffer':
@@ -293,7 +308,12 @@ function keyPage(id: number, body: ByteReader): KeyPage {
   for (let left = body.count(4); left > 0; left--) {
     const key = bounded(body.raw(body.u16()), limits.keyBytes)
     const bits = body.u8()
-    keys.push({ key, live: (bits & 1) !== 0, digest: body.raw((bits & 2) !== 0 ? 16 : 0) })
+    keys.push({
+      key,
+      live: (bits & 1) !== 0,
+      conflict: (bits & 4) !== 0,
+      digest: body.raw((bits & 2) !== 0 ? 16 : 0),
+    })
   }
   return {
     type: 'keyPage',

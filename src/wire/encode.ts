@@ -75,6 +75,16 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       return listKeys(writer, message)
     case 'keyPage':
       return keyPage(writer, message)
+    case 'listBuckets':
+      writer.u32(message.limit)
+      writer.bytes(message.from)
+      writer.bytes(message.to)
+      return
+    case 'bucketPage':
+      writer.u8(message.incomplete ? 1 : 0)
+      writer.u32(message.names.length)
+      for (const name of message.names) writer.bytes(name)
+      return
     case 'ping':
     case 'pong':
     case 'forwardOffer':
@@ -254,7 +264,7 @@ function keyPage(writer: ByteWriter, message: KeyPage): void {
   writer.u32(message.keys.length)
   for (const entry of message.keys) {
     writeShortBytes(writer, entry.key)
-    writer.u8((entry.live ? 1 : 0) | (entry.digest.length === 16 ? 2 : 0))
+    writer.u8((entry.live ? 1 : 0) | (entry.digest.length === 16 ? 2 : 0) | (entry.conflict ? 4 : 0))
     writer.raw(entry.digest.length === 16 ? entry.digest : NOTHING)
   }
 }

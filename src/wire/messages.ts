@@ -76,6 +76,8 @@ export const MESSAGE_NUMBERS = {
   passedArrived: 58,
   expiryAsk: 60,
   tokensProposed: 75,
+  listBuckets: 80,
+  bucketPage: 81,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -248,8 +250,32 @@ export interface KeyPage {
   readonly incomplete: boolean
   readonly state: Uint8Array
   /** Keys with the 16-byte version digest of their object, and whether a live version is in it; an empty digest = unreadable. */
-  readonly keys: readonly { readonly key: Uint8Array; readonly live: boolean; readonly digest: Uint8Array }[]
+  readonly keys: readonly {
+    readonly key: Uint8Array
+    readonly live: boolean
+    readonly digest: Uint8Array
+    /** A reader is shown several values. Before wire version 9 the bit is never set, and ignored. */
+    readonly conflict?: boolean
+  }[]
   readonly done: boolean
+}
+/** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
+export interface BucketRange {
+  readonly from: Uint8Array
+  readonly to: Uint8Array
+  readonly limit: number
+}
+/** Wire version 9. */
+export interface ListBuckets extends BucketRange {
+  readonly type: 'listBuckets'
+  readonly id: number
+}
+export interface BucketPage {
+  readonly type: 'bucketPage'
+  readonly id: number
+  /** Names may be missing: the scan failed, or the node is being refilled. */
+  readonly incomplete: boolean
+  readonly names: readonly Uint8Array[]
 }
 export interface Ping {
   readonly type: 'ping'
@@ -409,6 +435,8 @@ export type Message =
   | RangeRows
   | ListKeys
   | KeyPage
+  | ListBuckets
+  | BucketPage
   | Ping
   | Pong
   | ForwardOffer

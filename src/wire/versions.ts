@@ -61,6 +61,12 @@ export const WIRE_OF_TOKEN_PROPOSALS = 9
 /** From this wire version on a member honours scopes for one bucket (`read=BUCKET`). */
 export const WIRE_OF_EXACT_SCOPES = 9
 
+/** From this wire version on members tell the names of their buckets (messages 80 and 81). */
+export const WIRE_OF_BUCKET_NAMES = 9
+
+/** From this wire version on a page of keys marks those with conflicts. */
+export const WIRE_OF_CONFLICT_MARKS = 9
+
 /** What a member speaks whose facts do not say. */
 export const FIRST: Speaks = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
 

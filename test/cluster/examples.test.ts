@@ -8,7 +8,7 @@ import { TestCluster } from './cluster.js'
 import { cleanEnvironment, LAUNCHER } from './run.js'
 
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
-const ORDER = ['put', 'touch', 'get', 'explain', 'list', 'export', 'import', 'delete']
+const ORDER = ['put', 'touch', 'get', 'explain', 'list', 'export', 'import', 'delete', 'clear']
 
 onPosix('all of them end with exit code 0', async (t) => {
   const { nodes, directory } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })

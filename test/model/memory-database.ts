@@ -50,6 +50,8 @@ import type {
 import type { ClusterView, Health, RingView } from '../../src/node/cluster-view.js'
 import type { Series } from '../../src/node/metrics.js'
 import type {
+  BucketNamesRequest,
+  BucketsFound,
   Database,
   Failure,
   Found,
@@ -146,6 +148,15 @@ export class MemoryDatabase implements Database {
 
   list(request: ListRequest, done: Done<Listed>): void {
     this.#answer(request, undefined, done, () => this.#list(request))
+  }
+
+  bucketNames({ from, to, limit }: BucketNamesRequest, done: Done<BucketsFound>): void {
+    const names = [...this.#rows.keys()]
+      .map((latin1) => Buffer.from(splitRowKey(Buffer.from(latin1, 'latin1')).bucket))
+      .filter((name) => name.compare(from) >= 0 && name.compare(to) < 0)
+      .sort(Buffer.compare)
+      .filter((name, index, all) => !all[index - 1]?.equals(name))
+    done({ status: 'ok', names: names.slice(0, limit) })
   }
 
   explain(request: ExplainRequest, done: Done<Explained>): void {

@@ -96,6 +96,8 @@ export const message = fc.oneof(
     rows: fc.array(record({ rowKey, object: bytes(60) }), { maxLength: 5 }),
   }),
   of('listKeys', { ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
+  of('listBuckets', { limit: u32, from: bytes(100), to: bytes(100) }),
+  of('bucketPage', { incomplete: fc.boolean(), names: fc.array(bytes(60, 1), { maxLength: 5 }) }),
   of('keyPage', {
     status,
     incomplete: fc.boolean(),
@@ -105,6 +107,7 @@ export const message = fc.oneof(
       record({
         key: bytes(60, 1),
         live: fc.boolean(),
+        conflict: fc.boolean(),
         digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
       }),
       { maxLength: 5 },

@@ -1,14 +1,19 @@
-/** Properties of a bucket: GET shows what is in force, PUT replaces them, DELETE drops them. */
+/** The list of buckets, and the properties of one: GET shows what is in force, PUT replaces them, DELETE drops them. */
+
+import { limits } from '../../limits.js'
 import type { BucketSet, BucketView } from '../../node/administration.js'
 import type { QuorumChoice } from '../../node/requests.js'
+import { type BucketList, bucketList } from '../bucket-list.js'
 import { TTL_SECONDS, TTL_WORDS, ttlMsOf } from '../expiry.js'
+import { asCall } from '../waves.js'
 import type { Exchange } from './exchange.js'
 import { inJson, jsonHeaders, sendJson } from './json.js'
 import { type Field, field, jsonBody, optional } from './json-body.js'
-import { QUORUM, QUORUM_WORDS, TIMEOUT } from './query.js'
+import { prefixIn } from './listing.js'
+import { number, QUORUM, QUORUM_WORDS, rawText, TIMEOUT } from './query.js'
 import { bytesMember } from './representation.js'
 import { control } from './route.js'
-import { BASE64URL, closedObject, FLAG, type Json, Named, TEXT } from './schema.js'
+import { BASE64URL, closedObject, FLAG, type Json, listOf, Named, TEXT } from './schema.js'
 
 const NO_CONTENT = 204
 
@@ -75,6 +80,43 @@ function showInForce(exchange: Exchange, bucket: Uint8Array): void {
 const SHOWN = {
   200: { description: 'The properties that the bucket has on this node.', content: inJson(BUCKET) },
 }
+
+const BUCKETS = new Named(
+  'Buckets',
+  closedObject({
+    buckets: listOf({ oneOf: [TEXT, closedObject({ bucket64: BASE64URL })] }, 'In byte order.'),
+    cursor: {
+      type: ['string', 'null'],
+      description: 'For the next page; null after the last. Go on after an empty page.',
+    },
+  }),
+)
+
+export const listBuckets = control({
+  method: 'GET',
+  operation: 'list',
+  needs: 'status',
+  summary: 'List the buckets that hold keys',
+  description:
+    'A token sees the buckets that it may read. A large bucket that was emptied is listed until its tombstones are gone.',
+  query: {
+    prefix: rawText('What the names begin with, percent-encoded.'),
+    limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
+    cursor: rawText('From the page before. Empty: from the start.'),
+    timeout: TIMEOUT,
+  },
+  admits: true,
+  answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
+  errors: ['QUORUM_UNMET'],
+  work({ exchange, query: { prefix = '', cursor, limit, timeout }, sinceMs }) {
+    const { edge, caller } = exchange
+    const query = { prefix: prefixIn(prefix, false), cursor, limit, deadlineMs: sinceMs + timeout }
+    exchange.ask<BucketList>(
+      asCall(edge, 'list', () => bucketList(edge, caller, query)),
+      (page) => sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
+    )
+  },
+})
 
 export const showBucket = control({
   method: 'GET',

@@ -7,7 +7,7 @@ import type { Listed } from '../../node/requests.js'
 import type { Edge } from '../edge.js'
 import { decodeBase64urlPiece, decodePercent, type Piece } from './bytes-in-url.js'
 import { inJson, sendJson } from './json.js'
-import { badParameter, number, rawText, TIMEOUT } from './query.js'
+import { badParameter, number, rawText, TIMEOUT, word } from './query.js'
 import { bytesMember } from './representation.js'
 import { openToken } from './request-head.js'
 import { control } from './route.js'
@@ -77,6 +77,11 @@ export const listKeys = control({
       'From the page before; opaque, and bound to bucket and prefix. Empty: from the start.',
       TEXT,
     ),
+    conflicts: word(
+      'Only keys with siblings. A page examines `limit` keys, so most pages are empty.',
+      ['true', 'false'],
+      'false',
+    ),
     timeout: TIMEOUT,
   },
   admits: true,
@@ -86,7 +91,15 @@ export const listKeys = control({
     const { edge, target } = exchange
     const prefix = prefixIn(query.prefix ?? '', target.base64)
     const after = query.cursor ? afterCursor(edge, bucket, prefix, query.cursor) : undefined
-    const request = { bucket, prefix, after, limit: query.limit, deadlineMs: sinceMs + query.timeout }
+    const conflicts = query.conflicts === 'true'
+    const request = {
+      bucket,
+      prefix,
+      after,
+      conflicts,
+      limit: query.limit,
+      deadlineMs: sinceMs + query.timeout,
+    }
     exchange.ask<Listed>(
       (done) => edge.database.list(request, done),
       ({ keys, next }) => {

@@ -1,5 +1,5 @@
 /** The one list of paths, each with the routes that its methods take. What a route is stands in its own file (route.ts says how). */
-import { dropBucket, putBucket, showBucket } from './buckets.js'
+import { dropBucket, listBuckets, putBucket, showBucket } from './buckets.js'
 import { copies, leave, remove, replace, split, weight, zone } from './changes.js'
 import { clearBucket } from './clear.js'
 import { showCluster } from './cluster.js'
@@ -65,6 +65,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [BUCKET_PATH]: [listKeys],
   [BUCKET64_PATH]: [listKeys],
   [EXPLAIN_PATH]: [explainKey],
+  '/v1/buckets': [listBuckets],
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
   [CLEAR_PATH]: [clearBucket],
   [CLEAR64_PATH]: [clearBucket],

@@ -5,6 +5,7 @@ import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/inde
 import { limits } from '../../limits.js'
 import type { Found, Listed, WriteRequest, Written } from '../../node/requests.js'
 import type { Caller, Needs } from '../access.js'
+import { type BucketList, bucketList } from '../bucket-list.js'
 import { type Cleared, clearStep } from '../clear.js'
 import type { Edge } from '../edge.js'
 import { expiresAt, expiryOf, lastEndMs, touchRequest } from '../expiry.js'
@@ -108,7 +109,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
     {
       operation: 'list',
       needs: 'read',
-      fields: fieldsOf('bucket', 'prefix', 'limit', 'cursor', 'timeout'),
+      fields: fieldsOf('bucket', 'prefix', 'limit', 'cursor', 'conflicts', 'timeout'),
       run: list,
     },
   ],
@@ -119,6 +120,15 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       needs: 'write',
       fields: fieldsOf('bucket', 'prefix', 'cursor', 'w', 'timeout'),
       run: clear,
+    },
+  ],
+  [
+    'buckets',
+    {
+      operation: 'list',
+      needs: 'status',
+      fields: fieldsOf('prefix', 'limit', 'cursor', 'timeout'),
+      run: buckets,
     },
   ],
   ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
@@ -397,13 +407,29 @@ function list(asked: Asked): void {
   const cursor = textField(fields, 'cursor')
   const after = cursor === undefined ? undefined : afterCursor(edge, bucket, prefix, cursor)
   const deadlineMs = startMs + timeoutField(fields)
+  const conflicts = flagField(fields, 'conflicts', false)
   ask<Listed>(
     asked,
-    (done) => edge.database.list({ bucket, prefix, after, limit, deadlineMs }, done),
+    (done) => edge.database.list({ bucket, prefix, after, limit, conflicts, deadlineMs }, done),
     ({ keys, next }) => {
       const more = cursorAt(edge, bucket, prefix, next)
       return { status: 'ok', keys: keys.map(textOrBytes), cursor: more }
     },
+  )
+}
+
+function buckets(asked: Asked): void {
+  const { edge, caller, fields, startMs } = asked
+  const query = {
+    prefix: prefixField(fields),
+    cursor: textField(fields, 'cursor'),
+    limit: numberField(fields, 'limit', 1, limits.listPageBuckets, limits.listPageBuckets),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  ask<BucketList>(
+    asked,
+    asCall(edge, 'list', () => bucketList(edge, caller, query)),
+    (page) => page,
   )
 }
 

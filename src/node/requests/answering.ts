@@ -1,5 +1,6 @@
 /** What this node answers when a peer asks its replica: store this, show that row, show a range, list keys. */
 import {
+  hasConflict,
   liveCount,
   makeRowKey,
   objectDigest,
@@ -341,11 +342,12 @@ function summary(
   { object, known }: LocalRow,
   wallMs: number,
   newest: boolean,
-): { live: boolean; digest: Uint8Array } {
+): { live: boolean; conflict?: boolean; digest: Uint8Array } {
   if (!known || object === undefined) return { live: false, digest: NOTHING }
   const digest = new Uint8Array(16)
   versionDigest(object, digest)
-  return { live: liveCount(visibleObject(object, wallMs, newest)) > 0, digest }
+  const visible = visibleObject(object, wallMs, newest)
+  return { live: liveCount(visible) > 0, conflict: hasConflict(visible), digest }
 }
 
 function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {

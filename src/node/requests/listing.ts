@@ -6,6 +6,7 @@ import { ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
 import type { Failure, Listed, ListRequest } from '../requests.js'
 import type { Away, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
@@ -16,6 +17,7 @@ export interface ListingParts {
   readonly membership: Membership
   readonly coordination: Coordination
   readonly conversations: Pick<Conversations, 'nextId'>
+  wireInUse(): number
   perform(effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>): void
 }
 
@@ -25,6 +27,11 @@ interface Page {
   readonly machine: ListMachine
   readonly request: ListRequest
   readonly done: Done
+}
+
+/** How many members may be missing while every key still has a quorum of its owners. */
+export function spareMembers({ owners, n }: Membership['ring']): number {
+  return owners.reduce((least, { length }) => Math.min(least, length - quorum(length)), n - quorum(n))
 }
 
 export class Listing implements Service {
@@ -67,7 +74,10 @@ export class Listing implements Service {
       limit,
       r,
       n: ring.n,
-      spare: ring.owners.reduce((least, { length }) => Math.min(least, length - quorum(length)), ring.n - r),
+      spare: spareMembers(ring),
+      conflicts: request.conflicts
+        ? { areMarked: this.#parts.wireInUse() >= WIRE_OF_CONFLICT_MARKS }
+        : undefined,
       placement,
       deadlineMs,
       ownersOf,

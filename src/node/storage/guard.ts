@@ -1,5 +1,6 @@
 import type { EngineError } from '../../ports/engine.js'
 import type { RowMemory } from '../../protocol/replica/row-memory.js'
+import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
 import { holdsData } from './batch.js'
 import { closeStorage } from './closing.js'
@@ -284,6 +285,11 @@ export class StorageGuard {
   /** A page of the keys of a bucket, in byte order. */
   scanIndex(range: IndexRange, done: (page: IndexPage) => void): void {
     this.whenDurable((durable) => this.#scans.index(range, done, durable))
+  }
+
+  /** Names of buckets that have rows here; undefined if the scan failed or met damage. */
+  scanBuckets(range: BucketRange, done: (names: Uint8Array[] | undefined) => void): void {
+    this.whenDurable((durable) => (durable ? this.#scans.buckets(range, done) : done(undefined)))
   }
 
   /** A page of records in order of their keys. */

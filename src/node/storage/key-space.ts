@@ -82,6 +82,21 @@ export function indexPrefix(bucket: Uint8Array, prefix: Uint8Array): Buffer {
   return Buffer.concat([Buffer.of(INDEX, bucket.length), bucket, prefix])
 }
 
+/** The index of the buckets whose names have this length, narrowed to a prefix of the name. */
+export function indexOfLength(length: number, prefix: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.of(INDEX, length), prefix])
+}
+
+/** Where the index ends. */
+export function endOfIndex(): Buffer {
+  return Buffer.of(INDEX + 1)
+}
+
+/** The bucket in an index row's key. */
+export function bucketInIndex(indexKey: Uint8Array): Uint8Array {
+  return indexKey.subarray(2, 2 + indexKey[1]!)
+}
+
 /** The key in an index row's key. */
 export function keyInIndex(bucket: Uint8Array, indexKey: Uint8Array): Uint8Array {
   return indexKey.subarray(2 + bucket.length)

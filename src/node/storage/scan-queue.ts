@@ -1,7 +1,9 @@
 import { checkRow, makeRowKey, rowCommit } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { ScanRange, ScanResult } from '../../ports/engine.js'
+import type { BucketRange } from '../../wire/messages.js'
 import type { Slices } from '../slices.js'
+import { bucketScan } from './bucket-scan.js'
 import type { CommitQueue } from './commit-queue.js'
 import type {
   IndexPage,
@@ -14,6 +16,8 @@ import type {
 } from './face.js'
 import {
   afterPrefix,
+  bucketInIndex,
+  endOfIndex,
   endOfRecords,
   endOfRows,
   engineToRowKey,
@@ -110,6 +114,24 @@ export class ScanQueue {
     })
     if (healed.length > 0) this.#ports.commits.add(healed, () => {})
     return page
+  }
+
+  /** Each seek queues anew, so other scans take their turns in between. */
+  buckets(asked: BucketRange, done: (names: Uint8Array[] | undefined) => void): void {
+    const scan = bucketScan(asked)
+    const to = endOfIndex()
+    const advance = (found: Uint8Array | undefined): void => {
+      const step = scan.next(found)
+      if (step.done) return done(step.value)
+      const range = { from: step.value, to, maxRows: 1, maxBytes: limits.storageScanBytes }
+      this.#ask(range, (result) => {
+        if (result === undefined || !inOrder(range, result)) return done(undefined)
+        const [row] = result.rows
+        if (row === undefined ? !result.done : openRecord(row.key, row.value) === 'damaged') done(undefined)
+        else advance(row && bucketInIndex(row.key))
+      })
+    }
+    advance(undefined)
   }
 
   records(space: RecordSpace, asked: RecordRange, done: (page: RecordPage) => void): void {

@@ -6,7 +6,7 @@
  * Exact while all nodes are up; with some away, still exact as long as R owners of every key answered, else QUORUM_UNMET.
  */
 import type { Failure } from '../../errors.js'
-import { liveCount } from '../../kernel/index.js'
+import { hasConflict, liveCount } from '../../kernel/index.js'
 import type { KeyPage } from '../../wire/messages.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement } from '../effects.js'
@@ -41,6 +41,8 @@ export interface ListTask {
   readonly n: number
   /** Members that may be missing without leaving a key fewer than R of its owners; absent: n − r. */
   readonly spare?: number
+  /** List only keys with siblings. Unless all members mark them in their pages, every key is read. */
+  readonly conflicts?: { readonly areMarked: boolean } | undefined
   readonly placement: Placement
   readonly deadlineMs: number
   /** Owners of a key of this bucket, in order. */
@@ -49,7 +51,7 @@ export interface ListTask {
 
 interface Seen {
   readonly key: Uint8Array
-  /** Owners that hold it: by node id, its version digest as text and whether it is live. */
+  /** Owners that hold it: by node id, its version digest as text and whether it belongs in the list. */
   readonly by: Map<string, { digest: string; live: boolean }>
 }
 
@@ -106,7 +108,10 @@ export class ListMachine {
   keyRead(key: Uint8Array, outcome: Found | Failure, out: ListEffect[]): void {
     if (this.#closed) return
     if (outcome.status === 'error') return this.#finish(out, outcome)
-    this.#reading.set(text(key), outcome.object !== undefined && liveCount(outcome.object) > 0)
+    const { object } = outcome
+    const isListed =
+      object !== undefined && (this.#task.conflicts ? hasConflict(object) : liveCount(object) > 0)
+    this.#reading.set(text(key), isListed)
     this.#conclude(out)
   }
 
@@ -154,12 +159,12 @@ export class ListMachine {
     const horizon = this.#horizon()
     const seen = new Map<string, Seen>()
     for (const [member, page] of this.#pages) {
-      for (const { key, live, digest } of page.keys) {
+      for (const { key, live, conflict = false, digest } of page.keys) {
         if (horizon !== undefined && Buffer.compare(key, horizon) > 0) continue
         const name = text(key)
         const entry = seen.get(name) ?? { key, by: new Map() }
         seen.set(name, entry)
-        entry.by.set(member, { digest: text(digest), live })
+        entry.by.set(member, { digest: text(digest), live: this.#task.conflicts ? conflict : live })
       }
     }
     return [...seen.values()].sort((a, b) => Buffer.compare(a.key, b.key))
@@ -172,6 +177,7 @@ export class ListMachine {
 
   /** Live or not where R complete owners agree, else undefined. */
   #verdict(seen: Seen): boolean | undefined {
+    if (this.#task.conflicts?.areMarked === false) return undefined
     const agreeing = new Map<string, number>()
     let differs = 0
     const owners = this.#task.ownersOf(seen.key)
