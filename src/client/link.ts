@@ -291,7 +291,12 @@ export class Link implements Target {
     this.#opening = this.#openInTime()
     try {
       const token = await tokenNow()
-      this.ask({ op: 'auth', token }, () => this.#opened())
+      this.ask({ op: 'auth', token }, (reply) => {
+        // A node that demands tokens tells its name only now.
+        const { name } = reply as Partial<Hello>
+        if (name !== undefined) this.hello = { ...this.hello!, name }
+        this.#opened()
+      })
     } catch (error) {
       this.abandon(`there is no token: ${(error as Error)?.message ?? error}`)
     }

@@ -32,7 +32,8 @@ function normalUrl(given: unknown): string {
 
 function tokenOf({ token }: ClientOptions): (() => Promise<string>) | undefined {
   if (token === undefined) return undefined
-  return async () => (typeof token === 'string' ? token : await token())
+  // A token that was read from a file has a line end, and perhaps a byte order mark. Untyped functions may give none at all.
+  return async () => (typeof token === 'string' ? token : await token())?.toString().trim()
 }
 
 function checkClientOptions(options: ClientOptions): void {
