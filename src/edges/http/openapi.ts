@@ -60,8 +60,23 @@ function operationOf(route: RouteAt): Json {
     security: securityOf(needs),
     parameters: parametersOf(route),
     requestBody: body && { required: true, description: body.description, content: body.content },
-    responses: { ...Object.fromEntries(shown), ...errorAnswers(errorsOf(route), hasBody, besideErrors) },
+    responses: marked({
+      ...Object.fromEntries(shown),
+      ...errorAnswers(errorsOf(route), hasBody, besideErrors),
+    }),
   }
+}
+
+const MARK: Json = { description: 'A node has answered, not a gateway.', schema: { const: '1' } }
+
+/** Adds the header that every answer has. */
+function marked(responses: Record<string, Json>): Json {
+  return Object.fromEntries(
+    Object.entries(responses).map(([status, answer]) => [
+      status,
+      { ...answer, headers: { ...(answer.headers as Json), 'Rotunda-Api': MARK } },
+    ]),
+  )
 }
 
 /** With the scope that the token needs. */
