@@ -109,8 +109,10 @@ test('a client with a revoked token is told so, also by a node that demands none
 test('pages of other sites may embed values from a public name, but not from loopback', async (t) => {
   const edge = await HttpEdge.during(t, { allowedHosts: ['shop.example', 'db.localhost'] })
   await edge.send('PUT', '/v1/kv/b/k', { body: 'v' })
-  const policy = async (host: string, path: string) =>
-    (await edge.send('GET', path, { headers: { host } })).headers['cross-origin-resource-policy']
+  const policy = async (host: string, path: string, site = 'cross-site') =>
+    (await edge.send('GET', path, { headers: { host, 'sec-fetch-site': site } })).headers[
+      'cross-origin-resource-policy'
+    ]
   const loopback = [
     'localhost',
     'LOCALHOST.:1',
@@ -127,5 +129,6 @@ test('pages of other sites may embed values from a public name, but not from loo
     for (const host of ['shop.example', '192.0.2.1:1', '[2001:db8::1]'])
       t.is(await policy(host, path), undefined, host + path)
   }
+  t.is(await policy('localhost', '/v1/kv/b/k', 'same-site'), undefined)
   t.is(await policy('localhost', '/health/live'), undefined)
 })

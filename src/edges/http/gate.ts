@@ -39,6 +39,13 @@ function isElsewhere({ edge: { sharing }, target: { core, bucketAt }, response }
 /** Balancers ask under any name, or under none (HTTP/1.0): whoever is refused here would take the node for dead. */
 const HEALTH = '/health/'
 
+function needsResourcePolicy({ operation, request }: Exchange): boolean {
+  // The operator's page probes the health of other members, whose names may be of another site.
+  if (operation === 'health') return false
+  // Under the policy Chromium would also block a developer's own page at another port of this host. Pages cannot set this header.
+  return request.fields['sec-fetch-site'] !== 'same-site'
+}
+
 /** HTTP/1.1 has exactly one Host (RFC 9112, section 3.2); it must be a name of this node, and so must the authority of an absolute target. */
 function checkHost(exchange: Exchange): boolean {
   const { edge, request, target } = exchange
@@ -46,8 +53,7 @@ function checkHost(exchange: Exchange): boolean {
   const { host = '' } = head.fields
   const { authority = host } = target
   const kind = edge.hosts.kindOf(host)
-  // The operator's page probes the health of other members, whose names may be of another site.
-  exchange.isSameSiteOnly = kind === 'loopback' && exchange.operation !== 'health'
+  exchange.isSameSiteOnly = kind === 'loopback' && needsResourcePolicy(exchange)
   if (head.hosts === 1 && kind !== 'refused' && (authority === host || edge.hosts.allows(authority)))
     return true
   if (head.hosts <= 1 && target.path.startsWith(HEALTH)) return true

@@ -40,6 +40,7 @@ export class HeadFields {
   'if-unmodified-since': string | undefined = undefined
   'rotunda-context': string | undefined = undefined
   'rotunda-operation': string | undefined = undefined
+  'sec-fetch-site': string | undefined = undefined
   origin: string | undefined = undefined
   authorization: string | undefined = undefined
 }
@@ -90,6 +91,8 @@ export class Head {
         return
       case 14:
         if (is(name, 'Content-Length', 'content-length')) fields['content-length'] ??= value
+        else if (is(name, 'Sec-Fetch-Site', 'sec-fetch-site'))
+          fields['sec-fetch-site'] = joined(fields['sec-fetch-site'], value)
         else this.#takeMeta(name)
         return
       case 15:
