@@ -345,7 +345,7 @@ export const SETTINGS = {
   port: {
     flag: 'port',
     shape: 'PORT',
-    help: "The first node's port for clients. The others use the ports after it.",
+    help: "The first node's port for clients. The others use the ports after it. Each node also takes a peer port: the first free one from 100 above its own.",
     parse: integer(1, 65_535),
     fallback: '7400',
   },
