@@ -48,6 +48,8 @@ export interface ChangeRequest {
   readonly zone?: string | undefined
   /** Of a replacement: the name under which the new machine will come. */
   readonly by?: string | undefined
+  /** Of a removal or replacement: record it without asking the other members. */
+  readonly force?: boolean | undefined
   readonly deadlineMs: number
 }
 

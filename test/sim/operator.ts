@@ -1,8 +1,7 @@
 /** Whoever lets machines join and leave while clients work, as the seed says. */
 import type { ErrorCode } from '../../src/errors.js'
-import type { ClusterChangeRequest } from '../../src/node/administration.js'
+import type { ChangeRequest, ClusterChangeRequest } from '../../src/node/administration.js'
 import type { MemberView } from '../../src/node/cluster-view.js'
-import type { ChangeRequest } from '../../src/node/membership/changes.js'
 import type { Counters } from './counters.js'
 import { Errands } from './errands.js'
 import type { SimHost } from './host.js'

@@ -73,3 +73,16 @@ test('status: one hint and one tombstone are no plural', async (t) => {
   const lines = await statusOf(t, { ...pages, '/v1/cluster': cluster })
   t.deepEqual(lines.slice(1, 3), ['1 hint waiting', '1 tombstone; tombstone GC waits for n2 (away)'])
 })
+
+test('status: a move of which no partition has arrived shows bytes and the time left', async (t) => {
+  let bytesArrived = 0
+  const move = { partitions: 8, left: 8, perSecond: 0, leftSeconds: null, waitsFor: [], bytesMoving: 1e9 }
+  const lines = await statusOf(t, {
+    ...pages,
+    get '/v1/cluster'() {
+      bytesArrived += 1e6
+      return { ...pages['/v1/cluster'], members: [member], move: { ...move, bytesArrived } }
+    },
+  })
+  t.regex(lines[1]!, /about 997 MB; .*B a second, some .* left$/)
+})

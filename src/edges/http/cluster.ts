@@ -80,11 +80,20 @@ const MOVE = new Named(
 export const HISTORY: Json = { type: 'string', pattern: '^[0-9a-f]{16}$' }
 
 const REAP_HISTORY: Json = {
-  ...object({
-    history: HISTORY,
-    rounds: COUNT,
-    fromFoundation: { ...FLAG, description: 'It goes back to the foundation of the cluster.' },
-  }),
+  ...object(
+    {
+      history: HISTORY,
+      rounds: COUNT,
+      fromFoundation: { ...FLAG, description: 'It goes back to the foundation of the cluster.' },
+    },
+    {
+      run: {
+        ...TEXT,
+        description:
+          'Changes when the member starts or reopens its storage. The history covers the whole run.',
+      },
+    },
+  ),
   type: ['object', 'null'],
   description:
     'How far this member’s history of tombstone GC has come. A backup notes it; a restore tells by it which of its keys may have been deleted since.',
@@ -100,8 +109,8 @@ const REFUSED = object({
   id: TEXT,
   name: TEXT,
   peerAddress: TEXT,
-  build: { ...TEXT, description: 'The version of its package.' },
-  why: { enum: ['other-cluster', 'no-common-version'] },
+  build: { ...TEXT, description: 'The version of its package; empty if its secret differs.' },
+  why: { enum: ['other-cluster', 'no-common-version', 'other-secret'] },
   reason: { ...TEXT, description: 'A sentence.' },
 })
 

@@ -27,12 +27,10 @@ import {
   withChange,
 } from '../../protocol/membership/state.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
-import type { Changed, ClusterChangeRequest, ChangeRequest as MemberChange } from '../administration.js'
+import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
 import type { Failure } from '../requests.js'
 import { amountOf, amountRefusal } from './cluster-acts.js'
 import { concerned } from './concerned.js'
-
-export type ChangeRequest = MemberChange & { readonly force?: boolean | undefined }
 
 /** Acts that wait for the disk at a time. */
 const WAITING = 64
