@@ -2,7 +2,7 @@
  * One node with many keys: how long it takes from its start to its first acknowledged put, beside one with a new directory; what it costs while nobody asks it for anything;
  * what a page of a listing takes; and how long its background work holds it up while it builds its hash trees anew, which it does after it was killed.
  *
- *     node dist/bench/full-node/main.js --data DIR [--keys 10000000] [--value-bytes 100] [--engine rocksdb] [--starts 3] [--idle-seconds 30]
+ *     node dist/bench/full-node/main.js --data DIR [--keys 10000000] [--value-bytes 100] [--engine rocksdb] [--starts 3] [--idle-seconds 30] [--build DIR]
  *
  * The node is kept below DIR for the next run; with `--starts 0` it is only filled.
  */
@@ -24,6 +24,8 @@ const SETTLE_MS = 45_000
 const { values } = parseArgs({
   options: {
     data: { type: 'string' },
+    /** The folder of another build, to compare with. */
+    build: { type: 'string' },
     keys: { type: 'string', default: '10000000' },
     'value-bytes': { type: 'string', default: '100' },
     engine: { type: 'string', default: 'rocksdb' },
@@ -44,6 +46,7 @@ const node: ClusterOptions = {
   system: 'rotunda',
   durability: 'fsync',
   nodes: 1,
+  build: values.build,
   directory,
   ports: [port, port + 1],
   moreArguments: ['--engine', name],

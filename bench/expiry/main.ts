@@ -1,0 +1,126 @@
+/**
+ * `npm run bench:expiry`: many values end within one minute. How long until they have left all three nodes, and what do
+ * clients at a steady rate feel meanwhile? The quiet p99 is taken before the removal begins and after it has ended.
+ *
+ *   --keys 1000000 --value-bytes 100 --rate 1000 --engine rocksdb --dir DIR
+ *   --fill-seconds S   the time allowed for writing them; the first one ends then
+ *
+ * What keys without an end cost is measured by bench/full-node, with `--build` for an earlier build.
+ */
+import { randomBytes } from 'node:crypto'
+import { readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { Histogram } from '../../src/cli/bench/histogram.js'
+import { type Client, connect } from '../../src/client/node.js'
+import { limits } from '../../src/limits.js'
+import { Cluster } from '../clusters.js'
+import { freshDirectory } from '../disk.js'
+import { cpuTime } from '../measure/cpu.js'
+import { metricsOf, sum } from '../overload/watch.js'
+import type { PeerClient } from '../peers/system.js'
+import { Load } from '../tails/load.js'
+
+const MINUTE_MS = 60_000
+const WINDOW_MS = 10_000
+const GIVE_UP_MS = 30 * MINUTE_MS
+const WRITERS = 384
+
+const { values: given } = parseArgs({
+  options: {
+    keys: { type: 'string', default: '1000000' },
+    'value-bytes': { type: 'string', default: '100' },
+    'fill-seconds': { type: 'string' },
+    rate: { type: 'string', default: '1000' },
+    engine: { type: 'string', default: 'rocksdb' },
+    dir: { type: 'string' },
+  },
+})
+const keys = Number(given.keys)
+const directory = freshDirectory(given.dir)
+
+/** Returns when the first value ends. */
+async function fill(db: Client): Promise<number> {
+  const sessions = db.bucket<Uint8Array>('sessions', { codec: 'bytes' })
+  const firstEndMs = Date.now() + 1_000 * Number(given['fill-seconds'] ?? keys / 5_000)
+  let next = 0
+  const write = async () => {
+    for (let key = next++; key < keys; key = next++) {
+      const ttlMs = Math.floor(firstEndMs + (key / keys) * MINUTE_MS - Date.now())
+      if (ttlMs <= 0) throw new Error(`only ${key} values were written in time: raise --fill-seconds`)
+      await sessions.put(`s${key}`, randomBytes(Number(given['value-bytes'])), { context: null, ttlMs })
+    }
+  }
+  await Promise.all(Array.from({ length: WRITERS }, write))
+  return firstEndMs
+}
+
+/** Of the nodes' data files. Write-ahead logs of RocksDB are left out: they hold the steady load. */
+function storedMegabytes(): string {
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  const sizes = files
+    .filter((file) => /rows.+/.test(file) && !(given.engine === 'rocksdb' && file.endsWith('.log')))
+    .map((file) => statSync(join(directory, file), { throwIfNoEntry: false })?.size ?? 0)
+  return (sizes.reduce((all, size) => all + size, 0) / 1e6).toFixed(0)
+}
+
+function p99Ms(latency: Histogram): number {
+  return latency.quantile(0.99) / 1_000
+}
+
+async function bench(cluster: Cluster, db: Client): Promise<void> {
+  const carts = db.bucket<Uint8Array>('carts', { codec: 'bytes' })
+  const client: PeerClient = {
+    put: (key, value) => carts.set(key, value),
+    get: async (key) => (await carts.get(key)).value,
+    close: () => db.close(),
+  }
+  const load = new Load(2_000, 1_024)
+  await load.fill([client])
+  const firstEndMs = await fill(db)
+  const sinceLastEnd = () => ((Date.now() - firstEndMs - MINUTE_MS) / 1_000).toFixed(0)
+
+  /** Returns how many rows have gone. A round's leader counts a row when all owners have dropped it. */
+  async function window(into: Histogram): Promise<number> {
+    const beforeUs = cpuTime(cluster.pids).totalUs
+    const { puts: latency, gets, failed, stale } = await load.run([client], Number(given.rate), WINDOW_MS)
+    if (failed + stale > 0) throw new Error(`${failed} requests failed, ${stale} reads were stale`)
+    latency.add(gets)
+    into.add(latency)
+    const cores = (cpuTime(cluster.pids).totalUs - beforeUs) / 1_000 / WINDOW_MS
+    const nodes = await Promise.all(cluster.clientPorts.map(metricsOf))
+    const gone = sum(nodes, 'rotunda_tombstones_reaped_total')
+    const grants = nodes.map((node) => node.get('rotunda_background_grant')?.toFixed(0)).join('/')
+    console.log(
+      `${sinceLastEnd()} s: p99 ${p99Ms(latency).toFixed(1)} ms, ${sum(nodes, 'rotunda_expired_keys_total')} values and ${gone} rows gone, ${storedMegabytes()} MB, ${cores.toFixed(2)} cores, grants ${grants}`,
+    )
+    return gone
+  }
+
+  const [warm, quiet, busy] = [new Histogram(), new Histogram(), new Histogram()]
+  const quietUntilMs = firstEndMs + limits.expiryGraceMs - WINDOW_MS
+  while (Date.now() < quietUntilMs) await window(Date.now() < quietUntilMs - MINUTE_MS ? warm : quiet)
+  while ((await window(busy)) < keys)
+    if (Date.now() > firstEndMs + GIVE_UP_MS) throw new Error('they do not go')
+  const seconds = sinceLastEnd()
+  for (let count = 0; count < 3; count++) await window(quiet)
+  console.log(
+    `${keys} values had left all nodes ${seconds} s after the last end; p99 ${p99Ms(busy).toFixed(1)} ms beside ${p99Ms(quiet).toFixed(1)} ms quiet: ${(p99Ms(busy) / p99Ms(quiet)).toFixed(2)} ×`,
+  )
+}
+
+const cluster = await Cluster.start({
+  system: 'rotunda',
+  directory,
+  durability: 'fsync',
+  moreArguments: ['--engine', given.engine],
+})
+try {
+  const db = await connect(
+    cluster.clientPorts.map((port) => `http://127.0.0.1:${port}`),
+    { timeoutMs: 30_000 },
+  )
+  await bench(cluster, db).finally(() => db.close())
+} finally {
+  await cluster.stop()
+}
