@@ -5,7 +5,7 @@ export const BUILD_VARIABLE = 'TEST_BUILD'
 
 const RANGES = {
   file: 'src/wire/versions.js',
-  find: 'SPEAKS = { wire: { min: 1, max: 8 }, storage: { min: 1, max: 1 } }',
+  find: 'SPEAKS = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }',
 } as const
 
 function speaking(wire: string, storage: string): Patch {
@@ -13,7 +13,7 @@ function speaking(wire: string, storage: string): Patch {
 }
 
 /** Before wire version 4. */
-const BEFORE_REPLACING = { file: 'src/wire/decode.js', find: 'if (flags > 31)', replace: 'if (flags > 15)' }
+const BEFORE_REPLACING = { file: 'src/wire/decode.js', find: 'if (flags > 127)', replace: 'if (flags > 15)' }
 
 /** Before wire version 5: contexts are clocks, and a token with more holds the name of a node that nobody knows. */
 const BEFORE_FINGERPRINTS = [
@@ -69,7 +69,7 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   /** On a machine whose clock is a minute ahead. */
   hurried: [{ file: 'src/io/clock.js', find: 'Date.now()', replace: 'Date.now() + 60_000' }],
   /** With a storage version of its own beside the present one. */
-  next: [speaking('min: 1, max: 8', 'min: 1, max: 2')],
+  next: [speaking('min: 1, max: 9', 'min: 1, max: 2')],
   /** Of a time when nothing of today is left. */
-  alien: [speaking('min: 9, max: 10', 'min: 1, max: 1')],
+  alien: [speaking('min: 10, max: 11', 'min: 1, max: 1')],
 }

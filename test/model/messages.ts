@@ -15,6 +15,7 @@ const shortText = fc.string({ maxLength: 40 })
 const rowKey = fc
   .tuple(bytes(2, 2), bytes(20, 1), bytes(60, 1))
   .map(([hash, bucket, key]) => Buffer.concat([hash, Buffer.from([bucket.length]), bucket, key]))
+const endMs = fc.integer({ min: 1, max: 2 ** 48 - 1 })
 const nodes = fc.nat(4).chain((count) => bytes(16 * count, 16 * count))
 export const NOTHING = Buffer.alloc(0)
 
@@ -86,7 +87,9 @@ export const message = fc.oneof(
     context: bytes(50),
     attributes: bytes(50),
     value: bytes(200),
-  }),
+  }).chain((write) =>
+    fc.option(record({ expiryMs: endMs, touches: fc.boolean() })).map((end) => ({ ...write, ...end })),
+  ),
   of('forwardWriteDone', { outcome: fc.oneof(failure, written) }),
   of('rangeRead', { ring, maxRows: u32, maxBytes: u32, from: bytes(50) }),
   of('rangeRows', {
@@ -168,6 +171,17 @@ export const message = fc.oneof(
   of('reapAsk', {
     state: bytes(16, 16),
     keys: fc.array(record({ rowKey, digest: bytes(16, 16) }), { maxLength: 5 }),
+  }),
+  of('expiryAsk', {
+    state: bytes(16, 16),
+    keys: fc.array(
+      fc.oneof(
+        record({ rowKey, digest: bytes(16, 16) }),
+        record({ rowKey, digest: bytes(16, 16), skipsHistory: fc.constant(true) }),
+        record({ rowKey, digest: bytes(16, 16), expiry: record({ endMs, newest: fc.boolean() }) }),
+      ),
+      { maxLength: 5 },
+    ),
   }),
   of('reapAnswer', { status, clean: bytes(10) }),
   of('reapAgree', { clean: bytes(10) }),

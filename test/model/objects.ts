@@ -10,6 +10,7 @@ export interface Put {
   readonly tombstone?: boolean
   readonly operation?: string
   readonly wallMs?: number
+  readonly expiryMs?: number
   /** Encoded. */
   readonly attributes?: Uint8Array
   /** Absent: versions carry no fingerprints. */
@@ -27,6 +28,7 @@ export function putRow(row: Uint8Array, actor: string, put: Put): Uint8Array {
     tombstone: put.tombstone === true,
     incomplete: false,
     wallMs: put.wallMs ?? 1,
+    expiryMs: put.expiryMs ?? 0,
     operation: Buffer.from(put.operation ?? ''),
     attributes: put.attributes ?? NOTHING,
     value: Buffer.from(put.value ?? ''),

@@ -107,6 +107,8 @@ export class Sessions {
         sloppy: prng.chance(world.config.sloppiness / 2),
         next: () => this.#goOn(),
       }
+      // Two puts at the same moment, through any two nodes.
+      if (isNew && prng.chance(0.3)) this.#put({ ...turn, host: prng.pick(world.hosts), next: () => {} })
       if (isNew || prng.chance(session.bucket === CACHE ? 0.3 : 0.05)) this.#put(turn)
       else if (prng.chance(0.02)) this.#write(turn, { tombstone: true }, this.#removing(turn))
       else if (prng.chance(0.45)) this.#touch(turn)

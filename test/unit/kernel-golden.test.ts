@@ -134,7 +134,10 @@ test('skeletons: clock and dots of each object, and equal to it', (t) => {
     object: string
     skeleton: string
   }
-  for (const c of golden<{ cases: Case[] }>('skeletons.json').cases) {
+  const withEnds = golden<{ cases: Case[] }>('skeletons-2.json').cases
+  for (const first of golden<{ cases: Case[] }>('skeletons.json').cases) {
+    const c = withEnds.find(({ name }) => name === first.name) ?? first
+    if (c !== first) t.is(compareSkeleton(bytes(c.object), bytes(first.skeleton)), RELATION.FIRST_NEWER)
     t.is(hex(skeletonOf(bytes(c.object))), c.skeleton, c.name)
     t.is(compareSkeleton(bytes(c.object), bytes(c.skeleton)), RELATION.EQUAL, c.name)
     t.is(checkObject(bytes(c.skeleton)), CODES.BAD_OBJECT, c.name)

@@ -72,6 +72,7 @@ function member() {
     reads,
     history: () => world.history,
     now: () => 0,
+    pastMs: () => 0,
     reply: (_: string, message: ReapMessage) => said.push(message),
     flush: (done: (complete: boolean) => void) => flushes.push(done),
   }

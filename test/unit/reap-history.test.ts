@@ -82,3 +82,14 @@ test('a start that did not keep it ends it', (t) => {
   t.is(ReapHistory.resume(bytes, 8)?.boot, 8)
   for (const boot of [1, 6, 7, 9, 10]) t.is(ReapHistory.resume(bytes, boot), undefined)
 })
+
+test('rounds in one bucket hold back no other, unless a build that knows no buckets ran in between', (t) => {
+  const [session, cart] = [key(1, 1), Uint8Array.of(1, 1, 1, 99, 107)]
+  const history = new ReapHistory(NAME, true, 1)
+  history.vouching([session])
+  const { bytes, buckets } = history.record()
+  const second = ReapHistory.resume(bytes, 2, buckets)!
+  t.deepEqual([second.hasGone(session, 0), second.hasGone(cart, 0)], [true, false])
+  const third = ReapHistory.resume(second.record().bytes, 3, buckets)!
+  t.deepEqual([third.hasGone(cart, 0), third.hasGone(cart, 1)], [true, false])
+})

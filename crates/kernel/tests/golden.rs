@@ -112,7 +112,9 @@ fn objects() {
 
 #[test]
 fn skeletons() {
+    let with_ends = golden("skeletons-2.json");
     for case in list(&golden("skeletons.json"), "cases") {
+        let case = list(&with_ends, "cases").iter().find(|newer| name(newer) == name(case)).unwrap_or(case);
         let (object, expected) = (bytes(&case["object"]), bytes(&case["skeleton"]));
         let mut out = vec![0; object.len()];
         let length = skeleton(&object, &mut out).expect("an object has room for its skeleton");

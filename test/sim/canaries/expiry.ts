@@ -33,13 +33,18 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
       },
     ],
   ),
-  canary('owner-expires-alone', 'An owner removes what has ended in its own row, and asks no other member.', [
-    {
-      file: 'src/protocol/reaping/round.js',
-      find: 'this.task = task;',
-      replace: 'this.task = task.keys[0].expiry ? { ...task, members: [task.self] } : task;',
-    },
-  ]),
+  canary(
+    'owner-expires-alone',
+    'An owner removes what has ended in its own row, and asks no other member.',
+    [
+      {
+        file: 'src/protocol/reaping/round.js',
+        find: 'this.task = task;',
+        replace: 'this.task = task.keys[0].expiry ? { ...task, members: [task.self] } : task;',
+      },
+    ],
+    { clocksApartMs: 2_000 },
+  ),
   canary(
     'metadata-without-ends',
     'Object metadata leaves ends out, so a read takes a touched replica for an equal one.',
@@ -70,7 +75,6 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
         replace: 'false',
       },
     ],
-    { linkMs: 40 },
   ),
   canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
     { file: 'src/node/expiry/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
