@@ -512,6 +512,12 @@ export const SETTINGS = {
     help: 'Only keys that begin with this.',
     parse: (text: string) => text,
   },
+  conflicts: {
+    flag: 'conflicts',
+    help: 'Only keys that have siblings.',
+    parse: toggle,
+    fallback: 'false',
+  },
   under: {
     flag: 'under',
     shape: 'TEXT',

@@ -100,15 +100,16 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'list',
-    alsoCalled: ['ls', 'keys', 'scan'],
-    summary: 'List the keys of a bucket.',
-    operands: [BUCKET],
-    settings: ['prefix', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
+    alsoCalled: ['ls', 'keys', 'scan', 'buckets'],
+    summary: 'List the buckets, or the keys of one.',
+    operands: [{ ...BUCKET, optional: true }],
+    settings: ['prefix', 'conflicts', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
     notes: [
+      'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then concern their names.',
       'One key a line, in byte order. What cannot stand in a line is shown as --key64 and its bytes in base64url, as get, put and delete take it.',
       '--key64 shows all keys so. Keys that are written or deleted meanwhile may be in the list or not.',
     ],
-    examples: ['rotunda list carts', 'rotunda list carts --prefix a --limit 10'],
+    examples: ['rotunda list', 'rotunda list carts --prefix a --limit 10', 'rotunda list carts --conflicts'],
     load: async () => (await import('./list.js')).list,
   },
   {

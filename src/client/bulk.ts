@@ -1,7 +1,8 @@
 /** Calls for many keys. The time limit holds for each key or step, so the whole may take as long as it needs. */
+import { badArgument, checkOptions } from './arguments.js'
 import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
-import type { Caller } from './client.js'
-import type { RotundaError } from './errors.js'
+import type { Caller, CallOptions } from './client.js'
+import { CodecError, type RotundaError } from './errors.js'
 import type { Reply } from './target.js'
 
 export interface ClearOptions extends WriteOptions {
@@ -13,6 +14,11 @@ export interface ClearOptions extends WriteOptions {
 
 export interface EntriesOptions extends ReadOptions {
   /** Only keys that begin with this. */
+  readonly prefix?: string
+}
+
+export interface BucketsOptions extends CallOptions {
+  /** Only names that begin with this. */
   readonly prefix?: string
 }
 
@@ -34,7 +40,7 @@ export async function forMany<Item>(
 ): Promise<void> {
   // A string is iterable too, letter by letter.
   if (!items || typeof items !== 'object' || !(Symbol.iterator in items || Symbol.asyncIterator in items))
-    throw new TypeError('setMany and deleteMany take an array or another iterable')
+    throw badArgument('setMany and deleteMany take an array or another iterable')
   for await (const batch of batches(items)) {
     const calls = batch.map(work)
     await Promise.allSettled(calls)
@@ -46,12 +52,33 @@ export async function* entriesOf<Value>(
   bucket: Bucket<Value>,
   options: EntriesOptions,
 ): AsyncGenerator<[key: string, value: Value], void, undefined> {
+  checkOptions(options)
   const { r, ...listing } = options
   const { prefix, ...reading } = options
   for await (const keys of batches(bucket.keys(listing))) {
     const reads = await bucket.getMany(keys, reading)
     for (const [index, read] of reads.entries()) if (read.found) yield [keys[index]!, read.value]
   }
+}
+
+export async function* bucketNames(
+  caller: Caller,
+  options: BucketsOptions,
+): AsyncGenerator<string, void, undefined> {
+  let cursor: unknown
+  do {
+    const page = await caller.call(
+      { op: 'buckets', prefix: options.prefix, cursor },
+      false,
+      caller.deadline(options),
+    )
+    for (const name of page.buckets as unknown[]) {
+      if (typeof name !== 'string')
+        throw new CodecError('a name of a bucket is no text; HTTP and the command line list it')
+      yield name
+    }
+    cursor = page.cursor
+  } while (cursor)
 }
 
 export async function clearKeys<Value>(
@@ -64,7 +91,7 @@ export async function clearKeys<Value>(
   const { w, timeoutMs, signal, ...unknown } = options
   // clear('a') or a mistyped prefix must not empty the whole bucket.
   if (typeof given !== 'object' || typeof (prefix ?? '') !== 'string' || Object.keys(unknown).length > 0)
-    throw new TypeError('clear takes { prefix: text, onProgress, w, timeoutMs, signal }')
+    throw badArgument('clear takes { prefix: text, onProgress, w, timeoutMs, signal }')
   let deleted = 0
   let cursor: unknown
   do {

@@ -15,7 +15,7 @@ export type {
   WriteOptions,
   Written,
 } from './bucket.js'
-export type { ClearOptions, EntriesOptions } from './bulk.js'
+export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
 export type { CallOptions, Client, ClientOptions } from './client.js'
 export type { Codec, CodecName } from './codecs.js'
 export {

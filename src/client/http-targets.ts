@@ -35,7 +35,7 @@ function bytesOf(name: unknown): Uint8Array {
 /** In base64url throughout: it reaches every key, and no proxy on the way rewrites it. */
 function pathOf({ op, bucket, key, prefix }: Fields): string {
   if (op === 'ping') return '/health/live'
-  if (op === 'buckets') return '/v1/buckets'
+  if (op === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
   if (op !== 'list' && op !== 'clear') return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`

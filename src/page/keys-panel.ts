@@ -2,7 +2,17 @@
 import { count } from '../findings/amounts.js'
 import { answerText, lettered, lifeText, type Replica, verdict, versionText } from '../findings/replicas.js'
 import { type Child, html } from './dom.js'
-import { type Found, type Key, type Keys, listKeys, lookUp, remove, replace, type Version } from './keys.js'
+import {
+  type Found,
+  type Key,
+  type Keys,
+  listKeys,
+  lookUp,
+  nameOf,
+  remove,
+  replace,
+  type Version,
+} from './keys.js'
 import { compacted, isJson, readable, reindented, sizeText, textIn } from './value-text.js'
 
 /** What is shown below the form. */
@@ -27,11 +37,11 @@ type Asks =
   | { readonly to: 'delete' }
 
 export class KeysPanel {
-  readonly #changed: () => void
+  readonly #changed: (found: Found | undefined) => void
   #shown: Shown = { is: 'nothing' }
   #edits = 0
 
-  constructor(changed: () => void) {
+  constructor(changed: (found: Found | undefined) => void) {
     this.#changed = changed
     const [bucket, key] = location.hash.slice(1).split('/').map(decoded)
     // Later: whoever makes this does not have it yet.
@@ -41,6 +51,14 @@ export class KeysPanel {
   /** Where the key is that is shown. */
   get partition(): number | undefined {
     return this.#shown.is === 'found' ? this.#shown.found.explained?.partition : undefined
+  }
+
+  /** Shows a key, or the keys of a bucket, that was chosen elsewhere on the page. */
+  open(bucket: string, key?: Key): void {
+    document.querySelector<HTMLInputElement>('#look-up-bucket')!.value = bucket
+    document.querySelector<HTMLInputElement>('#look-up-key')!.value = ''
+    const shown = key === undefined ? this.#list(bucket, '') : this.#lookUp(bucket, key)
+    void shown.then(() => document.querySelector('#keys')?.scrollIntoView({ block: 'nearest' }))
   }
 
   panel(): Child[] {
@@ -338,7 +356,7 @@ export class KeysPanel {
 
   #show(shown: Shown): void {
     this.#shown = shown
-    this.#changed()
+    this.#changed(shown.is === 'found' ? shown.found : undefined)
   }
 }
 
@@ -348,11 +366,6 @@ function decoded(text: string): string {
   } catch {
     return ''
   }
-}
-
-function nameOf(key: Key): string {
-  if (typeof key === 'string') return key
-  return `bytes ${[...key].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')}`
 }
 
 function summary(versions: number): string {

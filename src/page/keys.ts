@@ -1,5 +1,6 @@
 /** Keys and their versions, with all that stands beside the values: type, encoding and meta. */
 import { type Client, open } from '../client/browser.js'
+import type { Fields, Reply } from '../client/target.js'
 import type { Explained } from '../findings/replicas.js'
 import { ask, askText, Silence, token } from './node.js'
 
@@ -49,13 +50,23 @@ function database(): Client {
   return client.opened
 }
 
+export function nameOf(key: Key): string {
+  if (typeof key === 'string') return key
+  return `bytes ${[...key].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')}`
+}
+
+/** A request that changes nothing. */
+export function callNode(fields: Fields): Promise<Reply> {
+  return database().call(fields, false, database().deadline({}))
+}
+
 export async function lookUp(bucket: string, key: Key): Promise<Found> {
   const path =
     typeof key === 'string' && !/^\.\.?$/.test(key)
       ? `v1/explain/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
       : undefined
   const [reply, explained] = await Promise.all([
-    database().call({ op: 'get', bucket, key }, false, database().deadline({})),
+    callNode({ op: 'get', bucket, key }),
     path === undefined ? undefined : ask<Explained>(path),
   ])
   const { versions = [], context } = reply as { versions?: Version[]; context?: string }
@@ -64,7 +75,7 @@ export async function lookUp(bucket: string, key: Key): Promise<Found> {
 
 export async function listKeys(bucket: string, prefix: string, cursor?: string): Promise<Keys> {
   const fields = { op: 'list', bucket, prefix: prefix || undefined, limit: KEYS_A_PAGE, cursor }
-  const reply = await database().call(fields, false, database().deadline({}))
+  const reply = await callNode(fields)
   return { bucket, prefix, ...(reply as unknown as { keys: Key[]; cursor: string | undefined }) }
 }
 

@@ -1,4 +1,5 @@
 /** The page for operators: it watches one node, and shows what it knows in panels. */
+import { BucketsPanel } from './buckets-panel.js'
 import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
 import { type Child, html, show } from './dom.js'
@@ -25,6 +26,7 @@ const changesPanel = new ChangesPanel(
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
 /** Made when the node has answered: whoever has no token is shown nothing. */
 let keysPanel: KeysPanel | undefined
+let bucketsPanel: BucketsPanel | undefined
 
 function point(id: string | undefined): void {
   pointed = id
@@ -94,6 +96,7 @@ function content(state: State): Child[] {
       return [html('p', { class: 'asking', role: 'status' }, 'Asking the node …')]
     case 'locked':
       keysPanel = undefined
+      bucketsPanel = undefined
       return [loginPanel(state.refused, () => watch.hurry())]
     case 'silent':
       return [
@@ -113,11 +116,19 @@ function content(state: State): Child[] {
 function overview(seen: Seen): Child[] {
   // No member of a cluster yet: it can say no more than for whom it waits.
   if (seen.cluster.members.length === 0) return headPanel(seen)
-  keysPanel ??= new KeysPanel(() => draw(watch.state))
+  keysPanel ??= new KeysPanel((found) => {
+    if (found !== undefined) bucketsPanel?.lookedUp(found)
+    draw(watch.state)
+  })
+  bucketsPanel ??= new BucketsPanel(
+    () => draw(watch.state),
+    (bucket, key) => keysPanel?.open(bucket, key),
+    seen.findings.some(({ urgency }) => urgency === 'now'),
+  )
   const machines = asMachines(seen.cluster, seen.ring)
   ringPanel.show(machines.cluster, machines.ring, pointed ?? pressed, keysPanel.partition)
   return [
-    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : headPanel(seen)),
+    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : headPanel(seen), bucketsPanel.notice()),
     movePanel(machines.cluster, seen.arrived),
     html(
       'section',
@@ -132,6 +143,7 @@ function overview(seen: Seen): Child[] {
       html('div', { class: 'charts' }, chartsPanel(seen.traffic)),
     ),
     html('section', { id: 'upkeep', class: 'card' }, html('h2', {}, 'Background work'), upkeepPanel(seen)),
+    html('section', { id: 'buckets', class: 'card' }, bucketsPanel.panel()),
     html('section', { id: 'keys', class: 'card' }, keysPanel.panel()),
     html('section', { id: 'changes', class: 'card' }, changesPanel.panel(machines.cluster)),
   ]

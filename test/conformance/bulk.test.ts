@@ -9,19 +9,13 @@ import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { limits } from '../../src/limits.js'
 import { type Scope, TokenBook } from '../../src/protocol/membership/tokens.js'
 import { HttpEdge } from '../model/http-edge.js'
-import { connected, opened, rejection, until, urlOf } from './client-world.js'
+import { all, connected, opened, rejection, until, urlOf } from './client-world.js'
 
 const STEP = limits.clearStepKeys
 const CLEAR = '/v1/buckets/b/clear'
 
 function pairs(count: number, prefix = 'k'): [string, number][] {
   return Array.from({ length: count }, (_, index) => [`${prefix}${String(index).padStart(4, '0')}`, index])
-}
-
-async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = []
-  for await (const item of items) found.push(item)
-  return found
 }
 
 /** The bucket `b` with this many keys, reached without a network or a token. */

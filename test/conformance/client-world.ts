@@ -55,6 +55,12 @@ export function openedOn(
   return db
 }
 
+export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
 export async function rejection(call: Promise<unknown>): Promise<RotundaError> {
   return await call.then(
     () => {

@@ -1,0 +1,136 @@
+/** The buckets, and the keys in them that have conflicts. */
+import { count } from '../findings/amounts.js'
+import { ConflictSearch, type SearchedBucket } from './conflict-search.js'
+import { type Child, html } from './dom.js'
+import { type Found, type Key, nameOf } from './keys.js'
+
+/** The search that nobody asked for is short: opening the page must not load the cluster. */
+const FIRST_SEARCH_MS = 2_000
+
+type Open = (bucket: string, key?: Key) => void
+
+export class BucketsPanel {
+  readonly #changed: () => void
+  readonly #open: Open
+  #search = new ConflictSearch()
+  #isSearching = false
+  #untilMs = 0
+  #failure: string | undefined
+  #searchedAt = ''
+
+  /** `isInTrouble`: the cluster has something urgent, so only its buckets are listed. */
+  constructor(changed: () => void, open: Open, isInTrouble: boolean) {
+    this.#changed = changed
+    this.#open = open
+    queueMicrotask(() => void this.#run(isInTrouble ? 0 : FIRST_SEARCH_MS))
+  }
+
+  /** Takes a key off the list once a look-up shows it merged or deleted. */
+  lookedUp({ bucket, key, versions }: Found): void {
+    const searched = this.#search.buckets.find(({ name }) => name === bucket)
+    if (searched !== undefined && versions.length < 2)
+      searched.conflicts = searched.conflicts.filter((other) => nameOf(other) !== nameOf(key))
+  }
+
+  /** For the top of the page. */
+  notice(): Child {
+    const reveal = () => document.querySelector('#buckets')?.scrollIntoView()
+    return (
+      this.#search.conflicts > 0 &&
+      html('p', { class: 'row conflict-notice' }, this.#found(), button('See which', reveal))
+    )
+  }
+
+  panel(): Child[] {
+    const { buckets, unnamed, hasMoreBuckets } = this.#search
+    const names = buckets.map(({ name }) =>
+      html(
+        'li',
+        {},
+        button(name, () => this.#open(name)),
+      ),
+    )
+    return [
+      html('h2', {}, 'Buckets and conflicts'),
+      names.length > 0 && html('ul', { class: 'keys' }, names),
+      (hasMoreBuckets || unnamed > 0) &&
+        html('p', { class: 'note' }, 'There are more buckets: "rotunda list" shows all.'),
+      ...buckets.filter(({ conflicts }) => conflicts.length > 0).map((bucket) => this.#conflicts(bucket)),
+      html(
+        'div',
+        { class: 'row' },
+        this.#failure === undefined
+          ? html('span', { class: 'note' }, this.#summary())
+          : html('span', { class: 'refused' }, this.#failure),
+        this.#action(),
+      ),
+    ]
+  }
+
+  #conflicts({ name, conflicts }: SearchedBucket): Node {
+    const keys = conflicts.map((key) =>
+      html(
+        'li',
+        {},
+        button(nameOf(key), () => this.#open(name, key)),
+      ),
+    )
+    return html(
+      'div',
+      { class: 'conflicts' },
+      html('h3', {}, `${count(keys.length, 'conflict')} in ${name}`),
+      html('ul', { class: 'keys' }, keys),
+    )
+  }
+
+  #found(): string {
+    const { conflicts, isDone } = this.#search
+    if (conflicts === 0) return isDone ? 'No conflicts.' : 'No conflicts found so far.'
+    return `${isDone ? '' : 'At least '}${count(conflicts, 'key')} ${conflicts === 1 ? 'has' : 'have'} siblings to merge.`
+  }
+
+  #summary(): string {
+    const { buckets, isDone, canGoOn } = this.#search
+    if (isDone && buckets.length === 0) return `No bucket that you may read held keys at ${this.#searchedAt}.`
+    if (isDone) return `${this.#found()} Searched at ${this.#searchedAt}.`
+    const searched = buckets.filter(({ cursor }) => cursor === null).length
+    const rest = this.#isSearching
+      ? 'Searching …'
+      : canGoOn
+        ? ''
+        : '"rotunda list BUCKET --conflicts" finds all.'
+    return `${this.#found()} ${searched} of ${count(buckets.length, 'bucket')} searched to the end. ${rest}`
+  }
+
+  #action(): Node {
+    if (this.#isSearching)
+      return button('Stop', () => {
+        this.#untilMs = 0
+      })
+    return button(this.#search.canGoOn ? 'Search the rest' : 'Search again', () => {
+      if (!this.#search.canGoOn) this.#search = new ConflictSearch()
+      void this.#run(Number.POSITIVE_INFINITY)
+    })
+  }
+
+  async #run(forMs: number): Promise<void> {
+    this.#isSearching = true
+    this.#failure = undefined
+    this.#untilMs = performance.now() + forMs
+    try {
+      do {
+        this.#changed()
+        await this.#search.step()
+      } while (this.#search.canGoOn && performance.now() < this.#untilMs)
+    } catch (error) {
+      this.#failure = (error as Error).message
+    }
+    this.#isSearching = false
+    this.#searchedAt = new Date().toLocaleTimeString('en-GB')
+    this.#changed()
+  }
+}
+
+function button(text: string, onclick: () => void): Node {
+  return html('button', { type: 'button', class: 'quiet', onclick }, text)
+}
