@@ -127,15 +127,16 @@ export class KeyvRotunda {
   }
 
   /** All that has not expired, of the namespace where one is given. Keys have it before them, as Keyv gave them. */
-  async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
-    this.#refuseIfShared('iterator')
-    for await (const [key, entry] of this.#bucket.entries(prefixOf(namespace)))
-      if (!isOver(entry)) yield [entry.key ?? key, entry.value]
+  get iterator(): (namespace?: string) => AsyncGenerator<[key: string, value: string]> {
+    // Each Keyv takes this function once, but calls it with the namespace of the last Keyv that took the store.
+    const takenBy = this.#namespace
+    return (namespace) => this.#entries(takenBy, namespace)
   }
 
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
-    this.#refuseIfShared('clear')
+    for (const other of this.#earlierNamespaces)
+      if (other !== this.#namespace) throw this.#sharedError('clear', other)
     await this.#bucket.clear(prefixOf(this.namespace))
   }
 
@@ -149,18 +150,30 @@ export class KeyvRotunda {
       const found = await this.#bucket.getMany(await Promise.all(keys.map(storedKey)))
       return found.map((read) => (read.found && !isOver(read.value) ? read.value.value : undefined))
     } catch (error) {
-      for (const listener of this.#errorListeners) listener(error)
+      this.#report(error)
       if (throws || this.#errorListeners.length === 0) throw error
       return keys.map(() => undefined)
     }
   }
 
+  async *#entries(
+    takenBy: string | undefined,
+    namespace: string | undefined,
+  ): AsyncGenerator<[string, string]> {
+    if (takenBy !== this.#namespace && this.#earlierNamespaces.has(takenBy))
+      return this.#report(this.#sharedError('iterator', takenBy))
+    for await (const [key, entry] of this.#bucket.entries(prefixOf(namespace)))
+      if (!isOver(entry)) yield [entry.key ?? key, entry.value]
+  }
+
+  #report(error: unknown): void {
+    for (const listener of this.#errorListeners) listener(error)
+  }
+
   /** Keyv does not tell a store which instance is calling. A guess would delete or show another cache's values. */
-  #refuseIfShared(call: string): void {
-    const others = [...this.#earlierNamespaces].filter((other) => other !== this.#namespace)
-    if (others.length === 0) return
-    throw new Error(
-      `${call}() cannot tell which cache is meant, because "${others[0]}" and "${this.#namespace}" share one store: give each Keyv its own new KeyvRotunda(db)`,
+  #sharedError(call: string, other: string | undefined): Error {
+    return new Error(
+      `${call}() cannot tell which cache is meant, because "${other}" and "${this.#namespace}" share one store: give each Keyv its own new KeyvRotunda(db)`,
     )
   }
 }

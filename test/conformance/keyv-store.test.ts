@@ -50,10 +50,15 @@ test('two caches on one store never clear or list each other', async (t) => {
   const { cache, store } = await opened()
   cache.namespace = 'users'
   await t.notThrowsAsync(cache.clear(), 'a renamed cache is still one cache')
+  cache.namespace = 'keyv'
   const prices = new Keyv({ store, namespace: 'prices' })
   await prices.set('k', 1)
-  await t.throwsAsync(cache.clear(), { message: /"users" and "prices" share one store/ })
-  await t.throwsAsync(cache.iterator!(undefined).next(), { message: /share one store/ })
+  await t.throwsAsync(cache.clear(), { message: /"keyv" and "prices" share one store/ })
+  const errors: Error[] = []
+  cache.on('error', (error) => errors.push(error))
+  t.true((await cache.iterator!(undefined).next()).done)
+  t.regex(errors.join(), /iterator.*share one store/)
+  t.deepEqual((await prices.iterator!(undefined).next()).value, ['k', 1])
   t.is(await prices.get('k'), 1)
 })
 
