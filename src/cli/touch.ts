@@ -25,7 +25,7 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
     throw new Fault(`nothing is stored at ${name}, or it has expired`)
   if (codeOf(answer) === 'METHOD_NOT_ALLOWED')
     throw new Fault(`${url.origin} runs a version without expiry: upgrade all members first`)
-  if (answer.status !== 204) throw refusal(answer, url)
+  if (answer.status !== 204 || answer.headers['rotunda-api'] === undefined) throw refusal(answer, url)
   const expiresAt = expiryOf(answer)
   if (settings.json) await printJson({ expiresAt: expiresAt ?? null })
   else if (personReads())

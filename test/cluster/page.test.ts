@@ -85,8 +85,9 @@ inChromium(
       'rotunda-meta-by': 'Eve',
     }
     const path = '/v1/kv/carts/%3Cimg%20src%3Dx%3E'
+    const expiresAt = '2099-01-31T12:00:00.000Z'
     for (const body of ['{"milk":10000000000000000001}', '{"note":"<img src=x>"}'])
-      await node.request('PUT', path, { headers, body })
+      await node.request('PUT', `${path}?expiresAt=${expiresAt}`, { headers, body })
 
     const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
     const page = await browser.open(node.url)
@@ -114,6 +115,8 @@ inChromium(
     const merged = await node.request('GET', path, { headers })
     t.is(merged.body.toString(), '{"milk":10000000000000000001,"note":""}')
     t.like(merged.headers, { 'content-type': 'application/json', 'rotunda-meta-by': 'Eve' })
+    t.is(merged.headers['rotunda-expires'], expiresAt)
+    await untilText(page, '#keys', /expires 2099-01-31 12:00:00 UTC/)
 
     await page.run("void (change.value = 'weight', change.dispatchEvent(new Event('change')))")
     await type(page, '#weight-weight', '2')

@@ -37,4 +37,7 @@ test('sessions outlive any node', { timeout: 90_000 }, async (t) => {
   await visit()
   const other = await fetch(`http://localhost:${port}`)
   assert.equal(await other.text(), 'Visit 1\n')
+  await fetch(`http://localhost:${port}/logout`, { method: 'POST', headers: { cookie } })
+  visits = 0
+  await visit()
 })
