@@ -16,7 +16,7 @@ const OPTIONS = new Set(
 
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
-  ttlMs: /^(ex|px|maxage|expir(e|y|esin|ation|ationttl))$/,
+  ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,
   timeoutMs: /^(connect|connection|request|command)timeout$/,
   signal: /^abortsignal$/,
   tls: /^(ssl|ca)$/,
@@ -45,6 +45,8 @@ function isTypo(one: string, other: string): boolean {
 export function checkOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
+  // The result of `get` may be passed on for its context.
+  if ('found' in options) return
   for (const name in options) {
     if (OPTIONS.has(name) || options[name as never] === undefined) continue
     const stem = stemOf(name)

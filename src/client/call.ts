@@ -5,6 +5,7 @@
  * up, under the same operation name, with the same value and context: then it is one write, whoever took it.
  */
 import type { ErrorCode } from '../errors.js'
+import type { CallWindow } from './call-window.js'
 import type { Deadline } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
@@ -23,6 +24,7 @@ export interface CallRequest {
   readonly deadline: Deadline
   /** Another token may be given where one is no longer taken. */
   readonly hasToken: boolean
+  readonly window: CallWindow | undefined
 }
 
 /** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
@@ -45,6 +47,8 @@ const LOOK_SHARE = 0.1
 const LOOK_AT_MOST_MS = 250
 /** After this share of the time, a read that has no other node to go to takes a second connection. */
 const RACE_SHARE = 0.2
+/** A call that is shed more often than this pauses for as long as the node asks. */
+const MOST_TURNS = 8
 const FIRST_PAUSE_MS = 10
 const LONGEST_PAUSE_MS = 1_000
 
@@ -69,7 +73,8 @@ export class Call {
   #tried: Target[] = []
   #timer: Timer | undefined
   #dueMs = 0
-  #isStarted = false
+  #isPausing = false
+  #turns = 0
   #stopListening: (() => void) | undefined
   #stopWaiting: (() => void) | undefined
   #pauseMs = FIRST_PAUSE_MS
@@ -94,21 +99,24 @@ export class Call {
     this.#lookMs = Math.min(request.deadline.timeoutMs * LOOK_SHARE, LOOK_AT_MOST_MS)
   }
 
-  /** Waits for `start`, until the deadline or the signal. */
-  queue(): void {
-    this.#stopListening = onAbort(this.#request.deadline.signal, this.#abort)
-    this.#wakeIn(this.#leftMs)
-  }
-
   start(): void {
     const { signal } = this.#request.deadline
-    this.#stopListening ??= onAbort(signal, this.#abort)
+    this.#stopListening = onAbort(signal, this.#abort)
     if (signal?.aborted === true) this.#abort()
-    else if (this.#leftMs <= 0) this.#expire()
-    else {
-      this.#isStarted = true
-      this.#ask()
-    }
+    else this.#enter()
+  }
+
+  #enter(): void {
+    this.#isPausing = false
+    if (this.#request.window?.enter(this) === false) this.#wakeIn(this.#leftMs)
+    else this.#ask()
+  }
+
+  /** Its turn has come. If calls were sent in their last moment, a queue that stays long would let none of them succeed. */
+  resume(): void {
+    if (this.#request.deadline.signal?.aborted === true) this.#abort()
+    else if (this.#leftMs < this.#lookMs) this.#expire()
+    else this.#ask()
   }
 
   get #leftMs(): number {
@@ -168,7 +176,7 @@ export class Call {
       this.#timer = afterInput(this.#platform, lateMs, () => this.#expire())
     else if (leftMs <= 0) this.#expire()
     else if (this.#tries.length > 0) this.#lookAfter()
-    else if (this.#isStarted && this.#stopWaiting === undefined) this.#ask()
+    else if (this.#isPausing) this.#enter()
     else this.#wakeIn(leftMs)
   }
 
@@ -227,12 +235,17 @@ export class Call {
 
   /** All have been asked: then all once more, after a pause that grows. */
   #pause(error: ErrorReply | undefined): void {
+    const { window } = this.#request
+    this.#tried = []
+    this.#wakeIn(this.#leftMs)
+    if (error?.code === 'OVERLOADED' && this.#turns++ < MOST_TURNS && window?.shed(this)) return
     const askedMs = Number(error?.retryAfterSeconds ?? 0) * 1_000
     const pauseMs = Math.max(this.#pauseMs, askedMs) * (0.5 + this.#platform.random())
     this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS)
-    this.#tried = []
+    this.#isPausing = true
     if (pauseMs < this.#leftMs) this.#wakeIn(pauseMs)
     else this.#expire()
+    window?.leave(this)
   }
 
   #expire(): void {
@@ -278,5 +291,6 @@ export class Call {
     for (const { forget } of this.#tries) forget()
     this.#stopListening?.()
     this.#settle(outcome)
+    this.#request.window?.leave(this)
   }
 }

@@ -5,6 +5,7 @@
 import { checkFields, checkOptions } from './arguments.js'
 import { Bucket, type BucketOptions } from './bucket.js'
 import { Call, type Outcome } from './call.js'
+import { CallWindow } from './call-window.js'
 import { checkedTimeout, Deadline } from './deadline.js'
 import { RotundaError } from './errors.js'
 import type { ClientEvent } from './events.js'
@@ -70,12 +71,7 @@ export class Client implements Caller {
   /** Admitted calls of the program. */
   #pending = 0
   #pendingBytes = 0
-  /** Their requests. */
-  #underWay = 0
-  readonly #waiting = new Set<Call>()
-  /** Kept, because a new iterator would walk over all entries deleted so far. */
-  #nextWaiting: Iterator<Call> | undefined
-  #isStarting = false
+  readonly #window: CallWindow | undefined
   #name: string | undefined
   #operations = 0
   #closed: Promise<void> | undefined
@@ -85,6 +81,8 @@ export class Client implements Caller {
     this.#platform = platform
     this.#connections = connections
     this.#options = options
+    if (!platform.isolatesRequests)
+      this.#window = new CallWindow(() => connections.capacity ?? DEFAULT_CAPACITY)
     this.#timeoutMs = checkedTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS)
   }
 
@@ -176,44 +174,13 @@ export class Client implements Caller {
     return new Promise((resolve) => {
       const startMs = this.#platform.monotonicMs()
       const hasToken = this.#options.token !== undefined
-      const request = { fields, isWrite, deadline, hasToken }
+      const request = { fields, isWrite, deadline, hasToken, window: this.#window }
       const call = new Call(this.#platform, this.#connections, request, (outcome) => {
-        if (!this.#waiting.delete(call)) this.#underWay--
         resolve(outcome)
         this.#report(fields, call, outcome, startMs)
-        this.#startWaiting()
       })
-      if ((this.#hasRoom && this.#waiting.size === 0) || deadline.signal?.aborted) this.#start(call)
-      else {
-        this.#waiting.add(call)
-        call.queue()
-      }
+      call.start()
     })
-  }
-
-  get #hasRoom(): boolean {
-    return (
-      this.#platform.isolatesRequests || this.#underWay < (this.#connections.capacity ?? DEFAULT_CAPACITY)
-    )
-  }
-
-  #start(call: Call): void {
-    this.#underWay++
-    call.start()
-  }
-
-  #startWaiting(): void {
-    // A call may end as it starts; thousands of those would overflow the stack.
-    if (this.#isStarting) return
-    this.#isStarting = true
-    while (this.#waiting.size > 0 && this.#hasRoom) {
-      this.#nextWaiting ??= this.#waiting.values()
-      const call: Call = this.#nextWaiting.next().value
-      this.#waiting.delete(call)
-      this.#start(call)
-    }
-    if (this.#waiting.size === 0) this.#nextWaiting = undefined
-    this.#isStarting = false
   }
 
   #report({ op, bucket, key }: Fields, { attempts }: Call, outcome: Outcome, startMs: number): void {

@@ -98,9 +98,9 @@ export class Link implements Target {
     this.#events = events
     this.lastHeardMs = platform.monotonicMs()
     this.#timeoutMs = timeoutMs
-    this.#opening = this.#openInTime()
     const socket = platform.openSocket(`${address.replace(/^http/, 'ws').replace(/\/$/, '')}/v1/ws`, PROTOCOL)
     this.#socket = socket
+    this.#opening = this.#openInTime()
     socket.received = (message) => this.#received(message)
     socket.closed = (code, reason) => this.#closed(code, reason)
   }
@@ -187,8 +187,10 @@ export class Link implements Target {
     const look = (): void => {
       const isLate = this.#platform.monotonicMs() - dueMs > lookMs / 4
       const left = looks - (isLate ? 0.5 : 1)
-      if (!this.#missedProbe) this.#events.stalled()
-      this.#missedProbe = true
+      if (!this.#missedProbe) {
+        this.#missedProbe = true
+        this.#events.stalled()
+      }
       if (left > 0) this.#doubtFor(left)
       else this.abandon('it has fallen silent')
     }

@@ -188,6 +188,7 @@ export class Links implements Targets, LinkEvents {
 
   /** What took one connection (a NAT, a sleep) may have taken all. Probing them together costs one wait, not one each. */
   stalled(): void {
+    this.#dialDue()
     for (const link of this.open) if (link.underWay === 0) link.probe()
   }
 
@@ -241,6 +242,7 @@ export class Links implements Targets, LinkEvents {
 
   /** Connects where that is due. */
   #dialDue(): void {
+    if (this.#whenClosed !== undefined) return
     const nowMs = this.#platform.monotonicMs()
     for (const place of this.#places) {
       if (nowMs < place.notBeforeMs || !this.#mayDial(place)) continue
