@@ -48,6 +48,7 @@ for (const protocol of [BINARY_PROTOCOL, JSON_PROTOCOL]) {
     t.deepEqual(both.versions.map((one: Said) => text(one.value)).sort(), ['bread', 'milk'])
     t.deepEqual(Object.keys(await client.ask({ op: 'get', ...at, values: false })).sort(), [
       'context',
+      'etag',
       'id',
       'status',
     ])

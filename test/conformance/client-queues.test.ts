@@ -1,0 +1,287 @@
+/** Many calls of one client at once: of one key, and of many. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { getEventListeners } from 'node:events'
+import test, { type ExecutionContext } from 'ava'
+import { Client } from '../../src/client/client.js'
+import { union } from '../../src/client/node.js'
+import { nodePlatform } from '../../src/client/node-platform.js'
+import type { Fields } from '../../src/client/target.js'
+import { LocalTargets } from '../../src/embedded/local-targets.js'
+import { startNode } from '../../src/index.js'
+import { limits } from '../../src/limits.js'
+import { HttpEdge } from '../model/http-edge.js'
+import { connected, opened, rejection, until } from './client-world.js'
+
+const times = <T>(length: number, make: (index: number) => T): T[] =>
+  Array.from({ length }, (_, index) => make(index))
+const increment = (count = 0): number => count + 1
+const outcomes = (calls: Promise<unknown>[]): Promise<string[]> =>
+  Promise.all(
+    calls.map((call) =>
+      call.then(
+        () => 'ok',
+        (error) => error.code ?? error.message,
+      ),
+    ),
+  )
+
+/** A client in this process, whose requests `refuse` may answer with the code of an error. */
+async function refusing(t: ExecutionContext, refuse: (fields: Fields, underWay: number) => string | false) {
+  const edge = await HttpEdge.during(t)
+  let underWay = 0
+  const targets = new LocalTargets((fields, answer) => {
+    const code = refuse(fields, underWay)
+    if (code)
+      return answer({
+        status: 'error',
+        code,
+        message: code,
+        written: 'no',
+        ...(code === 'OVERLOADED' && { retryAfterSeconds: 600 }),
+      })
+    underWay++
+    edge.api.perform(fields, (reply) => {
+      underWay--
+      answer(reply)
+    })
+  })
+  return new Client(nodePlatform, targets, { timeoutMs: 60_000 })
+}
+
+for (const transport of ['websocket', 'http', 'in-process'] as const) {
+  test.serial(`${transport}: parallel updates of a key all count, and share writes`, async (t) => {
+    const { edge, db } = await opened(t, { transport })
+    const keys = ['ü', Buffer.from('ü')]
+    const updates = await Promise.all(
+      times(500, (index) => db.bucket<number>('b').update(keys[index % 2]!, increment)),
+    )
+    t.deepEqual(
+      updates.map(({ value }) => value),
+      times(500, increment),
+    )
+    t.is((await db.bucket('b').get('ü')).value, 500)
+    t.true(edge.database.seen.length < 250)
+  })
+}
+
+test.serial('sets, updates and deletes of a key keep the order of their calls', async (t) => {
+  const { db } = await opened(t, { transport: 'in-process' })
+  const bucket = db.bucket<number>('b')
+  const orders = times(3 ** 5, (number) => number.toString(3).padStart(5, '0'))
+  await Promise.all(
+    orders.map(async (order) => {
+      let expected: number | undefined
+      await Promise.all(
+        [...order].map((kind, index) => {
+          expected = [10 * index, increment(expected), undefined][Number(kind)]
+          if (kind === '0') return bucket.set(order, 10 * index)
+          return kind === '1' ? bucket.update(order, increment) : bucket.delete(order)
+        }),
+      )
+      t.is((await bucket.get(order)).value, expected, order)
+    }),
+  )
+})
+
+test.serial('parallel sets share a write, unless they ask for different quorums', async (t) => {
+  const sent: unknown[] = []
+  const db = await refusing(t, ({ value, w }) => {
+    sent.push([Buffer.from(value as Uint8Array).toString(), w])
+    return false
+  })
+  await Promise.all(times(300, (index) => db.bucket('b').set('k', index, { w: index < 200 ? 'all' : 1 })))
+  t.deepEqual(sent, [
+    ['0', 'all'],
+    ['199', 'all'],
+    ['299', 1],
+  ])
+})
+
+test.serial('shared writes end with the expiry that single ones would give', async (t) => {
+  const node = await startNode({
+    name: 'a',
+    engine: 'memory',
+    listen: '127.0.0.1:0',
+    peerListen: '127.0.0.1:0',
+  })
+  t.teardown(() => node.stop())
+  const bucket = (await connected(t, node.url)).bucket<number>('b')
+  const DAY_MS = 86_400_000
+  const set = (days?: number) => bucket.set('k', 0, { ttlMs: days && days * DAY_MS })
+  const update = (days?: number) => bucket.update('k', increment, { ttlMs: days && days * DAY_MS })
+  const daysAfter = async (...calls: Promise<unknown>[]) => {
+    await Promise.all(calls)
+    const { expiresAt } = await bucket.get('k')
+    return expiresAt && Math.round((expiresAt.getTime() - Date.now()) / DAY_MS)
+  }
+  t.is(await daysAfter(set(1), set(9), set(2)), 2)
+  t.is(await daysAfter(update(), update(), update()), 2)
+  t.is(await daysAfter(update(), update(9), update(3), update()), 3)
+  t.is(await daysAfter(update(), update(Number.POSITIVE_INFINITY), update()), undefined)
+  t.is(await daysAfter(set(1), set(1), bucket.touch('k', { ttlMs: 5 * DAY_MS })), 5)
+  t.is(await daysAfter(set(1), set(1), set()), undefined)
+})
+
+test.serial('the context of a call covers nothing that later calls wrote', async (t) => {
+  const { db } = await opened(t)
+  const bucket = db.bucket<number>('b')
+  for (const write of [(index: number) => bucket.set('k', index + 1), () => bucket.update('k', increment)]) {
+    const written = await Promise.all(times(4, write))
+    await bucket.delete('k', written[2]!)
+    t.is((await bucket.get('k')).value, 4)
+    await bucket.delete('k', written[3]!)
+    t.false((await bucket.get('k')).found)
+  }
+})
+
+test.serial('a call that fails in a shared write fails alone, and leaves no trace', async (t) => {
+  const { db } = await opened(t)
+  const bucket = db.bucket<unknown[]>('b')
+  const large = 'x'.repeat(limits.valueBytes)
+  const add = (item: unknown, options = {}) =>
+    bucket.update(
+      'k',
+      (list = []) => {
+        list.push(item)
+        if (item === 'throws') throw new Error('thrown')
+        return list
+      },
+      options,
+    )
+  const aborter = new AbortController()
+  const { signal } = aborter
+  const updates = [add(1), add(2), add('throws'), add(3n), add(4, { signal }), add(5), add(large)]
+  const sets = [
+    bucket.set('s', [1]),
+    bucket.set('s', [2]),
+    bucket.set('s', [large]),
+    bucket.set('s', [4], { signal }),
+  ]
+  aborter.abort(new Error('aborted'))
+  t.deepEqual(await Promise.all([outcomes(updates), outcomes(sets)]), [
+    ['ok', 'ok', 'thrown', 'CODEC', 'aborted', 'ok', 'TOO_LARGE'],
+    ['ok', 'ok', 'TOO_LARGE', 'aborted'],
+  ])
+  t.deepEqual(
+    (await bucket.getMany(['k', 's'])).map(({ value }) => value),
+    [[1, 2, 5], [2]],
+  )
+})
+
+test.serial('if a shared write fails, so do all updates in it', async (t) => {
+  let puts = 0
+  const db = await refusing(t, ({ op }) => op === 'put' && ++puts > 1 && 'FORBIDDEN')
+  const updates = times(3, () => db.bucket<number>('b').update('k', increment))
+  t.deepEqual(await outcomes(updates), ['ok', 'FORBIDDEN', 'FORBIDDEN'])
+})
+
+test.serial(
+  'a slow update does not hold up earlier ones; later ones keep their own time limit',
+  async (t) => {
+    const { db } = await opened(t)
+    const bucket = db.bucket<number>('b')
+    let isReleased = false
+    const earlier = times(3, () => bucket.update('k', increment))
+    const slow = bucket.update('k', (count) => until(() => isReleased).then(() => increment(count)))
+    const later = bucket.update('k', increment)
+    await Promise.all(earlier)
+    t.like(await rejection(bucket.delete('k', { timeoutMs: 20 })), {
+      code: 'TIMEOUT',
+      isIndeterminate: false,
+    })
+    isReleased = true
+    await Promise.all([slow, later])
+    t.is((await bucket.get('k')).value, 5)
+  },
+)
+
+test.serial(
+  'the function of an update runs in the context of its caller, and may write its own key',
+  async (t) => {
+    const { db } = await opened(t)
+    const bucket = db.bucket<unknown[]>('b', { merge: union })
+    const storage = new AsyncLocalStorage()
+    t.teardown(() => storage.disable())
+    await Promise.all(
+      times(3, (user) =>
+        storage.run(user, () => bucket.update('k', (list = []) => [...list, storage.getStore()])),
+      ),
+    )
+    t.deepEqual((await bucket.get('k')).value, [0, 1, 2])
+    await bucket.update('k', () => bucket.set('k', ['inner']).then(() => ['outer']))
+    t.deepEqual((await bucket.get('k')).value, ['inner', 'outer'])
+  },
+)
+
+test.serial('an update that meets the sibling cap reads again, and calls its function once', async (t) => {
+  const { db } = await opened(t)
+  const bucket = db.bucket<number[]>('b', { merge: union })
+  let calls = 0
+  await bucket.update('k', async () => {
+    calls++
+    await Promise.all(times(limits.siblings, (index) => bucket.put('k', [index], { context: null })))
+    t.is((await rejection(bucket.put('k', [], { context: null }))).code, 'TOO_MANY_SIBLINGS')
+    return [-1]
+  })
+  t.is(calls, 1)
+  t.is((await bucket.get('k')).value!.length, limits.siblings + 1)
+})
+
+test.serial('a set that meets the sibling cap is tried again', async (t) => {
+  let requests = 0
+  const bucket = (await refusing(t, () => ++requests === 1 && 'TOO_MANY_SIBLINGS')).bucket('b')
+  await bucket.set('k', 1)
+  t.is((await bucket.get('k')).value, 1)
+})
+
+test.serial('close lets queued writes finish', async (t) => {
+  const { edge, db } = await opened(t)
+  const updates = outcomes(times(5, () => db.bucket<number>('b').update('k', increment)))
+  await db.close()
+  t.deepEqual(new Set(await updates), new Set(['ok']))
+  t.is(String((await edge.get('/v1/kv/b/k')).body), '5')
+})
+
+test.serial('a burst waits for its turn, with one listener on its signal', async (t) => {
+  const { db } = await opened(t)
+  const bucket = db.bucket<string>('b')
+  const { signal } = new AbortController()
+  const keys = times(10_500, String)
+  const sets = keys.map((key) => bucket.set(key, key, { signal }))
+  t.is(getEventListeners(signal, 'abort').length, 1)
+  await Promise.all(sets)
+  t.is((await bucket.getMany(keys, { signal })).map(({ value }) => value).join(), keys.join())
+  t.is(getEventListeners(signal, 'abort').length, 0)
+})
+
+test.serial('a burst slows down to what the node takes', async (t) => {
+  const db = await refusing(t, (_, underWay) => underWay >= 50 && 'OVERLOADED')
+  t.deepEqual(
+    new Set(await outcomes(times(2_000, (key) => db.bucket('b').set(`${key}`, 1)))),
+    new Set(['ok']),
+  )
+})
+
+test.serial('a call that gets no turn in time is never sent', async (t) => {
+  const { edge, db } = await opened(t, { transport: 'in-process' })
+  const bucket = db.bucket('b')
+  edge.database.paused = true
+  const reads = times(1_100, () => bucket.get('other'))
+  const error = await rejection(bucket.set('k', 1, { timeoutMs: 20 }))
+  t.like(error, { code: 'TIMEOUT', isIndeterminate: false, isRetryable: true })
+  edge.database.resume()
+  await Promise.all(reads)
+  t.false((await bucket.get('k')).found)
+})
+
+test.serial('waiting calls are bounded in bytes, and give them back', async (t) => {
+  const { db } = await opened(t)
+  const value = new Uint8Array(2 ** 20)
+  for (const key of ['first', 'again']) {
+    const said = await outcomes(times(300, () => db.bucket('b', { codec: 'bytes' }).set(key, value)))
+    t.deepEqual(
+      said,
+      times(300, (index) => (index < 255 ? 'ok' : 'OVERLOADED')),
+    )
+  }
+})
