@@ -315,7 +315,7 @@ test('clusters are remembered for this user alone, with no secret', async (t) =>
   const { url, asked } = await node({ status: 200, headers: ofNode, body: 'x' })
   const home = mkdtempSync(join(directory, 'home-'))
   const env = { XDG_CONFIG_HOME: home, APPDATA: home }
-  writeFileSync(join(directory, 'token'), 'rotunda_secret')
+  writeFileSync(join(directory, 'token'), 'rotunda_secret', { mode: 0o600 })
   const run = (line: string) => rotunda(line.split(' '), { env })
   const added = await run(`cluster add prod --url ${url} --token-file ${join(directory, 'token')}`)
   t.deepEqual([added.code, added.stderr], [0, ''])
