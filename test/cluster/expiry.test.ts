@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import type { NodeSettings } from '../../src/embedded/settings.js'
 import { type StartedNode, startNode } from '../../src/embedded/start-node.js'
+import { machineClock } from '../../src/io/clock.js'
 import { RotundaNode } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/options.js'
 import { SPEAKS } from '../../src/wire/versions.js'
@@ -16,12 +17,11 @@ const HOUR_MS = 3_600_000
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-expiry-'))
 const secretFile = join(directory, 'secret')
 const nodes: StartedNode[] = []
-/** By how much all clocks are ahead, and those of single nodes beyond that. */
+/** By how much all clocks are ahead. */
 let aheadMs = 0
-const skewMs = new Map<string, number>()
+machineClock.wallMs = () => Date.now() + aheadMs
 
 function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial<NodeOptions> = {}) {
-  const wallMs = () => Date.now() + aheadMs + (skewMs.get(name) ?? 0)
   const quick = { reapEveryMs: 20, reapAfterMs: 0, expiryGraceMs: 40, ...more }
   return startNode(
     {
@@ -33,8 +33,7 @@ function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial
       ...settings,
     },
     {
-      makeNode: (ports, options) =>
-        new RotundaNode({ ...ports, clock: { ...ports.clock, wallMs } }, { ...options, ...quick }),
+      makeNode: (ports, options) => new RotundaNode(ports, { ...options, ...quick }),
     },
   )
 }
@@ -125,12 +124,12 @@ test.serial('with resolve newest the last put wins, and what it hid does not out
   await setBucket('c', { resolve: 'newest' })
   t.like(await ask('GET', 'kv/c/hidden'), { status: 200, text: 'newer' })
   const stamps: string[] = []
-  skewMs.set('n2', -HOUR_MS)
   for (const node of nodes) {
+    aheadMs -= HOUR_MS
     t.is((await ask('PUT', 'kv/c/k?return=body', node.name, node)).text, node.name)
     stamps.push((await json('kv/c/k?versions=true')).versions[0].writtenAt)
   }
-  skewMs.clear()
+  aheadMs += nodes.length * HOUR_MS
   t.deepEqual(stamps, [...new Set(stamps)].sort())
   aheadMs += HOUR_MS
   t.is((await ask('GET', 'kv/c/hidden')).status, 404)
@@ -182,7 +181,7 @@ test.serial(
 
 test.serial('a single node that starts ten years ahead hides its values and keeps them', async (t) => {
   const live = async (years: number, act: (node: StartedNode) => Promise<unknown>) => {
-    skewMs.set('alone', years * 8_760 * HOUR_MS)
+    aheadMs = years * 8_760 * HOUR_MS
     const node = await start('alone', {}, { expiryGraceMs: 500 })
     await act(node).finally(() => node.stop())
   }
