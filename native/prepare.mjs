@@ -11,7 +11,7 @@
 import { compile } from './prepare/compile.mjs'
 import { prepareKernel } from './prepare/kernel.mjs'
 import { prepareRocksdb } from './prepare/rocksdb.mjs'
-import { Impossible, ROOT } from './prepare/run.mjs'
+import { Impossible, ROOT, showProgressOnTerminal } from './prepare/run.mjs'
 
 const flags = new Set(process.argv.slice(2))
 
@@ -19,6 +19,8 @@ const flags = new Set(process.argv.slice(2))
 const toPack =
   process.env.npm_package_resolved !== undefined &&
   /[\\/]_cacache[\\/]tmp[\\/]git-clone[^\\/]*[\\/]?$/.test(ROOT)
+
+if (toPack) showProgressOnTerminal()
 
 try {
   await prepareKernel()

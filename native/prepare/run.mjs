@@ -1,7 +1,7 @@
 /** Child processes for the build scripts: no shell, output kept, a sentence for a person when something cannot be done. */
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, openSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -11,8 +11,35 @@ export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** Something a person has to do before this can go on; the message says what. */
 export class Impossible extends Error {}
 
+const PROGRESS_EVERY_MS = 30_000
+
+let sayOnTerminal = () => {}
+
 export function say(sentence) {
   process.stdout.write(`${sentence}\n`)
+  sayOnTerminal(sentence)
+}
+
+/** npm hides the output of a dependency's scripts, so a git install would be silent for minutes. From now on `say` also writes to the terminal, if there is one. */
+export function showProgressOnTerminal() {
+  if (process.stdout.isTTY) return
+  let terminal
+  sayOnTerminal = (sentence) => {
+    try {
+      terminal ??= openSync(process.platform === 'win32' ? '\\\\.\\CONOUT$' : '/dev/tty', 'r+')
+      // The carriage return overwrites npm's spinner.
+      writeSync(terminal, `\rrotunda: ${sentence}\n`)
+    } catch {
+      // CI and image builds have no terminal.
+    }
+  }
+  sayOnTerminal(
+    'An install from git compiles the Rust core and the TypeScript. That takes about five minutes.',
+  )
+  setInterval(
+    () => sayOnTerminal(`Still building, after ${Math.round(process.uptime())} s …`),
+    PROGRESS_EVERY_MS,
+  ).unref()
 }
 
 /**

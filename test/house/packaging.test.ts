@@ -68,7 +68,26 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   t.deepEqual(leadNowhere, [])
   const readme = sources.find(({ path: file }) => file === 'README.md')!.text
   t.regex(readme, /npx rotunda dev/)
+  t.regex(readme, /\[JavaScript client\]\(docs\/client\.md\)/)
   t.notRegex(readme, /npm (ci|start|test|run)|CONTRIBUTING/)
+})
+
+const withTerminal = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip
+
+withTerminal('an install from git says on the terminal what it does, although npm hides its output', (t) => {
+  // Without sources the build ends at its first step.
+  const folder = path.join(scratch, '_cacache', 'tmp', 'git-cloneTerminal')
+  for (const file of [
+    'native/prepare.mjs',
+    'native/prepare',
+    'native/load.cjs',
+    'node_modules/node-gyp-build',
+  ])
+    cpSync(path.join(ROOT, file), path.join(folder, file), { recursive: true })
+  const env = { ...process.env, NODE: process.execPath, npm_package_resolved: folder }
+  const hidden = '"$NODE" native/prepare.mjs >/dev/null 2>&1'
+  const { stdout } = spawnSync('script', ['-qc', hidden, '/dev/null'], { cwd: folder, env, encoding: 'utf8' })
+  t.regex(stdout, /rotunda: An install from git compiles .* five minutes/)
 })
 
 test('a checkout stays a checkout, also when npm packs it', (t) => {
