@@ -23,6 +23,7 @@ const EXPECTED = [
   /^THIRD-PARTY-NOTICES\.txt$/,
   /^docs\/[\w./-]+\.(md|svg|png)$/,
   /^dist\/src\/.*\.(js|d\.ts)$/,
+  /^dist\/src\/commonjs\/[\w-]+\.(cjs|d\.cts)$/,
   /^dist\/src\/page\/[\w.]+\.(html|css|svg)$/,
   /^native\/(load\.cjs|load\.d\.cts|rotunda\.cjs|kernel\/index\.d\.ts)$/,
   /^native\/kernel\/prebuilds\/\w+-\w+\/kernel\.napi(\.glibc|\.musl)?\.node$/,
@@ -41,6 +42,7 @@ const CHECKS = [
   ['both native bindings load', bindings],
   ['the command says its version', version],
   ['import of the package works', importing],
+  ['a test cluster starts from CommonJS, holds a conflict, and lets the process end', testCluster],
   ['a node starts, takes a value, gives it back, and stops cleanly', oneNode],
 ]
 
@@ -126,7 +128,7 @@ async function othersNamed() {
       )
       .filter((name) => name !== undefined && name !== 'rotunda')
   const unnamed = [...packagesIn(folder), ...packagesIn(installed)].filter((name) => !named.has(name))
-  const unnoticed = [...packagesIn(installed), 'RocksDB', 'Snappy', 'blake3', 'napi'].filter(
+  const unnoticed = [...packagesIn(installed), 'RocksDB', 'Snappy', 'blake3', 'napi', 'ws'].filter(
     (name) => !notices.includes(`\n${name} `),
   )
   if (unnamed.length > 0) return `not in sbom.cdx.json: ${unnamed}`
@@ -150,6 +152,16 @@ async function importing() {
     "const all = await import('rotunda'); if (Object.keys(all).length === 0) throw new Error('it exports nothing')"
   const { code, out } = await user(['--input-type=module', '-e', script])
   if (code !== 0) return out
+}
+
+async function testCluster() {
+  const script = `require('rotunda/testing').startTestCluster().then(async (cluster) => {
+    await cluster.conflict('b', 'k', [1, 2])
+    console.log((await cluster.bucket('b').versions('k')).versions.length + ' versions')
+    await cluster.stop()
+  })`
+  const { code, out } = await user(['-e', script])
+  if (code !== 0 || !out.includes('2 versions')) return `exit code ${code}: ${out}`
 }
 
 async function oneNode() {

@@ -24,3 +24,27 @@ export function runNode(cwd: string, ...args: string[]): Promise<{ ending: unkno
     )
   })
 }
+
+/** The same node by an address that the client does not know for loopback, so that it masks its frames. */
+export function withMaskedFrames(url: string): string {
+  return url.replace('127.0.0.1', '[::ffff:127.0.0.1]')
+}
+
+/** Compiles only if the package's types are found, and are not `any`. */
+export const TYPED_PROGRAM = `import { startNode } from 'rotunda'
+import { type Bucket, connect, perField, union } from 'rotunda/client'
+import { KeyvRotunda } from 'rotunda/keyv'
+import { startTestCluster } from 'rotunda/testing'
+
+type Profile = { readonly tags: readonly string[] }
+
+export async function main(): Promise<Bucket<Profile>> {
+  const cluster = await startTestCluster()
+  // @ts-expect-error
+  cluster.pause('n4')
+  // @ts-expect-error
+  await connect(7400)
+  new KeyvRotunda(await startNode({ name: 'a' }))
+  return cluster.bucket<Profile>('profiles', { merge: perField({ tags: union }) })
+}
+`

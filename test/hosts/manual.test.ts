@@ -1,0 +1,80 @@
+/** The code and the commands of the manual, taken from its pages and run. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import test from 'ava'
+import { transform } from 'esbuild'
+import { startTestCluster } from '../../src/testing/index.js'
+import { ROOT, repositorySources } from '../house/repository.js'
+import { application, runNode } from './application.js'
+
+const page = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+
+function blocks(text: string, language: string): string[] {
+  return [...text.matchAll(new RegExp(`\`\`\`(?:${language})\\n(.*?)\`\`\``, 'gs'))].map(([, code]) => code!)
+}
+
+const cluster = await startTestCluster()
+test.after.always(() => cluster.stop())
+
+const CART_PAGES = [
+  'README.md',
+  'docs/client.md',
+  'native/packaging/README.md',
+  'native/packaging/client-readme.md',
+]
+
+const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code) => /\bmerge:/.test(code))
+
+test('every merge that a page prints is tested here', (t) => {
+  const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
+  t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), CART_PAGES)
+})
+
+for (const path of CART_PAGES) {
+  test.serial(`${path}: the merge keeps concurrent additions and removals`, async (t) => {
+    const printed = mergesIn(page(path))[0]!
+      .replace('rotunda-client', 'rotunda/client')
+      .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
+      .replace('await db.close()', '')
+    const program = `const console = { log() {} }\n${printed}\nexport { db, carts, add, remove, lines }`
+    const folder = application(t, { 'cart.mjs': (await transform(program, { loader: 'ts' })).code })
+    const { db, carts, add, remove, lines } = await import(pathToFileURL(join(folder, 'cart.mjs')).href)
+    t.teardown(() => db.close())
+
+    const before = add('milk')()
+    const removed = remove(lines(before)[0].id)(before)
+    const cases = [
+      { versions: [add('bread')(before), add('eggs')(before)], items: ['bread', 'eggs', 'milk'] },
+      { versions: [add('milk')(before), add('milk')(before)], items: ['milk', 'milk', 'milk'] },
+      { versions: [removed, add('bread')(before)], items: ['bread'] },
+      { versions: [add('bread')(before), removed], items: ['bread'] },
+      { versions: [removed, add('milk')(removed)], items: ['milk'] },
+    ]
+    for (const { versions, items } of cases) {
+      await cluster.conflict(carts, 'bob', versions)
+      const merged: { item: string }[] = lines((await carts.get('bob')).value)
+      t.deepEqual(merged.map(({ item }) => item).sort(), items)
+    }
+  })
+}
+
+test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {
+  const text = page('docs/test-cluster.md')
+  const bug = blocks(text, 'js')[0]!
+  const fix = /`(db\.bucket\([^`]*)` makes the test pass/.exec(text)![1]!
+  const folder = application(t, { 'bug.mjs': bug, 'fixed.mjs': bug.replace("db.bucket('visits')", fix) })
+  const [failed, passed] = await Promise.all([runNode(folder, 'bug.mjs'), runNode(folder, 'fixed.mjs')])
+  t.is(failed.ending, 1)
+  t.regex(failed.output, /SIBLINGS/)
+  t.is(passed.ending, 0, passed.output)
+})
+
+test('each start command of the operations page has all that a new machine needs', (t) => {
+  const lines = blocks(page('docs/operations.md'), 'sh|console').join('').replaceAll('\\\n', '').split('\n')
+  const commands = lines.filter((line) => line.includes('rotunda start'))
+  t.true(commands.length >= 4)
+  for (const command of commands)
+    for (const flag of ['--name', '--data', '--listen', '--peer-listen', '--secret-file'])
+      t.true(command.includes(` ${flag} `), `${flag} in ${command}`)
+})
