@@ -1,6 +1,6 @@
 /** `rotunda dev` as a newcomer meets it: started, used, a node killed under it, stopped, started again. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -95,6 +95,8 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   const first = launch(t, port, ['--data', data])
   await untilReady(first)
   for (const url of first.urls) t.true(first.output().includes(url))
+  const { peerPorts } = JSON.parse(readFileSync(join(data, 'dev.json'), 'utf8'))
+  t.true(first.output().includes(`also use ports ${peerPorts.join(', ')} `))
   t.is((await http('PUT', kv(first.urls[0]!, 'demo', 'greeting'), { body: 'hello' })).status, 204)
   t.is((await http('GET', kv(first.urls[2]!, 'demo', 'greeting'))).body.toString(), 'hello')
   const pids = first.pids()
