@@ -4,6 +4,7 @@ import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors
 import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Found, Listed, WriteRequest, Written } from '../../node/requests.js'
+import { isBytes } from '../../realms.js'
 import type { Caller, Needs } from '../access.js'
 import { type BucketList, bucketList } from '../bucket-list.js'
 import { type Cleared, clearStep } from '../clear.js'
@@ -459,7 +460,7 @@ function clear(asked: Asked): void {
 /** Also of a clear that was refused, whose fields may hold anything. */
 function auditClear(edge: Edge, caller: Caller, from: string | null, fields: Fields, answer: Answer): void {
   const [bucket, prefix] = [fields.bucket, fields.prefix ?? ''].map((name) =>
-    typeof name === 'string' || name instanceof Uint8Array
+    typeof name === 'string' || isBytes(name)
       ? auditedName(Buffer.from(name.slice(0, limits.keyBytes)))
       : undefined,
   )

@@ -4,6 +4,7 @@ import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
 import { directions } from './directions.js'
 import { documents } from './documents.js'
+import { foreignGlobals } from './foreign-globals.js'
 import { names } from './sizes-and-names.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
@@ -13,6 +14,7 @@ import { plainWords } from './words.js'
 export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Finding[]>> = {
   'imports run one way': directions,
   'banned calls have replacements': bannedCalls,
+  'embedded code does not trust the globals of a test runner': foreignGlobals,
   'files are named for what they hold': names,
   'every test file asserts something': assertions,
   'no test is switched off': switchedOff,
