@@ -1,4 +1,5 @@
 import { open } from 'node:fs/promises'
+import { syncFile } from './sync-directory.js'
 
 /**
  * Has the drive write out what it holds in its own memory. On macOS that is more than an `fsync`, which only hands the drive what the system held: Node's sync asks for it
@@ -7,7 +8,7 @@ import { open } from 'node:fs/promises'
 export async function flushDrive(path: string): Promise<void> {
   const file = await open(path, 'r')
   try {
-    await file.sync()
+    await syncFile(file)
   } finally {
     await file.close()
   }

@@ -3,7 +3,7 @@ import { dirname } from 'node:path'
 import type { Completion } from '../ports/engine.js'
 import type { SideFile } from '../ports/side-file.js'
 import { settle } from './file-error.js'
-import { syncDirectory } from './sync-directory.js'
+import { syncData, syncDirectory, syncFile } from './sync-directory.js'
 
 /**
  * The side file on a disk: two slots, each in a block of its own so that a torn write of one cannot touch the other. A slot is
@@ -55,7 +55,7 @@ export class DiskSideFile implements SideFile {
     const file = await this.#openForWriting()
     try {
       await file.write(block, 0, block.length, slot * BLOCK_BYTES)
-      await file.datasync()
+      await syncData(file)
     } finally {
       await file.close()
     }
@@ -76,7 +76,7 @@ export class DiskSideFile implements SideFile {
     const file = await open(beside, 'w')
     try {
       await file.write(Buffer.alloc(2 * BLOCK_BYTES))
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }

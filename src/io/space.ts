@@ -6,6 +6,7 @@ import type { Completion } from '../ports/engine.js'
 import type { Space } from '../ports/space.js'
 import { nextTurn } from '../real-timers.js'
 import { settle } from './file-error.js'
+import { syncData } from './sync-directory.js'
 
 const CHUNK_BYTES = 1024 * 1024
 /** Blocks that are set aside in one call, which holds up everything. */
@@ -91,6 +92,6 @@ async function append(file: FileHandle, bytes: number): Promise<void> {
   for (let left = bytes; left > 0; left -= chunk.length) {
     await file.appendFile(left < chunk.length ? chunk.subarray(0, left) : chunk)
     // Piece by piece: a sync of the whole at once would hold up the database's own.
-    await file.datasync()
+    await syncData(file)
   }
 }

@@ -1,5 +1,16 @@
-import { closeSync, fsyncSync, openSync } from 'node:fs'
-import { open } from 'node:fs/promises'
+import { closeSync, fdatasync, fsync, fsyncSync, openSync } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import { promisify } from 'node:util'
+
+/** Syncs a file by its descriptor. Yarn's Plug'n'Play replaces FileHandle by a class whose own `sync` and `datasync` throw. */
+export function syncFile({ fd }: FileHandle): Promise<void> {
+  return promisify(fsync)(fd)
+}
+
+/** The same, without the file's times. */
+export function syncData({ fd }: FileHandle): Promise<void> {
+  return promisify(fdatasync)(fd)
+}
 
 /**
  * Makes new names in a directory durable: a file that was synced is gone after a power cut if its name was not.
@@ -10,7 +21,7 @@ export async function syncDirectory(directory: string): Promise<void> {
   try {
     const file = await open(directory, 'r')
     try {
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }

@@ -105,6 +105,7 @@ test("Yarn's Plug'n'Play", async () => {
     console.log('start ' + (await node.bucket('b').update('starts', (count = 0) => count + 1)).value)
     await node.stop()
   })`
+  write('yarn/yarn.lock', '')
   write('yarn/app.mjs', `import { startNode } from 'rotunda'\n${program}`)
   write('yarn/app.cjs', `const { startNode } = require('rotunda')\n${program}`)
   await yarn('install')

@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncFile } from '../../io/sync-directory.js'
 import type { HistoryMark } from '../../protocol/reaping/history.js'
 import { Fault } from '../ask.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
@@ -114,7 +115,7 @@ export async function replaceFile(path: string, text: string): Promise<void> {
   const handle = await open(partial, 'wx', 0o600)
   try {
     await handle.writeFile(text)
-    await handle.sync()
+    await syncFile(handle)
   } finally {
     await handle.close()
   }
@@ -126,7 +127,7 @@ export async function syncDirectory(directory: string): Promise<void> {
   if (process.platform === 'win32') return
   const handle = await open(directory, 'r')
   try {
-    await handle.sync()
+    await syncFile(handle)
   } finally {
     await handle.close()
   }

@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncFile } from '../../io/sync-directory.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../wire/copied-rows.js'
 import type { Bar } from './bar.js'
 import {
@@ -66,7 +67,7 @@ export class RangeFileWriter {
     await this.#put(encodeEnd(found))
     const file = this.#file.digest('hex')
     await this.#handle.writeFile(Buffer.from(file, 'hex'))
-    await this.#handle.sync()
+    await syncFile(this.#handle)
     await this.#handle.close()
     await rename(this.#partial, this.#path)
     return { ...found, file }

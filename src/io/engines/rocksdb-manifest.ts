@@ -1,6 +1,7 @@
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncFile } from '../sync-directory.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './rocksdb-record.js'
 import { applyEdit, editWithout, NotUnderstood } from './rocksdb-version-edit.js'
 
@@ -72,7 +73,7 @@ export class RocksdbManifest {
     try {
       if ((await file.stat()).size !== this.#at) throw new NotUnderstood('something follows its last record')
       await file.write(records, 0, records.length, this.#at)
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }

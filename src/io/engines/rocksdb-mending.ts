@@ -2,7 +2,7 @@ import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type Mended } from '../../ports/engine.js'
 import { makeDirectory } from '../make-directory.js'
-import { syncDirectory } from '../sync-directory.js'
+import { syncDirectory, syncFile } from '../sync-directory.js'
 import type { TableRow } from './rocksdb-block.js'
 import { MendedDatabase } from './rocksdb-mended-database.js'
 import { type Between, rowsOfTable } from './rocksdb-table.js'
@@ -138,7 +138,7 @@ class Mending {
     const file = await open(join(this.#ports.aside, `${this.#names[0]}.older`), 'a', 0o600)
     try {
       await file.appendFile(lines.join(''))
-      await file.sync()
+      await syncFile(file)
     } finally {
       await file.close()
     }
@@ -162,16 +162,16 @@ async function keep(path: string, wanted: string): Promise<void> {
       if (code === 'EEXIST') continue
       if (code !== 'EPERM' && code !== 'ENOTSUP' && code !== 'EOPNOTSUPP' && code !== 'EMLINK') throw error
       await copyFile(path, target)
-      await syncFile(target)
+      await syncPath(target)
       return
     }
   }
 }
 
-async function syncFile(path: string): Promise<void> {
+async function syncPath(path: string): Promise<void> {
   const file = await open(path, 'r+')
   try {
-    await file.sync()
+    await syncFile(file)
   } finally {
     await file.close()
   }

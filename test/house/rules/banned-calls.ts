@@ -69,6 +69,11 @@ export const BANS: readonly Ban[] = [
     instead: 'an error that main turns into an exit code',
     where: INSIDE,
   },
+  {
+    call: /\.(sync|datasync)\(\)/g,
+    instead: "syncFile or syncData, which work under Yarn's Plug'n'Play",
+    where: SHIPPED,
+  },
   { call: /\bconsole\s*\./g, instead: 'the port Log', where: SHIPPED },
   { call: /\bfetch\s*\(/g, instead: 'an effect', where: PURE },
   {
