@@ -4,6 +4,7 @@
 
 import { checkFields, checkOptions } from './arguments.js'
 import { Bucket, type BucketOptions } from './bucket.js'
+import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, type Outcome } from './call.js'
 import { CallWindow } from './call-window.js'
 import { checkedTimeout, Deadline } from './deadline.js'
@@ -89,6 +90,11 @@ export class Client implements Caller {
   /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
   bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
     return new Bucket(this, name, options)
+  }
+
+  /** The names of the buckets that hold keys and that the token may read, in byte order. */
+  buckets(options: BucketsOptions = {}): AsyncGenerator<string, void, undefined> {
+    return bucketNames(this, options)
   }
 
   deadline(options: CallOptions): Deadline {

@@ -10,6 +10,7 @@ import { checkPeerListen, listen, secretOf, withPorts } from '../cli/node-surrou
 import { setAside } from '../cli/set-aside.js'
 import { hostPort, hostPortText } from '../cli/values.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
+import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'
 import { nodePlatform } from '../client/node-platform.js'
 import { checkAuditLog } from '../io/audit-log.js'
@@ -74,6 +75,11 @@ export class StartedNode {
   /** The client's API without a network: see `rotunda/client`. */
   bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
     return this.#client.bucket(name, options)
+  }
+
+  /** The names of the buckets that hold keys, in byte order. */
+  buckets(options: BucketsOptions = {}): AsyncGenerator<string, void, undefined> {
+    return this.#client.buckets(options)
   }
 
   /** Lets calls and requests finish, writes everything out, and lets go of ports and directory. May be repeated. */

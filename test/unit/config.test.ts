@@ -63,7 +63,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     operation: 'op', ttl: '30m', contentType: 'text/plain', meta: 'a=b', file: 'f', versions: 'true', watch: 'true', json: 'true',
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', transferRate: '1MiB', transfers: '5',
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
-    devListen: '0.0.0.0', key64: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
+    devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
     peerLinks: 'clear', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
     cert: 'c.pem', key: 'k.pem', byCertificate: 'true', auditLog: 'a.log',
     requireAuth: 'true', under: 'a/', seconds: '5', inFlight: '7', benchValueBytes: '5', keys: '9', reads: '90', rate: '8', tokenFile: 't', out: 'o', scope: 'read,write:a', ends: '2030-01-31',
