@@ -388,11 +388,16 @@ export class Bucket<Value> {
   }
 
   /** If other clients have filled the key with siblings since the read, it reads again and merges them, which makes room. */
-  async #putDraft(key: Key, { value, expiry }: Draft, how: Fields, deadline: Deadline): Promise<string> {
+  async #putDraft(
+    key: Key,
+    { value, expiry }: Draft,
+    { context, w }: Fields,
+    deadline: Deadline,
+  ): Promise<string> {
     for (let merges = 0; ; merges++) {
       try {
-        if (merges > 0) await this.#mergeSiblings(key, how.w, deadline)
-        return await this.#put(key, value, { ...how, ...expiry }, deadline)
+        if (merges > 0) await this.#mergeSiblings(key, w, deadline)
+        return await this.#put(key, value, { context, w, ...expiry }, deadline)
       } catch (error) {
         if (!isAtSiblingCap(error) || merges === MOST_MERGES) throw error
       }

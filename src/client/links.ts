@@ -28,7 +28,6 @@ interface Place {
   trouble: string
 }
 
-const encoder = new TextEncoder()
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 5_000
 /** An address at which somebody else answered is tried again after this. */
@@ -42,10 +41,6 @@ const CALLS_PER_LINK = 1_024
 const LOOK_MS = 50
 /** So long a node may take to hang up. */
 const CLOSE_MS = 1_000
-
-function bytesOf(name: unknown): Uint8Array {
-  return typeof name === 'string' ? encoder.encode(name) : (name as Uint8Array)
-}
 
 export class Links implements Targets, LinkEvents {
   readonly #platform: Platform
@@ -259,13 +254,13 @@ export class Links implements Targets, LinkEvents {
   /** Links to owners of the key, in the order of its preference list; those that the cluster sees answering first. */
   #ownersAmong(links: readonly Link[], { bucket, key }: Fields): readonly Link[] {
     if (key === undefined || this.#topology === undefined) return []
-    const owners = this.#topology.ownersOf(bytesOf(bucket), bytesOf(key))
-    const found = owners.flatMap((owner) => {
+    const up: Link[] = []
+    const down: Link[] = []
+    for (const owner of this.#topology.ownersOf(bucket as string | Uint8Array, key as string | Uint8Array)) {
       const link = links.find(({ hello }) => hello?.node === owner.id)
-      return link === undefined ? [] : [{ owner, link }]
-    })
-    const up = found.filter(({ owner }) => isUp(owner))
-    return (up.length > 0 ? up : found).map(({ link }) => link)
+      if (link !== undefined) (isUp(owner) ? up : down).push(link)
+    }
+    return up.length > 0 ? up : down
   }
 
   /** Without those that answer much later than the nearest does; now and then one of them alone, to see whether it still does. */

@@ -19,29 +19,40 @@ export interface TopologyMessage {
 
 const NOBODY: readonly Member[] = []
 
+const encoder = new TextEncoder()
+/** Holds every valid bucket and key. Longer ones are cut, and any node refuses them. */
+const named = new Uint8Array(2_048)
+
+/** Writes a name into `named`, and returns where it ends. */
+function append(name: string | Uint8Array, at: number): number {
+  if (typeof name === 'string') return at + encoder.encodeInto(name, named.subarray(at)).written
+  const bytes = name.subarray(0, named.length - at)
+  named.set(bytes, at)
+  return at + bytes.length
+}
+
 export class Topology {
   readonly ringDigest: string
   readonly members: readonly Member[]
-  readonly #partitions: readonly (readonly number[])[]
+  readonly #partitions: readonly (readonly Member[])[]
   /** How far the top 32 bits of a hash go down to be the number of its partition. */
   readonly #shift: number
 
   constructor({ ringDigest, members, partitions }: TopologyMessage) {
     this.ringDigest = ringDigest
     this.members = members
-    this.#partitions = partitions
+    this.#partitions = partitions.map((places) => places.flatMap((place) => members[place] ?? []))
     this.#shift = 32 - Math.log2(Math.max(partitions.length, 1))
   }
 
   /** In the order of the preference list. */
-  ownersOf(bucket: Uint8Array, key: Uint8Array): readonly Member[] {
+  ownersOf(bucket: string | Uint8Array, key: string | Uint8Array): readonly Member[] {
     if (this.#partitions.length === 0) return NOBODY
-    const named = new Uint8Array(1 + bucket.length + key.length)
-    named[0] = bucket.length
-    named.set(bucket, 1)
-    named.set(key, 1 + bucket.length)
+    const keyAt = append(bucket, 1)
+    named[0] = keyAt - 1
+    const end = append(key, keyAt)
     // Shifts are taken modulo 32: one partition is number 0.
-    const partition = this.#shift === 32 ? 0 : md5Top32(named) >>> this.#shift
-    return this.#partitions[partition]!.flatMap((place) => this.members[place] ?? [])
+    const partition = this.#shift === 32 ? 0 : md5Top32(named.subarray(0, end)) >>> this.#shift
+    return this.#partitions[partition]!
   }
 }
