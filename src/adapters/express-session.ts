@@ -233,7 +233,8 @@ export class RotundaStore extends Store {
   }
 
   async #write(id: string, changes: readonly Change[]): Promise<number> {
-    const read = await this.#records.read(id)
+    const mayBeNew = changes.some(({ origin }) => origin === undefined)
+    const read = await (mayBeNew ? this.#records.read(id) : this.#records.readForChange(id))
     const stored = read.session
     const saves = changes.filter(
       ({ isSave, origin }) => isSave && (stored !== undefined || origin === undefined),

@@ -98,6 +98,12 @@ export class SessionRecords {
     return { session: undefined, context, logout: mark.context }
   }
 
+  /** Does not look for a logout. That is enough before changing an existing session, since `write` looks afterwards. */
+  async readForChange(id: string): Promise<SessionRead> {
+    const { versions, context } = await this.#sessions.versions(id)
+    return { session: this.#live(versions), context, logout: undefined }
+  }
+
   /** Replaces what `read` found. If it found a logout, this begins a new session under the same id. */
   async write(id: string, { data, revision, endMs }: StoredSession, read: SessionRead): Promise<void> {
     if (read.logout !== undefined) await this.#logouts.delete(id, { context: read.logout })
