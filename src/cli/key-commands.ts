@@ -92,7 +92,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET],
     settings: ['prefix', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'It does not ask, and cannot be undone: "rotunda list" with the same arguments shows what would go. The properties of the bucket stay.',
+      'It does not ask, and only a backup brings the keys back: "rotunda list" with the same arguments shows what would go. The properties of the bucket stay.',
       'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout holds for each step.',
     ],
     examples: ['rotunda clear cache', 'rotunda clear carts --prefix guest-'],

@@ -309,20 +309,20 @@ export class Bucket<Value> {
 
   /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
   entries(options: EntriesOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    return entriesOf(this, options)
+    return entriesOf(this.#caller, this, options)
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
   setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
-    return forMany(entries, async (entry) => {
-      if (!Array.isArray(entry)) throw new TypeError('setMany takes [key, value] pairs')
+    return forMany(this.#caller, options, entries, async (entry) => {
+      if (!Array.isArray(entry)) throw badArgument('setMany takes [key, value] pairs')
       await this.set(entry[0], entry[1], options)
     })
   }
 
   /** A `delete` for each key, of any number. Not atomic: after a failure, some are deleted. */
   deleteMany(keys: Many<Key>, options: WriteOptions = {}): Promise<void> {
-    return forMany(keys, (key) => this.delete(key, options))
+    return forMany(this.#caller, options, keys, (key) => this.delete(key, options))
   }
 
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */

@@ -1,5 +1,5 @@
 /** Calls for many keys. The time limit holds for each key or step, so the whole may take as long as it needs. */
-import { badArgument, checkOptions } from './arguments.js'
+import { badArgument } from './arguments.js'
 import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import { CodecError, type RotundaError } from './errors.js'
@@ -26,39 +26,53 @@ export type Many<Item> = Iterable<Item> | AsyncIterable<Item>
 
 /** Calls under way at a time: enough to fill frames, few enough to leave the program's other calls their room. */
 const AT_ONCE = 100
+const FIRST_BATCH = 8
+/** Batches double while they take less than this share of the time limit, and else halve: large values must not time each other out. */
+const QUICK_SHARE = 0.1
 
-async function* batches<Item>(items: Many<Item>): AsyncGenerator<Item[]> {
+/** The results of each batch. After a failure no further batch begins, and no call is under way when it rejects. */
+async function* inBatches<Item, Result>(
+  caller: Caller,
+  options: CallOptions,
+  items: Many<Item>,
+  work: (item: Item) => Promise<Result>,
+): AsyncGenerator<Result[]> {
   const batch: Item[] = []
-  for await (const item of items) if (batch.push(item) === AT_ONCE) yield batch.splice(0)
-  yield batch
+  let size = FIRST_BATCH
+  const run = async (): Promise<Result[]> => {
+    const deadline = caller.deadline(options)
+    const calls = batch.splice(0).map(work)
+    await Promise.allSettled(calls)
+    const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
+    size = wasQuick ? Math.min(2 * size, AT_ONCE) : Math.ceil(size / 2)
+    return Promise.all(calls)
+  }
+  for await (const item of items) if (batch.push(item) === size) yield run()
+  yield run()
 }
 
-/** After a failure no further batch begins, and nothing is under way when it rejects. */
 export async function forMany<Item>(
+  caller: Caller,
+  options: CallOptions,
   items: Many<Item>,
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
   // A string is iterable too, letter by letter.
   if (!items || typeof items !== 'object' || !(Symbol.iterator in items || Symbol.asyncIterator in items))
     throw badArgument('setMany and deleteMany take an array or another iterable')
-  for await (const batch of batches(items)) {
-    const calls = batch.map(work)
-    await Promise.allSettled(calls)
-    await Promise.all(calls)
+  for await (const _ of inBatches(caller, options, items, work)) {
+    // Results are not kept, so the items may be any number.
   }
 }
 
 export async function* entriesOf<Value>(
+  caller: Caller,
   bucket: Bucket<Value>,
   options: EntriesOptions,
 ): AsyncGenerator<[key: string, value: Value], void, undefined> {
-  checkOptions(options)
-  const { r, ...listing } = options
-  const { prefix, ...reading } = options
-  for await (const keys of batches(bucket.keys(listing))) {
-    const reads = await bucket.getMany(keys, reading)
-    for (const [index, read] of reads.entries()) if (read.found) yield [keys[index]!, read.value]
-  }
+  const get = async (key: string) => [key, await bucket.get(key, options)] as const
+  for await (const reads of inBatches(caller, options, bucket.keys(options), get))
+    for (const [key, read] of reads) if (read.found) yield [key, read.value]
 }
 
 export async function* bucketNames(

@@ -75,7 +75,27 @@ test('entries leaves out a key that is deleted after it was listed', async (t) =
 test('setMany finishes its batch after a failure, and begins no other', async (t) => {
   const bucket = await filled(await HttpEdge.during(t), 0)
   t.is((await rejection(bucket.setMany([['bad', 1n], ...pairs(300)]))).code, 'CODEC')
-  t.is((await all(bucket.keys())).length, 99)
+  t.is((await all(bucket.keys())).length, 7)
+})
+
+test('batches grow while they are quick, and stay small where many calls would time out', async (t) => {
+  for (const [callMs, largest] of [
+    [1, 100],
+    [1_000, 8],
+  ] as const) {
+    let [nowMs, underWay, most] = [0, 0, 0]
+    const node = new LocalTargets((_, answer) => {
+      most = Math.max(most, ++underWay)
+      setImmediate(() => {
+        nowMs += callMs
+        underWay--
+        answer({ status: 'written', context: '' })
+      })
+    })
+    const db = new Client({ ...nodePlatform, monotonicMs: () => nowMs }, node, { timeoutMs: 60_000 })
+    await db.bucket('b').setMany(pairs(300))
+    t.is(most, largest)
+  }
 })
 
 test('mistaken arguments and foreign pages delete nothing', async (t) => {

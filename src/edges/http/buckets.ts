@@ -94,7 +94,7 @@ const BUCKETS = new Named(
 
 export const listBuckets = control({
   method: 'GET',
-  operation: 'list',
+  operation: 'bucket',
   needs: 'status',
   summary: 'List the buckets that hold keys',
   description:
@@ -112,7 +112,7 @@ export const listBuckets = control({
     const { edge, caller } = exchange
     const query = { prefix: prefixIn(prefix, false), cursor, limit, deadlineMs: sinceMs + timeout }
     exchange.ask<BucketList>(
-      asCall(edge, 'list', () => bucketList(edge, caller, query)),
+      asCall(edge, 'bucket', () => bucketList(edge, caller, query)),
       (page) => sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
     )
   },

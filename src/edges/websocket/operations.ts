@@ -126,7 +126,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   [
     'buckets',
     {
-      operation: 'list',
+      operation: 'bucket',
       needs: 'status',
       fields: fieldsOf('prefix', 'limit', 'cursor', 'timeout'),
       run: buckets,
@@ -201,7 +201,8 @@ export function perform(
   }
   try {
     const op = opOf(fields)
-    operation = op.operation
+    // The page searches for conflicts when it opens; that must not show as slow reads in its own charts.
+    operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     refuseUnknown(fields, op.fields)
     if (!edge.access.isOpenTo(caller.certificate)) authorize(edge, caller, op, fields)
     op.run({ edge, caller, fields, startMs, answer: answerOnce })
@@ -429,7 +430,7 @@ function buckets(asked: Asked): void {
   }
   ask<BucketList>(
     asked,
-    asCall(edge, 'list', () => bucketList(edge, caller, query)),
+    asCall(edge, 'bucket', () => bucketList(edge, caller, query)),
     (page) => page,
   )
 }
