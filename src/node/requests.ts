@@ -64,6 +64,8 @@ export interface Written {
   /** Covers this write, all that the given context covered, and versions already replaced; never another live version. */
   readonly context: Uint8Array
   readonly object: Uint8Array | undefined
+  /** The end that a put has asked for, itself or by its bucket; absent: none. */
+  readonly expiryMs?: number
   readonly fastest: string
 }
 

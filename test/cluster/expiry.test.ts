@@ -90,7 +90,7 @@ test.after.always(async () => {
 
 test.serial('a touch through any node raises the end, keeps the tag and brings nothing back', async (t) => {
   for (const node of nodes) {
-    await ask('PUT', 'kv/a/k?ttl=3600', 'v', node)
+    t.like(await ask('PUT', 'kv/a/k?ttl=3600', 'v', node), { status: 204, hoursLeft: 1 })
     const before = await ask('GET', 'kv/a/k')
     t.like(before, { status: 200, hoursLeft: 1 })
     t.like(await ask('PATCH', 'kv/a/k?ttl=10800', null, node), { status: 204, hoursLeft: 3 })

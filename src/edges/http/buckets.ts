@@ -62,7 +62,7 @@ const PROPERTIES = {
   resolve: property<string>(
     RESOLVE,
     'is "siblings" or "newest"',
-    'siblings: reads show all concurrent versions. newest: reads show the one written last, and puts without a context replace.',
+    'siblings: reads show all siblings. newest: reads show the one written last, and puts without a context replace.',
   ),
   ttlSeconds: property<number>(
     TTL_SECONDS,

@@ -96,7 +96,7 @@ function readValue(exchange: Exchange): void {
 function answerWritten(exchange: Exchange, bucket: Uint8Array, key: Uint8Array, written: Written): void {
   const { context, fastest } = written
   const token = exchange.edge.tokens.seal('context', bucket, key, fastest, context)
-  exchange.send(NO_CONTENT, ['Rotunda-Context', token])
+  exchange.send(NO_CONTENT, withExpires(['Rotunda-Context', token], written.expiryMs))
 }
 
 /** As GET would show it, with the context that covers what is shown; or like any write where a reader has no room or nothing is live. */
@@ -148,7 +148,7 @@ export const putValue: Route = {
     content: { '*/*': { schema: { description: 'Any bytes.' } } },
   },
   admits: true,
-  answers: { ...SHOWN, 204: WRITTEN },
+  answers: { ...SHOWN, 204: { ...WRITTEN, headers: { ...WRITTEN.headers, 'Rotunda-Expires': EXPIRES } } },
   errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS'],
   answer: writeValue,
 }

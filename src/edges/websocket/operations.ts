@@ -379,7 +379,8 @@ function write(
 function writtenAnswer(edge: Edge, bucket: Uint8Array, key: Uint8Array, written: Written): Answer {
   const { object, fastest, context } = written
   if (object !== undefined && liveCount(object) > 0) return shown(edge, bucket, key, object, fastest, true)
-  return { status: 'written', context: edge.tokens.seal('context', bucket, key, fastest, context) }
+  const token = edge.tokens.seal('context', bucket, key, fastest, context)
+  return { status: 'written', context: token, expiresAt: expiresAt(written.expiryMs) }
 }
 
 function touch(asked: Asked): void {

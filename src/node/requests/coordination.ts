@@ -153,6 +153,8 @@ export class Coordination {
     const isPut = !tombstone && !touches
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     if (expiryMs > 0 && !this.#parts.hasExpiry()) return done(NO_EXPIRY)
+    const answer: WriteDone =
+      expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.#write(
       {
         rowKey: makeRowKey(request.bucket, request.key),
@@ -167,7 +169,7 @@ export class Coordination {
         deadlineMs: request.deadlineMs,
         forwarded: false,
       },
-      request.returnObject ? (outcome) => done(asVisible(outcome, wallMs, newest)) : done,
+      request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )
   }
 
