@@ -51,8 +51,8 @@ for (const [body, about] of [
   ['{"w":"most"}', /w is one, quorum, all or a number/],
   ['{"r":4}', /at most 3/],
   ['{"sloppy":"no"}', /sloppy is true or false/],
-  ['{"resolve":"lww"}', /only "siblings"/],
-  ['{"ttlSeconds":60}', /only null/],
+  ['{"resolve":"lww"}', /"siblings" or "newest"/],
+  ['{"ttlSeconds":0}', /from 0.001/],
   ['{"R":1}', /no property "R"/],
   ['{"__proto__":1}', /no property "__proto__"/],
 ] as const) {
