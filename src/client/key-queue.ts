@@ -210,7 +210,7 @@ export class KeyQueue {
     if ((await writing) === false) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
       this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
-    } else if (draft) drafts.push({ job, ...draft })
+    } else if (draft && this.#jobs.has(job)) drafts.push({ job, ...draft })
     // After a write, what was read is outdated: the batch must end.
     return writing ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
   }

@@ -168,6 +168,22 @@ test.serial('a call that fails in a shared write fails alone, and leaves no trac
   )
 })
 
+test.serial('no update builds on one that was aborted during its change', async (t) => {
+  const bucket = (await opened(t)).db.bucket<number>('b')
+  const aborter = new AbortController()
+  const aborting = (): number => {
+    aborter.abort()
+    return 100
+  }
+  await bucket.set('k', 0)
+  await outcomes([
+    bucket.update('k', increment),
+    bucket.update('k', aborting, aborter),
+    bucket.update('k', increment),
+  ])
+  t.is((await bucket.get('k')).value, 2)
+})
+
 test.serial('if a shared write fails, so do all updates in it', async (t) => {
   let puts = 0
   const db = await refusing(t, ({ op }) => op === 'put' && ++puts > 1 && 'FORBIDDEN')
