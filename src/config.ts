@@ -64,7 +64,7 @@ export const SETTINGS = {
     shape: 'NAME',
     help: "The node's name, unique in its cluster.",
     parse: label,
-    without: 'none, it must be given',
+    without: 'none, a node must be given one',
   },
   data: {
     flag: 'data',

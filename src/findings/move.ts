@@ -53,7 +53,7 @@ function standstill({ waitsFor }: Move): string[] {
   const lines = away.slice(0, NAMED).map(({ name, task, partitions }) => {
     const what = `${count(partitions, 'partition')} wait${partitions === 1 ? 's' : ''} for ${name}, which cannot be reached`
     // Only the doctor sees enough of the cluster to speak of a removal.
-    return `${what}${task === 'receive' ? '' : ' and has to transfer them'}: "rotunda doctor" says what to do`
+    return `${what}${task === 'receive' ? '' : ' and has to transfer them'}: start it, or ask "rotunda doctor"`
   })
   return away.length > NAMED ? [...lines, `… and for ${away.length - NAMED} more`] : lines
 }

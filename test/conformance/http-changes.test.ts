@@ -28,8 +28,8 @@ test.serial('a split takes the number of partitions, or none; a change of N take
 test.serial('a change of a member names it, and says what is to be', async (t) => {
   for (const [kind, body] of [
     ['leave', { member: 'n1' }],
-    ['remove', { member: 'n1' }],
-    ['replace', { member: 'n1', by: 'n9' }],
+    ['remove', { member: 'n1', force: true }],
+    ['replace', { member: 'n1', by: 'n9', force: false }],
     ['weight', { member: 'n1', weight: 2.5 }],
     ['zone', { member: 'n1', zone: '' }],
   ] as const) {
