@@ -67,7 +67,7 @@ for (const [body, about] of [
 }
 
 test('paths around a bucket', async (t) => {
-  t.is((await edge.get('/v1/buckets')).status, 404)
+  t.is((await edge.delete('/v1/buckets')).status, 405)
   t.is((await edge.get('/v1/buckets/')).json.error.code, 'BAD_KEY')
   t.is((await edge.get('/v1/buckets/%ff')).json.error.code, 'BAD_KEY')
   t.is((await edge.get(`/v1/buckets/${'b'.repeat(255)}`)).status, 200)

@@ -125,7 +125,7 @@ test('what does not exist is a 404, whatever the method; known paths say what th
     '/v1/kv',
     '/v1/kv64',
     '/v1/KV/b/k',
-    '/v1/buckets',
+    '/v1/buckets64/Yg',
     '/v1/buckets/b/k',
     '/v1/cluster/join',
     '/v1/cluster/',

@@ -272,8 +272,8 @@ export class Exchange implements Turn {
   beginStream(headers: HeaderList, first: string): void {
     // The node may not live to write the line of its end.
     this.audited?.ended(this.request, this.target, 'begun')
-    // Without this header nginx holds the pieces back.
-    this.response.writeHead(200, [...headers, 'X-Accel-Buffering', 'no'])
+    // Without X-Accel-Buffering nginx holds the pieces back.
+    this.response.writeHead(200, [...headers, 'Rotunda-Api', '1', 'X-Accel-Buffering', 'no'])
     this.response.write(first)
   }
 
