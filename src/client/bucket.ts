@@ -249,15 +249,14 @@ export class Bucket<Value> {
     let value!: Value
     const context = await this.#admitted(key, deadline, () => {
       const group = `update ${r} ${w}`
-      const queue = this.#queueOf(key)
-      return queue.add(group, deadline, {
+      return this.#queueOf(key).add(group, deadline, {
         read: () => this.#read(key, r, deadline),
-        change: async (reply, before) => {
+        change: async (reply, before, queue) => {
           const read = this.#one(
             key,
             await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
           )
-          value = await deadline.holds(queue.runChange(() => change(read.value)))
+          value = await deadline.holds(queue.runChange(() => change(read.value), deadline.timeoutMs))
           const bytes = await this.#encoded(key, value, deadline)
           return {
             value: bytes,

@@ -28,7 +28,7 @@ export type Overwrite = () => Promise<string | undefined>
 export interface Update {
   read(): Promise<Reply>
   /** Builds on `before` if there is one, else on what was read. */
-  change(read: Reply, before: Draft | undefined): Promise<Draft>
+  change(read: Reply, before: Draft | undefined, queue: KeyQueue): Promise<Draft>
   write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
 }
 
@@ -79,8 +79,11 @@ export class KeyQueue {
   #context: string | undefined
   /** Is told of each abort while a shared update is written. */
   #aborted: (() => void) | undefined
-  /** True while the function of an update runs, up to its first await. */
+  /** True while the function of an update runs, up to its first await, and again once it is stuck: calls then pass the queue by. */
   isChanging = false
+  /** The jobs that were added while the function of an update has been pending: it may be waiting for them. */
+  #duringChange: Job[] | undefined
+  #endChange: (() => void) | undefined
 
   constructor(platform: Platform, whenEmpty: () => void) {
     this.#platform = platform
@@ -103,17 +106,39 @@ export class KeyQueue {
         this.#aborted?.()
       })
       this.#jobs.add(job)
+      this.#duringChange?.push(job)
       if (!this.#isRunning) void this.#run()
       else job.timer = this.#platform.later(Math.max(0, Math.ceil(deadline.leftMs)), () => this.#expire(job))
     })
   }
 
   /** Calls the program's function of an update. */
-  runChange<Result>(change: () => Result): Result {
+  runChange<Result>(change: () => Result, timeoutMs: number): Result {
     this.isChanging = true
     try {
-      return change()
+      const result = change()
+      if (result instanceof Promise) this.#preventDeadlock(timeoutMs / 2)
+      return result
     } finally {
+      this.isChanging = false
+    }
+  }
+
+  /** A function that awaits a write of its own key would wait for itself. After `ms` such writes go ahead, as concurrent ones. */
+  #preventDeadlock(ms: number): void {
+    const jobs: Job[] = []
+    this.#duringChange = jobs
+    const timer = this.#platform.later(ms, () => {
+      this.isChanging = true
+      const beside = new KeyQueue(this.#platform, () => {})
+      for (const job of jobs.filter((one) => this.#jobs.has(one))) {
+        this.#remove(job)
+        beside.add(job.group, job.deadline, job.work).then(job.resolve, job.reject)
+      }
+    })
+    this.#endChange = () => {
+      timer.cancel()
+      this.#duringChange = this.#endChange = undefined
       this.isChanging = false
     }
   }
@@ -205,7 +230,8 @@ export class KeyQueue {
       writing = this.#write(drafts.splice(0), true)
     }
     const timer = drafts.length > 0 ? this.#platform.later(waitMs, writeEarlier) : undefined
-    const draft = await job.work.change(read, drafts.at(-1)).catch((error) => this.#reject(job, error))
+    const draft = await job.work.change(read, drafts.at(-1), this).catch((error) => this.#reject(job, error))
+    this.#endChange?.()
     timer?.cancel()
     if ((await writing) === false) {
       const message = 'this update built on an earlier one that failed; nothing was sent'

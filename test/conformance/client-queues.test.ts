@@ -301,3 +301,16 @@ test.serial('waiting calls are bounded in bytes, and give them back', async (t) 
     )
   }
 })
+
+test('the function of an update may write its own key after an await, too', async (t) => {
+  const node = await startNode({ name: 'nested', listen: '127.0.0.1:0' })
+  t.teardown(() => node.stop())
+  const lists = node.bucket<string[]>('lists', { merge: union })
+  await lists.update('k', async () => {
+    await lists.get('k')
+    await lists.update('k', () => ['inner'])
+    await lists.update('k', (list = []) => [...list, 'again'])
+    return ['outer']
+  })
+  t.deepEqual((await lists.get('k')).value?.toSorted(), ['again', 'inner', 'outer'])
+})
