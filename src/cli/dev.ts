@@ -138,7 +138,7 @@ function announce(plans: readonly NodePlan[], root: string, temporary: boolean):
 
 function celebrate(plans: readonly NodePlan[], supervisor: Supervisor): void {
   for (const plan of plans) say(`  ${plan.name}  ${plan.url}  pid ${supervisor.pid(plan)}`)
-  say(`The nodes also use ports ${plans.map(({ peerPort }) => peerPort).join(', ')} to talk to each other.`)
+  say(`Peer ports, for traffic between nodes: ${plans.map(({ peerPort }) => peerPort).join(', ')}`)
   const tookSeconds = (performance.now() / 1000).toFixed(1)
   say(`Ready to serve after ${tookSeconds} s. Ctrl-C stops it. Try:`)
   const [first, last] = [plans[0]!, plans.at(-1)!]

@@ -96,7 +96,7 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   await untilReady(first)
   for (const url of first.urls) t.true(first.output().includes(url))
   const { peerPorts } = JSON.parse(readFileSync(join(data, 'dev.json'), 'utf8'))
-  t.true(first.output().includes(`also use ports ${peerPorts.join(', ')} `))
+  t.true(first.output().includes(`between nodes: ${peerPorts.join(', ')}\n`))
   t.is((await http('PUT', kv(first.urls[0]!, 'demo', 'greeting'), { body: 'hello' })).status, 204)
   t.is((await http('GET', kv(first.urls[2]!, 'demo', 'greeting'))).body.toString(), 'hello')
   const pids = first.pids()
