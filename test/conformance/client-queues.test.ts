@@ -303,7 +303,7 @@ test.serial('waiting calls are bounded in bytes, and give them back', async (t) 
 })
 
 test('the function of an update may write its own key after an await, too', async (t) => {
-  const node = await startNode({ engine: 'memory' })
+  const node = await startNode({ name: 'nested', engine: 'memory', listen: '127.0.0.1:0' })
   t.teardown(() => node.stop())
   const lists = node.bucket<string[]>('lists', { merge: union })
   await lists.update('k', async () => {
