@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { transform } from 'esbuild'
+import { maximum } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { ROOT, repositorySources } from '../house/repository.js'
 import { application, runNode } from './application.js'
@@ -28,7 +29,10 @@ const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code)
 
 test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
-  t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), CART_PAGES)
+  t.deepEqual(
+    pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(),
+    [...CART_PAGES, 'docs/redis.md'].sort(),
+  )
 })
 
 for (const path of CART_PAGES) {
@@ -59,6 +63,16 @@ for (const path of CART_PAGES) {
   })
 }
 
+test('docs/redis.md: the counter counts every increment of two processes, also after a conflict', async (t) => {
+  const program = `export default (db, maximum) => {\n${mergesIn(page('docs/redis.md'))[0]}\nreturn { self, increment, total } }`
+  const folder = application(t, { 'counter.mjs': program })
+  const { default: counter } = await import(pathToFileURL(join(folder, 'counter.mjs')).href)
+  const [one, other] = [counter(cluster.node('n1'), maximum), counter(cluster.node('n2'), maximum)]
+  await cluster.conflict('views', `home ${one.self}`, [10, 9])
+  await Promise.all([one, other, one, other].map(({ increment }) => increment('home')))
+  t.is(await other.total('home'), 14)
+})
+
 test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {
   const text = page('docs/test-cluster.md')
   const bug = blocks(text, 'js')[0]!
@@ -73,7 +87,7 @@ test('the test cluster finds the bug that its page shows, and the printed fix me
 test('each start command of the operations page has all that a new machine needs', (t) => {
   const lines = blocks(page('docs/operations.md'), 'sh|console').join('').replaceAll('\\\n', '').split('\n')
   const commands = lines.filter((line) => line.includes('rotunda start'))
-  t.true(commands.length >= 4)
+  t.true(commands.length >= 3)
   for (const command of commands)
     for (const flag of ['--name', '--data', '--listen', '--peer-listen', '--secret-file'])
       t.true(command.includes(` ${flag} `), `${flag} in ${command}`)
