@@ -6,8 +6,7 @@
  */
 import { parseArgs } from 'node:util'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
-import { duty } from '../../src/protocol/membership/move-lists.js'
-import { withHanding } from '../../src/protocol/membership/moves.js'
+import { duty, withHanding } from '../../src/protocol/membership/moves.js'
 import {
   type Act,
   type Change,

@@ -3,8 +3,7 @@
  * takes, and no requests.
  */
 import { Keeper } from '../../src/node/membership/keeper.js'
-import { Peers } from '../../src/node/membership/peers.js'
-import { Watch } from '../../src/node/membership/watch.js'
+import { Peers, Watch } from '../../src/node/membership/peers.js'
 import type { Replica } from '../../src/node/replica/replica.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
 import { Services } from '../../src/node/services.js'

@@ -57,7 +57,7 @@ const RACE_AT_MOST_MS = 500
 const LONGEST_OPENING_MS = 5_000
 /**
  * A node that leaves a probe unanswered for this share of a call's time, and no longer than that, is given up, and with it whatever waits for it. No sooner, where there is time: one that stood
- * still for a second knows it, and drops the writes that waited for it (src/node/membership/watch.ts). Carried out later, they would replace what was written since.
+ * still for a second knows it, and drops the writes that waited for it (src/node/membership/peers.ts). Carried out later, they would replace what was written since.
  */
 const SILENT_SHARE = 0.4
 const SILENT_AT_MOST_MS = 1_100

@@ -29,8 +29,7 @@ import type {
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import { type Condition, conditionOf } from './condition.js'
 import { measurements } from './measuring.js'
-import { Elsewhere, whatToDo } from './membership/elsewhere.js'
-import { Joiner } from './membership/joiner.js'
+import { Elsewhere, Joiner, whatToDo } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeApart, RECORDS } from './records.js'
@@ -49,8 +48,7 @@ import type {
 } from './requests.js'
 import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
-import type { OpenReport } from './storage/index.js'
-import { StorageGuard } from './storage/index.js'
+import { type OpenReport, StorageGuard } from './storage/index.js'
 import { clusterView, NO_CLUSTER, reasonsNotReady, ringView, warningsOf, whereabouts } from './views.js'
 
 /** How long `stop` lets requests in flight finish. */

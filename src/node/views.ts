@@ -2,7 +2,6 @@
 
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
-import { machinesIn } from '../protocol/membership/cores.js'
 import type { Membership } from '../protocol/membership/membership.js'
 import { digestText } from '../protocol/membership/ring.js'
 import {
@@ -13,6 +12,7 @@ import {
   successorOf,
   weightAndZone,
 } from '../protocol/membership/state.js'
+import { machinesIn } from '../protocol/membership/table.js'
 import { speaksOf } from '../protocol/membership/versions.js'
 import { runOf } from '../protocol/reaping/history.js'
 import { WireError } from '../wire/bytes.js'

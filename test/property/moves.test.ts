@@ -1,7 +1,6 @@
 /** Partitions on their way to other owners: no history of changes, gossip and requests loses a write or makes a read go back; and states merge alike in any order. */
 import test from 'ava'
-import { duty, listsOf } from '../../src/protocol/membership/move-lists.js'
-import { type Moves, mergeMoves, withHanding } from '../../src/protocol/membership/moves.js'
+import { duty, listsOf, type Moves, mergeMoves, withHanding } from '../../src/protocol/membership/moves.js'
 import { decodeMoves, encodeMoves } from '../../src/protocol/membership/moves-codec.js'
 import { Ring } from '../../src/protocol/membership/ring.js'
 import {

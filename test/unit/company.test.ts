@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { Company } from '../../src/node/membership/company.js'
+import { Company } from '../../src/node/membership/keeper.js'
 import type { Clock } from '../../src/ports/clock.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 

@@ -2,7 +2,16 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
-import { decodeNews, encodeNews, learnt, newsFor, rumour } from '../../src/protocol/membership/news.js'
+import {
+  decodeNews,
+  decodeSummary,
+  encodeNews,
+  encodeSummary,
+  learnt,
+  newsFor,
+  rumour,
+  sumsOf,
+} from '../../src/protocol/membership/news.js'
 import {
   type ClusterState,
   clusterAct,
@@ -14,7 +23,6 @@ import {
   withFacts,
 } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
-import { decodeSummary, encodeSummary, sumsOf } from '../../src/protocol/membership/sums.js'
 import { WireError } from '../../src/wire/bytes.js'
 import type { Message } from '../../src/wire/messages.js'
 

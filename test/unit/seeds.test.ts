@@ -1,7 +1,6 @@
 /** When a member dials the addresses that it was started with, and whom a rumour is told. */
 import test from 'ava'
-import { Seeds } from '../../src/node/membership/seeds.js'
-import { someOf } from '../../src/node/membership/some-of.js'
+import { Seeds, someOf } from '../../src/node/membership/keeper.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import { Prng } from '../sim/prng.js'
 

@@ -2,11 +2,10 @@
  * Properties of buckets: what requests for their keys take where they do not say themselves. A setting is answered once it is on this
  * node's disk; the other members hear of it at once, and those that are away when they are back.
  */
-import { splitRowKey } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
-import type { Membership } from '../../protocol/membership/membership.js'
+import { bucketText, type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { BucketRequest, BucketSet, BucketView } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
@@ -43,7 +42,7 @@ export class BucketSettings implements Service {
     const { state, ring } = this.#membership
     const { buckets } = state
     const { copies } = ring.table
-    const name = nameOf(bucket)
+    const name = bucketText(bucket)
     if (exceeds(properties?.r, copies) || exceeds(properties?.w, copies)) return done(tooMany(copies))
     const known = buckets.some((register) => register.bucket === name)
     if (properties === undefined && !known) return done({ status: 'ok' })
@@ -76,26 +75,6 @@ export class BucketSettings implements Service {
   #isInForce({ bucket, stamp }: Waiting): boolean {
     return this.#membership.state.buckets.some((one) => one.bucket === bucket && one.stamp >= stamp)
   }
-}
-
-/** What is set for a bucket, if anything is. */
-export function propertiesOf(membership: Membership, bucket: Uint8Array): BucketProperties | undefined {
-  const { buckets } = membership
-  return buckets.size === 0 ? undefined : buckets.get(nameOf(bucket))
-}
-
-/** True if the bucket of this row has `resolve: newest`. */
-export function resolvesNewest(membership: Membership, rowKey: Uint8Array): boolean {
-  return membership.buckets.size > 0 && propertiesOf(membership, splitRowKey(rowKey).bucket)?.newest === true
-}
-
-/** A number above the copies in force means all of them: there may be fewer members than the N that it was set under. */
-export function withinReach(choice: QuorumChoice | undefined, n: number): QuorumChoice | undefined {
-  return typeof choice === 'number' ? Math.min(choice, n) : choice
-}
-
-function nameOf({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1')
 }
 
 function exceeds(choice: QuorumChoice | undefined, n: number): boolean {

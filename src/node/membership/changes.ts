@@ -8,29 +8,38 @@
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
  */
 
+import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import { machineOf } from '../../protocol/membership/cores.js'
+import { isPartitionCount } from '../../protocol/membership/change-codec.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { noMajorityText, RemovalVote, turnoutOf } from '../../protocol/membership/removal-vote.js'
-import { awaited, placeInVain, vacant, withReplacement } from '../../protocol/membership/replacement.js'
+import {
+  awaited,
+  membersMeant,
+  placeInVain,
+  severalNamed,
+  vacant,
+  withReplacement,
+} from '../../protocol/membership/replacement.js'
 import {
   type Act,
   type ClusterState,
   clusterAct,
   departed,
   factsOf,
+  type MemberFacts,
   nextChange,
   presentMembers,
   successorOf,
   weightAndZone,
   withChange,
 } from '../../protocol/membership/state.js'
+import { machineOf, type Table } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
 import type { Failure } from '../requests.js'
-import { amountOf, amountRefusal } from './cluster-acts.js'
-import { concerned } from './concerned.js'
+import type { Peers } from './peers.js'
 
 /** Acts that wait for the disk at a time. */
 const WAITING = 64
@@ -278,4 +287,60 @@ function refused(message: string): Failure {
 
 function later(message: string): Failure {
   return { status: 'error', code: 'NOT_READY', message }
+}
+
+/** Which member an operator means, where a change of one is asked for. */
+
+/** Of several with one name those that are gone can be removed or replaced, and whatever else is asked for concerns those that are there. */
+export function concerned(
+  { kind, member: named }: { readonly kind: string; readonly member: string },
+  { state, self }: Membership,
+  peers: Pick<Peers, 'isConnected'>,
+): MemberFacts | Failure {
+  const isOfGone = kind === 'remove' || kind === 'replace'
+  const isLikely = (id: string) => (id === self || peers.isConnected(id)) !== isOfGone
+  const [member, ...others] = membersMeant(state, named, isLikely)
+  if (member === undefined)
+    return { status: 'error', code: 'NOT_FOUND', message: `No present member is named ${named}.` }
+  const machine = machineOf(state, member.id)
+  if (machine !== member.id) {
+    const name = factsOf(state, machine)?.name ?? machine
+    const message = `${named} is a process of ${name}, which is a member as a whole: name ${name}.`
+    return { status: 'error', code: 'BAD_PARAM', message }
+  }
+  if (others.length === 0) return member
+  return { status: 'error', code: 'BAD_PARAM', message: severalNamed(named, [member, ...others]) }
+}
+
+/** Acts that concern the whole cluster: it gets more partitions, or another N. What is to be recorded, or why nothing is. */
+
+/** What is wanted in numbers: so many partitions, or copies. */
+export function amountOf(
+  wanted: { readonly partitions?: number | undefined; readonly copies?: number },
+  { partitions }: Table,
+): number {
+  return wanted.copies ?? wanted.partitions ?? 2 * partitions
+}
+
+/** Why this cannot be recorded, whatever else is going on. */
+export function amountRefusal(kind: 'split' | 'copies', amount: number, table: Table): Failure | undefined {
+  if (kind === 'split') return splitRefusal(amount, table.partitions)
+  if (!Number.isInteger(amount) || amount < 1 || amount > limits.replicas)
+    return refusedAmount(`N is a number from 1 to ${limits.replicas}, not ${amount}`)
+  return amount === table.copies ? refusedAmount(`N is ${amount} already`) : undefined
+}
+
+function splitRefusal(partitions: number, now: number): Failure | undefined {
+  if (now === limits.partitions) return refusedAmount(`There are ${now} partitions, and never more`)
+  if (!isPartitionCount(partitions))
+    return refusedAmount(
+      `The number of partitions is a power of two up to ${limits.partitions}, not ${partitions}`,
+    )
+  return partitions > now
+    ? undefined
+    : refusedAmount(`There are ${now} partitions already, and never fewer than there were`)
+}
+
+function refusedAmount(message: string): Failure {
+  return { status: 'error', code: 'BAD_PARAM', message: `${message}; nothing was changed.` }
 }

@@ -2,14 +2,18 @@
  * A node that has no cluster yet asks its way in: it connects to the addresses it was given and asks one of the nodes there, again and
  * again until it is accepted or refused for good. Where there is no cluster and it stands on the list itself, it agrees with the others on who begins one.
  */
+
+import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { Birth, type BirthEffect } from '../../protocol/membership/birth.js'
+import { Birth, type BirthEffect, isStray } from '../../protocol/membership/birth.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
 import { decodeBatch } from '../../wire/decode.js'
 import { encodeMessage } from '../../wire/encode.js'
 import type { JoinAnswer, JoinRequest, Message } from '../../wire/messages.js'
+import type { RunningNode } from '../running.js'
 
 /** Shared out at random between this and twice as much, so that two that wait do not meet again and again. */
 const ASK_EVERY_MS = 100
@@ -208,4 +212,45 @@ export class Joiner {
   #rest(nowMs: number): void {
     this.#againMs = nowMs + ASK_EVERY_MS + this.#parts.random.below(ASK_EVERY_MS)
   }
+}
+
+/**
+ * Whether another cluster knows this node as its member. Its members dial the address that they know, find this node there under another identity, and say whom they seek.
+ * Either this node's own cluster is a mistake then, or people have to decide between the two.
+ */
+
+export class Elsewhere {
+  readonly #clock: Clock
+  readonly #log: Log
+  #warning = ''
+  #heardMs = Number.NEGATIVE_INFINITY
+
+  constructor({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
+    this.#clock = clock
+    this.#log = log
+  }
+
+  /** Why this node's cluster must be given up, in words; undefined: it goes on. */
+  mistakeBy({ name, peerAddress }: Hello, { membership, peers }: RunningNode): string | undefined {
+    const { state, self } = membership
+    const hearsOthers = peers.ids.length > 0
+    const known = `${name} (${peerAddress}) knows this node as a member of its cluster`
+    if (isStray({ state, self, hearsOthers, wallMs: this.#clock.wallMs() }))
+      return `${known}, but this node has begun or joined another one on an empty disk`
+    const isNew = this.warning === undefined
+    this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`
+    this.#heardMs = this.#clock.monotonicMs()
+    if (isNew) this.#log.error('known-elsewhere', { reason: this.#warning })
+    return undefined
+  }
+
+  /** Of the last minutes. */
+  get warning(): string | undefined {
+    return this.#clock.monotonicMs() - this.#heardMs < limits.refusedNodeMs ? this.#warning : undefined
+  }
+}
+
+/** Of a node that has taken keys in the cluster that it gives up: what they are worth only people know. */
+export function whatToDo(mistake: string, through: string): string {
+  return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

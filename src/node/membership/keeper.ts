@@ -1,6 +1,6 @@
 /** Performs what membership asks for: writes its state before it is adopted, tells peers, keeps the connections that it calls for. */
 
-import { isCoreName, machineName } from '../../core-names.js'
+import { coreName, isCoreName, machineName } from '../../core-names.js'
 import { limits } from '../../limits.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
@@ -10,26 +10,46 @@ import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
-import { farewell } from '../../protocol/membership/replacement.js'
-import type { SponsorView } from '../../protocol/membership/sponsor.js'
-import { Sponsor } from '../../protocol/membership/sponsor.js'
-import type { MemberFacts } from '../../protocol/membership/state.js'
-import { type ClusterState, presentMembers, removed } from '../../protocol/membership/state.js'
+import { awaited, farewell } from '../../protocol/membership/replacement.js'
+import { Sponsor, type SponsorView } from '../../protocol/membership/sponsor.js'
+import {
+  type ClusterState,
+  departed,
+  type MemberFacts,
+  nextChange,
+  presentMembers,
+  removed,
+  withChange,
+  withFacts,
+} from '../../protocol/membership/state.js'
+import { machineOf } from '../../protocol/membership/table.js'
+import {
+  asFacts,
+  isOddOneOut,
+  readableByAll,
+  speaksOf,
+  type VersionsInUse,
+  versionsInUse,
+} from '../../protocol/membership/versions.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
-import { FIRST, SPEAKS, type Speaks, WIRE_OF_NEWS } from '../../wire/versions.js'
+import {
+  FIRST,
+  highestCommon,
+  SPEAKS,
+  type Speaks,
+  WIRE_OF_CORE_ADDRESSES,
+  WIRE_OF_EXPIRY,
+  WIRE_OF_NEWS,
+} from '../../wire/versions.js'
 import type { RefusedNode } from '../cluster-view.js'
 import type { StartFailure } from '../options.js'
-import { RECORDS } from '../records.js'
+import { encodeIdentity, RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { Outbox } from '../requests/outbox.js'
 import type { Away, Service, Takes } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { MembershipChanges } from './changes.js'
-import { OwnCores } from './own-cores.js'
 import type { Peers } from './peers.js'
-import { Seeds } from './seeds.js'
-import { someOf } from './some-of.js'
-import { Versions } from './versions.js'
 
 const PERSIST_AGAIN_MS = 500
 /** Between the last word of a node that leaves and its end, if somebody has heard it; else it waits as long again. */
@@ -350,3 +370,301 @@ function spoken(hello: Hello | undefined): Speaks {
 }
 
 const LEFT = 'This node has left the cluster: all that it held is with other members.'
+
+/** At most `count` of them, any as likely as any other; all of them, in their order and without chance, where they are no more. */
+export function someOf<T>(all: readonly T[], count: number, random: Pick<Random, 'below'>): readonly T[] {
+  if (all.length <= count) return all
+  const left = [...all]
+  return Array.from({ length: count }, (_, at) => {
+    const chosen = at + random.below(left.length - at)
+    const one = left[chosen]!
+    left[chosen] = left[at]!
+    left[at] = one
+    return one
+  })
+}
+
+/** Members that are waited for before the first write: as many as the operator wants, and for a while those with whom the cluster began. */
+
+export class Company {
+  readonly #clock: Clock
+  readonly #membership: Membership
+  readonly #wanted: number
+  readonly #begunWith: number
+  readonly #untilMs: number
+
+  /** `begunWith`: so many nodes began the cluster together just now; 1: it is older, or began with this one alone. */
+  constructor(clock: Clock, membership: Membership, wanted = 1, begunWith = 1) {
+    this.#clock = clock
+    this.#membership = membership
+    this.#wanted = wanted
+    this.#begunWith = begunWith
+    this.#untilMs = clock.monotonicMs() + limits.companyMs
+  }
+
+  get awaitedMembers(): number {
+    const isOver = this.#begunWith === 1 || this.#clock.monotonicMs() >= this.#untilMs
+    return isOver ? this.#wanted : Math.max(this.#wanted, this.#begunWith)
+  }
+
+  get isTooSmall(): boolean {
+    return this.#membership.ring.machines < this.awaitedMembers
+  }
+}
+
+/**
+ * The addresses that a member was started with (`--join`), for when it misses somebody: parts of a cluster that were cut off from each other while their
+ * addresses changed know no address any more at which the others are (paper 4.8.2). Over any member that answers at one of these, both sides hear of all the others.
+ * What answers there and is of another cluster is refused by the handshake.
+ */
+
+export interface SeedsParts {
+  readonly network: Pick<Network, 'dial' | 'undial'>
+  readonly membership: Membership
+  readonly peers: { isConnected(id: string): boolean }
+  readonly addresses: readonly string[]
+  /** Dialled when a member was missing for so long; 0 = never. */
+  readonly afterMs: number | undefined
+}
+
+export class Seeds {
+  readonly #parts: SeedsParts
+  readonly #afterMs: number
+  readonly #dialled = new Set<string>()
+  /** Since when somebody is missing; undefined: nobody is. */
+  #missingSinceMs: number | undefined
+
+  constructor(parts: SeedsParts) {
+    this.#parts = parts
+    this.#afterMs = parts.afterMs ?? limits.seedsAfterMs
+  }
+
+  tick(nowMs: number): void {
+    const { membership, peers, addresses } = this.#parts
+    if (addresses.length === 0 || this.#afterMs === 0) return
+    const { state, self, own } = membership
+    const others = presentMembers(state).filter(({ id }) => id !== self)
+    if (others.every(({ id }) => peers.isConnected(id))) return this.#rest()
+    this.#missingSinceMs ??= nowMs
+    if (nowMs - this.#missingSinceMs < this.#afterMs) return
+    for (const address of addresses) if (address !== own.peerAddress) this.#dial(address)
+  }
+
+  #dial(address: string): void {
+    if (this.#dialled.has(address)) return
+    this.#dialled.add(address)
+    this.#parts.network.dial(address)
+  }
+
+  #rest(): void {
+    this.#missingSinceMs = undefined
+    for (const address of this.#dialled) this.#parts.network.undial(address)
+    this.#dialled.clear()
+  }
+}
+
+/** Sees to it that this member is made of as many processes as it was told to be: records that, and keeps a place for each further one, which joins under its name. */
+
+export interface OwnCoresParts {
+  /** Undefined: it leaves the member as it is. */
+  readonly wanted: number | undefined
+  /** Hears the names of all further processes that the cluster knows, as soon as they are others. */
+  told(names: readonly string[]): void
+  readonly membership: Membership
+  readonly clock: Pick<Clock, 'wallMs'>
+  readonly log: Pick<Log, 'info' | 'warn'>
+  wireInUse(): number
+  newId(): string
+  offer(state: ClusterState): void
+}
+
+export class OwnCores {
+  readonly #parts: OwnCoresParts
+  #hasWarned = false
+  #lookedAt: ClusterState | undefined
+  #names: readonly string[] = []
+
+  constructor(parts: OwnCoresParts) {
+    this.#parts = parts
+  }
+
+  /** Call often. */
+  look(): void {
+    this.#tell()
+    const { wanted, membership, wireInUse } = this.#parts
+    if (wanted === undefined || !membership.confirmed || membership.isAdopting) return
+    const { self, state, ring } = membership
+    const { machines, cores } = ring.table
+    if (!machines.includes(self) || departed(state).has(self)) return
+    const further = cores.of(self).slice(1)
+    if (further.length + 1 === wanted) return
+    if (wireInUse() >= WIRE_OF_CORE_ADDRESSES) this.#record(further, wanted)
+    else this.#warn()
+  }
+
+  /** Those that still have to hand something over are among them. */
+  #tell(): void {
+    const { membership, told } = this.#parts
+    const { state, self } = membership
+    if (state === this.#lookedAt) return
+    this.#lookedAt = state
+    const cores = presentMembers(state).filter(({ id }) => id !== self && machineOf(state, id) === self)
+    const names = [...new Set(cores.map(({ name }) => name))].sort()
+    if (names.join() === this.#names.join()) return
+    this.#names = names
+    told(names)
+  }
+
+  #record(before: readonly string[], wanted: number): void {
+    const { membership, clock, log, newId, offer } = this.#parts
+    const { self, state, own } = membership
+    const kept = before.slice(0, wanted - 1)
+    const added: MemberFacts[] = []
+    while (kept.length + added.length < wanted - 1)
+      added.push(awaited(newId(), coreName(own.name, kept.length + added.length + 2)))
+    const cores = [...kept, ...added.map(({ id }) => id)]
+    log.info('cores-changed', { before: before.length + 1, now: wanted })
+    const act = { kind: 'cores', member: self, weight: 1, zone: '', cores } as const
+    const changed = withChange(state, nextChange(state, self, act, clock.wallMs()))
+    offer(added.reduce(withFacts, changed))
+  }
+
+  #warn(): void {
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    const reason = 'a member runs a version that knows nothing of cores; upgrade it, and this one uses more'
+    this.#parts.log.warn('cores-wait', { reason })
+  }
+}
+
+/** The versions in use at this node, and the nodes that it does not talk to because theirs are others, or because they are of another cluster. */
+
+export interface VersionsParts {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly log: Log
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly peers: Peers
+  readonly speaks: Speaks
+  /** Tells the others what this node speaks from now on. */
+  describe(speaks: Speaks): void
+  fatal(failure: StartFailure): void
+}
+
+interface Refused extends RefusedNode {
+  readonly atMs: number
+}
+
+export class Versions {
+  readonly #parts: VersionsParts
+  #inUse: VersionsInUse
+  /** A storage version that all members could read and that this directory has not recorded yet. */
+  #next = 0
+  #writing = false
+  #wasHeard = false
+  /** By node id, the latest last. */
+  readonly #refused = new Map<string, Refused>()
+
+  constructor(parts: VersionsParts) {
+    this.#parts = parts
+    this.#inUse = versionsInUse(parts.membership.state, this.#own)
+  }
+
+  get inUse(): VersionsInUse {
+    return this.#inUse
+  }
+
+  /** True if all members hide and remove expired values. */
+  get hasExpiry(): boolean {
+    return this.#inUse.wire >= WIRE_OF_EXPIRY
+  }
+
+  get #own(): Speaks {
+    return speaksOf(this.#parts.membership.own)
+  }
+
+  /** The wire version to use towards this peer: the one in use, or a lower one if its build has become an earlier one since it was last heard. */
+  wireTowards(peer: string): number {
+    return Math.min(this.#inUse.wire, this.wireWith(peer))
+  }
+
+  /** The highest wire version that this peer and this node speak: for what concerns nobody else. */
+  wireWith(peer: string): number {
+    const hello = this.#parts.peers.helloOf(peer)
+    if (hello === undefined) return this.#own.wire.min
+    const theirs = { min: hello.wireMin, max: hello.wireMax }
+    return highestCommon(this.#own.wire, theirs) ?? this.#own.wire.min
+  }
+
+  /** Call when another membership state is in force. */
+  adopted(): void {
+    const { membership, log } = this.#parts
+    const before = this.#inUse
+    const now = versionsInUse(membership.state, this.#own, before)
+    this.#next = readableByAll(membership.state, this.#own)
+    if (now.wire === before.wire && now.storage === before.storage) return
+    this.#inUse = now
+    log.info('versions-in-use', { wire: now.wire, storage: now.storage })
+  }
+
+  peerUp(hello: Hello): void {
+    if (hello.clusterId !== '') this.#wasHeard = true
+    this.#refused.delete(hello.nodeId)
+  }
+
+  /** Call often: records the storage version that is to come, when every other member is there and can read it. */
+  look(): void {
+    const { membership, peers, guard } = this.#parts
+    const version = this.#next
+    if (version <= this.#own.storage.min || this.#writing || !membership.confirmed) return
+    const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
+    if (!others.every(({ id }) => (peers.helloOf(id)?.storageMax ?? 0) >= version)) return
+    this.#writing = true
+    const { own, self } = membership
+    const identity = { nodeId: self, name: own.name, bootBase: own.boot - guard.boot, storage: version }
+    guard.write([{ type: 'system', name: RECORDS.identity, value: encodeIdentity(identity) }], (fault) => {
+      this.#writing = false
+      if (fault === undefined) this.#recorded(version)
+    })
+  }
+
+  #recorded(version: number): void {
+    const { log, speaks, describe } = this.#parts
+    log.info('storage-version-recorded', { storage: version })
+    const told = asFacts(speaks, version).speaks
+    if (told !== undefined) describe(told)
+  }
+
+  /** A node that knows the secret and this one do not talk to each other. */
+  refused(hello: Hello, why: RefusedNode['why'], reason: string): void {
+    const { nodeId: id, name, peerAddress, build } = hello
+    this.#refused.delete(id)
+    this.#refused.set(id, {
+      id,
+      name,
+      peerAddress,
+      build,
+      why,
+      reason,
+      atMs: this.#parts.clock.monotonicMs(),
+    })
+    const [oldest] = this.#refused.keys()
+    if (this.#refused.size > limits.refusedNodes && oldest !== undefined) this.#refused.delete(oldest)
+    if (why === 'no-common-version') this.#endIfOdd(reason)
+  }
+
+  /** Those of the last minutes. */
+  get refusedNodes(): readonly RefusedNode[] {
+    const sinceMs = this.#parts.clock.monotonicMs() - limits.refusedNodeMs
+    return [...this.#refused.values()].filter(({ atMs }) => atMs >= sinceMs)
+  }
+
+  #endIfOdd(reason: string): void {
+    const { membership, fatal } = this.#parts
+    const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
+    const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
+    if (!isOddOneOut(others.length, refusing.length, this.#wasHeard)) return
+    const message = `Most members of the cluster and this node have no version in common. ${reason}. Its data directory is untouched: start it with a build that they can talk to.`
+    fatal({ kind: 'fault', message })
+  }
+}

@@ -14,20 +14,19 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import type { LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
-import type { Membership } from '../../protocol/membership/membership.js'
+import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
-import type {
-  Digest64,
-  HintedWrite,
-  ListKeys,
-  Message,
-  RangeRead,
-  ReplicaRead,
-  ReplicaRow,
-  ReplicaWrite,
+import {
+  type Digest64,
+  type HintedWrite,
+  type ListKeys,
+  type Message,
+  type RangeRead,
+  type ReplicaRead,
+  type ReplicaRow,
+  ReplicaStatus,
+  type ReplicaWrite,
 } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
-import { propertiesOf } from '../membership/bucket-settings.js'
 import type { Outflow } from '../rebalance/outflow.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'

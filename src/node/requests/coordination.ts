@@ -8,20 +8,27 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import { DeleteMachine } from '../../protocol/coordinator/delete.js'
-import type { ReplicaAnswer } from '../../protocol/coordinator/explain.js'
-import { ExplainMachine } from '../../protocol/coordinator/explain.js'
-import type { ForwardBody, Unreached } from '../../protocol/coordinator/forward.js'
-import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
+import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
+import {
+  type ForwardBody,
+  ForwardMachine,
+  remoteFailure,
+  type Unreached,
+} from '../../protocol/coordinator/forward.js'
 import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace, ReplaceMachine } from '../../protocol/coordinator/replace.js'
 import { TouchMachine } from '../../protocol/coordinator/touch.js'
 import { WriteMachine, type WriteRequest as WriteMachineRequest } from '../../protocol/coordinator/write.js'
 import type { DurableBy, LocalFault, Machine, Placement, WriteFields } from '../../protocol/effects.js'
-import type { Membership } from '../../protocol/membership/membership.js'
+import {
+  type Membership,
+  propertiesOf,
+  resolvesNewest,
+  withinReach,
+} from '../../protocol/membership/membership.js'
 import type { ForwardRead, ForwardWrite, ForwardWriteDone, Message } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY, WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
-import { propertiesOf, resolvesNewest, withinReach } from '../membership/bucket-settings.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } from '../requests.js'
 import type { Durability } from '../storage/index.js'

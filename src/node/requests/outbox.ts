@@ -11,7 +11,7 @@ import type { Channel, Network, SendResult } from '../../ports/network.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage } from '../../wire/encode.js'
 import type { Message } from '../../wire/messages.js'
-import { PING } from '../membership/watch.js'
+import { PING } from '../membership/peers.js'
 import { valueBytesOf, withoutValues } from './message-values.js'
 import { type Make, WaitingLine } from './waiting-line.js'
 

@@ -4,7 +4,7 @@
  * on its way to others, and where all others seem to have just come back: then it is this node that has. One read in sixteen asks all owners, and so repairs what is read often; the rest is for anti-entropy.
  */
 import type { Placement } from '../../protocol/effects.js'
-import { UsualTime } from '../../protocol/liveness/usual-time.js'
+import { UsualTime } from '../../protocol/liveness/detector.js'
 import type { Peers } from '../membership/peers.js'
 
 const ASKS_ALL_MASK = 15

@@ -5,18 +5,36 @@
  * one random peer is asked to compare digests; a change is told at once: to some peers what is new in it (news.ts), who tell others in turn, or, where
  * they do not understand that yet (wire version 1), to everybody the whole state.
  */
+import { splitRowKey } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import { WireError } from '../../wire/bytes.js'
 import type { GossipNews, Message } from '../../wire/messages.js'
+import type { QuorumChoice } from '../coordinator/quorum.js'
 import { type BucketProperties, bucketProperties, nextRegister } from './buckets.js'
-import { type Heard, HeardStates } from './heard.js'
-import { decodeNews, encodeNews, learnt, type News, newsFor, rumour } from './news.js'
-import { Ring } from './ring.js'
-import { Rumours } from './rumours.js'
-import type { ClusterState, MemberFacts } from './state.js'
-import { factsOf, mergeStates, removed, withBucket, withFacts } from './state.js'
-import { encodeState, stateDigest } from './state-codec.js'
-import { decodeSummary, encodeSummary, type Summary, sumsOf } from './sums.js'
-import { sameDigest } from './table.js'
+import {
+  decodeNews,
+  decodeSummary,
+  encodeNews,
+  encodeSummary,
+  learnt,
+  type News,
+  newsFor,
+  rumour,
+  type Summary,
+  sumsOf,
+} from './news.js'
+import { Ring, sameDigest } from './ring.js'
+import {
+  type ClusterState,
+  factsOf,
+  type MemberFacts,
+  mergeStates,
+  removed,
+  withBucket,
+  withFacts,
+} from './state.js'
+import { decodeState, encodeState, stateDigest } from './state-codec.js'
+import { digest64, digestText } from './table.js'
 
 const GOSSIP_EVERY_MS = 1000
 const NO_SUMMARY = new Uint8Array(0)
@@ -294,10 +312,86 @@ export class Membership {
   }
 }
 
+/** What is set for a bucket, if anything is. */
+export function propertiesOf(membership: Membership, bucket: Uint8Array): BucketProperties | undefined {
+  const { buckets } = membership
+  return buckets.size === 0 ? undefined : buckets.get(bucketText(bucket))
+}
+
+/** True if the bucket of this row has `resolve: newest`. */
+export function resolvesNewest(membership: Membership, rowKey: Uint8Array): boolean {
+  return membership.buckets.size > 0 && propertiesOf(membership, splitRowKey(rowKey).bucket)?.newest === true
+}
+
+/** A number above the copies in force means all of them: there may be fewer members than the N that it was set under. */
+export function withinReach(choice: QuorumChoice | undefined, n: number): QuorumChoice | undefined {
+  return typeof choice === 'number' ? Math.min(choice, n) : choice
+}
+
+export function bucketText({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+}
+
 function hasLeft(state: ClusterState, member: string): boolean {
   return state.moves?.left.includes(member) === true
 }
 
 function newsMessage(news: News): GossipNews {
   return { type: 'gossipNews', id: 0, summary: NO_SUMMARY, news: encodeNews(news) }
+}
+
+/** States that were heard lately. While partitions move a state comes with every answer that was counted by another one, so the same bytes are heard many times. */
+
+/** So many different ones are remembered. */
+const REMEMBERED = 16
+
+export interface Heard {
+  readonly bytes: Uint8Array
+  readonly state: ClusterState
+  /** It has been merged into what this node knows, which only grows. */
+  isKnown: boolean
+  /** Whether it lacked something of the state that was in force then. */
+  lack: { readonly of: ClusterState; readonly theyLack: boolean } | undefined
+}
+
+export class HeardStates {
+  readonly #heard: Heard[] = []
+
+  /** Throws WireError when the bytes are no state. */
+  of(bytes: Uint8Array): Heard {
+    const known = this.#heard.find((heard) => Buffer.compare(heard.bytes, bytes) === 0)
+    return known ?? this.#add(bytes, decodeState(bytes))
+  }
+
+  /** This node's own state: whoever has the same says nothing new. */
+  own(bytes: Uint8Array, state: ClusterState): void {
+    this.#add(bytes, state).isKnown = true
+  }
+
+  #add(bytes: Uint8Array, state: ClusterState): Heard {
+    // A copy: what was heard is part of a frame, which may be large.
+    const heard: Heard = { bytes: Uint8Array.from(bytes), state, isKnown: false, lack: undefined }
+    if (this.#heard.push(heard) > REMEMBERED) this.#heard.shift()
+    return heard
+  }
+}
+
+/** Rumours that were heard lately, by their bytes: a state only grows, so hearing one again says nothing. */
+
+export class Rumours {
+  readonly #names = new Set<string>()
+
+  has(rumour: Uint8Array): boolean {
+    return this.#names.has(rumourKey(rumour))
+  }
+
+  add(rumour: Uint8Array): void {
+    this.#names.add(rumourKey(rumour))
+    const [oldest] = this.#names
+    if (this.#names.size > limits.rumoursRemembered && oldest !== undefined) this.#names.delete(oldest)
+  }
+}
+
+function rumourKey(rumour: Uint8Array): string {
+  return digestText(digest64(rumour))
 }

@@ -7,8 +7,8 @@
  * member, so mixed clusters can vote. A vote promises nothing and leaves no state behind.
  */
 import type { JoinPrepared, Message } from '../../wire/messages.js'
-import { machineOf } from './cores.js'
 import { type ClusterState, presentMembers } from './state.js'
+import { machineOf } from './table.js'
 
 /** Members notice a death at different moments, so those that object are asked again. */
 const ASK_AGAIN_MS = 250

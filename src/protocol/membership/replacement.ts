@@ -3,10 +3,8 @@
  * never counts again. Two ways lead there: the newcomer asks for the place when it joins, or an operator records first who will come, and the place waits for a machine
  * with that name.
  */
-import type { Place } from '../../wire/messages.js'
-import { machineOf } from './cores.js'
+import type { JoinRequest, Place } from '../../wire/messages.js'
 import type { Membership } from './membership.js'
-import { membersMeant, severalNamed } from './named.js'
 import type { Ring } from './ring.js'
 import {
   type Act,
@@ -22,7 +20,7 @@ import {
   withChange,
   withFacts,
 } from './state.js'
-import { tableOf } from './table.js'
+import { machineOf, tableOf } from './table.js'
 
 /** Why a place cannot be taken now (`later`), or never. */
 export interface Obstacle {
@@ -128,3 +126,37 @@ export function farewell(state: ClusterState, id: string): string {
 }
 
 export const MOVING = 'Partitions are still moving because of an earlier change.'
+
+/**
+ * Who is meant by a name. Names are unique, but a cluster may fall into sides that do not hear each other, and each let somebody in under the same one: another machine, or the same
+ * one, which lost its disk in between. When the sides meet there are two members of one name, until one of them is given up (replacement.ts) or goes.
+ */
+
+/** Present members with this name or id; of several the likely ones, if any is. Where there are still several, people have to say which one. */
+export function membersMeant(
+  state: ClusterState,
+  nameOrId: string,
+  isLikely: (id: string) => boolean,
+): readonly MemberFacts[] {
+  const meant = presentMembers(state).filter(({ id, name }) => id === nameOrId || name === nameOrId)
+  const likely = meant.length > 1 ? meant.filter(({ id }) => isLikely(id)) : meant
+  return likely.length > 0 ? likely : meant
+}
+
+export function severalNamed(name: string, members: readonly MemberFacts[]): string {
+  return `${members.length} members are named ${name}: say which one by its id, ${members.map(({ id }) => id).join(' or ')}.`
+}
+
+/** The member whose name a newcomer has: itself, as it was let in just now; one that is there; or one that it may have been before it lost its disk. */
+export function bearerOf(
+  { name, incarnation }: JoinRequest,
+  present: readonly MemberFacts[],
+  isThere: (id: string) => boolean,
+): MemberFacts | undefined {
+  const bearers = present.filter((member) => member.name === name)
+  return (
+    bearers.find((member) => member.incarnation === incarnation) ??
+    bearers.find(({ id }) => isThere(id)) ??
+    bearers[0]
+  )
+}

@@ -7,11 +7,18 @@
 import { ByteWriter } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { Placement } from '../effects.js'
-import { machineOf } from './cores.js'
-import { listsOf, recordsOf, sameLists } from './move-lists.js'
-import { listText, type Moves, type PartitionLists, sameNodes, type Version } from './moves.js'
+import {
+  listsOf,
+  listText,
+  type Moves,
+  type PartitionLists,
+  recordsOf,
+  sameLists,
+  sameNodes,
+  type Version,
+} from './moves.js'
 import { type ClusterState, movesOf, removed } from './state.js'
-import { digest64, sameDigest, type Table, tableOf } from './table.js'
+import { digest64, machineOf, type Table, tableOf } from './table.js'
 
 /** How far beyond the owners anybody looks for a node to stand in for one. */
 const BEYOND = 32
@@ -328,4 +335,8 @@ function holdingDigest({ name }: Table, moving: Iterable<number>, lists: readonl
   return digest64(writer.take())
 }
 
-export { digestText, sameDigest } from './table.js'
+export function sameDigest(a: Digest64, b: Digest64): boolean {
+  return a.high === b.high && a.low === b.low
+}
+
+export { digestText } from './table.js'

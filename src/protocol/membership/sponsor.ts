@@ -16,24 +16,24 @@ import { isCoreName } from '../../core-names.js'
 import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, Place } from '../../wire/messages.js'
 import { type Speaks, WIRE_OF_CORES } from '../../wire/versions.js'
-import { machinesIn } from './cores.js'
 import type { Membership, MembershipEffect } from './membership.js'
-import { bearerOf } from './named.js'
 import { noMajorityText, turnoutOf } from './removal-vote.js'
-import { alive, isInPlace, MOVING, vacant, withReplacement } from './replacement.js'
+import { alive, bearerOf, isInPlace, MOVING, vacant, withReplacement } from './replacement.js'
 import { sameDigest } from './ring.js'
-import type { ClusterState, MemberFacts } from './state.js'
 import {
+  type ClusterState,
   departed,
   factsOf,
   isAwaited,
   isLater,
+  type MemberFacts,
   nextChange,
   presentMembers,
   withChange,
   withChangeOfNothing,
   withFacts,
 } from './state.js'
+import { machinesIn } from './table.js'
 import { asFacts } from './versions.js'
 
 const ROUND_MS = 3000

@@ -14,9 +14,8 @@ import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { Speaks } from '../../wire/versions.js'
 import { type BucketRegister, mergeBuckets } from './buckets.js'
-import { machineOf, machinesIn } from './cores.js'
 import { type Moves, mergeMoves, type Settled, sameList, splitMoves } from './moves.js'
-import { type Table, tableOf } from './table.js'
+import { machineOf, machinesIn, type Table, tableOf } from './table.js'
 
 const NOBODY: readonly never[] = []
 

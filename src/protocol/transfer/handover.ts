@@ -12,8 +12,7 @@
 
 import type { ExchangeOutcome } from '../entropy/exchange.js'
 import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../entropy/schedule.js'
-import { duty } from '../membership/move-lists.js'
-import type { Handing } from '../membership/moves.js'
+import { duty, type Handing } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 
 /** Before a chunk is compared again that was broken off, or could not be told from. */

@@ -1,7 +1,13 @@
 /** What members know of the cluster, as it is gossiped and kept. */
-import { decodeNews, encodeNews, rumour } from '../../../src/protocol/membership/news.js'
+import {
+  decodeNews,
+  decodeSummary,
+  encodeNews,
+  encodeSummary,
+  rumour,
+  sumsOf,
+} from '../../../src/protocol/membership/news.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
-import { decodeSummary, encodeSummary, sumsOf } from '../../../src/protocol/membership/sums.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/membership/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { MovingCluster } from '../../model/moving-cluster.js'

@@ -287,7 +287,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/membership/move-lists.js',
+        file: 'src/protocol/membership/moves.js',
         find: '!version.gone.includes(node) &&',
         replace: 'version.gone.length === 0 &&',
       },
@@ -348,7 +348,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/membership/seeds.js',
+        file: 'src/node/membership/keeper.js',
         find: 'addresses.length === 0 || this.#afterMs === 0',
         replace: 'true',
       },
