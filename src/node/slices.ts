@@ -6,8 +6,7 @@
  */
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
-import { Durations } from '../protocol/background/durations.js'
-import { type BackgroundTask, TASKS } from '../protocol/background/governor.js'
+import { type BackgroundTask, Durations, TASKS } from '../protocol/background/governor.js'
 
 const SLICE_MS = 2
 const SLICE_ITEMS = 1_024

@@ -19,7 +19,7 @@ import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import { decodeApart, decodeIdentity, encodeApart, encodeIdentity, RECORDS } from './records.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
-import { UnseenRanges } from './tombstones/unseen-ranges.js'
+import { UnseenRanges } from './tombstones/tombstones.js'
 
 const DEFAULT_N = 3
 const DEFAULT_PARTITIONS = 256

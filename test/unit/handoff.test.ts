@@ -1,6 +1,5 @@
 import test from 'ava'
-import type { HandoffEffect, HintAt } from '../../src/protocol/hints/handoff.js'
-import { Handoff } from '../../src/protocol/hints/handoff.js'
+import { Handoff, type HandoffEffect, type HintAt } from '../../src/protocol/hints/deliver.js'
 
 const UP = () => true
 const DOWN = () => false

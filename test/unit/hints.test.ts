@@ -1,14 +1,12 @@
 /** What a node keeps for others, above a real guard on a scripted engine. */
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
-import type { KeptRead } from '../../src/node/hints/hints.js'
-import { Hints } from '../../src/node/hints/hints.js'
+import { Hints, type KeptRead } from '../../src/node/hints/hints.js'
 import type { RecordRead } from '../../src/node/storage/index.js'
 import type { HintEffect } from '../../src/protocol/hints/hint-lanes.js'
 import { ActorSource } from '../../src/protocol/replica/actor.js'
 import { objectOf, valuesOf } from '../model/objects.js'
-import type { Disk } from './scripted-engine.js'
-import { textOf } from './scripted-engine.js'
+import { type Disk, textOf } from './scripted-engine.js'
 import { rowKeyOf, World } from './storage-world.js'
 
 const A = 'a'.repeat(32)

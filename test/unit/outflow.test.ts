@@ -1,6 +1,6 @@
 /** Rows that leave to fill others: what is counted, and what waits for what. */
 import test from 'ava'
-import { Departures, type Sender } from '../../src/node/anti-entropy/departures.js'
+import { Departures, type Sender } from '../../src/node/anti-entropy/entropy.js'
 import { Outflow, type OutgoingRow } from '../../src/node/rebalance/outflow.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

@@ -1,10 +1,18 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../src/kernel/index.js'
 import { Drain } from '../../src/node/requests/drain.js'
-import { Flush, type FlushEffect } from '../../src/protocol/reaping/flush.js'
-import { allKeys, bothKeys, hasKey, keysIn, noKeys } from '../../src/protocol/reaping/key-set.js'
 import { ReapMarks } from '../../src/protocol/reaping/marks.js'
-import { type ReapEffect, ReapRound } from '../../src/protocol/reaping/round.js'
+import {
+  allKeys,
+  bothKeys,
+  Flush,
+  type FlushEffect,
+  hasKey,
+  keysIn,
+  noKeys,
+  type ReapEffect,
+  ReapRound,
+} from '../../src/protocol/reaping/round.js'
 import { objectOf } from '../model/objects.js'
 
 const STATE = new Uint8Array(16)

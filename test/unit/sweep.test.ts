@@ -2,7 +2,7 @@
 import test from 'ava'
 import { Sweep, type SweepParts } from '../../src/node/rebalance/sweep.js'
 import { Replica } from '../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../src/node/tombstones/unseen-ranges.js'
+import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import type { Machine } from '../../src/protocol/effects.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
 import { ActorSource } from '../../src/protocol/replica/actor.js'

@@ -1,8 +1,7 @@
 /** Trees follow every commit, beside a scan and after every doubt, and are then what a scan of the same rows gives. */
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../bench/entropy/replica.js'
-import type { ScannedPage } from '../../src/protocol/entropy/tree-scan.js'
-import { type TreePage, Trees } from '../../src/protocol/entropy/trees.js'
+import { type ScannedPage, type TreePage, Trees } from '../../src/protocol/entropy/trees.js'
 import { Prng } from '../sim/prng.js'
 
 const PARTITIONS = 8

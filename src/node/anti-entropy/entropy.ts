@@ -16,7 +16,7 @@ import {
   NOT_BEGUN,
 } from '../../protocol/entropy/exchange.js'
 import type { TreeRefill } from '../../protocol/entropy/refill.js'
-import { type Chunk, isWhole, Schedule, sharedPartitions } from '../../protocol/entropy/schedule.js'
+import { type Chunk, chunksOf, isWhole, Schedule, sharedPartitions } from '../../protocol/entropy/schedule.js'
 import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -34,8 +34,6 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Drain } from '../requests/drain.js'
 import type { Away, Service, Takes } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { Alike } from './alike.js'
-import { Departures, type Sender } from './departures.js'
 import { ExchangeAnswers } from './exchange-answers.js'
 import { SegmentLister } from './segment-lister.js'
 import { TreeKeeper } from './tree-keeper.js'
@@ -120,15 +118,26 @@ export class Entropy implements Service {
   constructor(parts: EntropyParts) {
     this.#parts = parts
     const { tombstones, expiryIndex } = parts.replica
-    this.keeper = new TreeKeeper({ ...parts, tombstones, expiryIndex })
     const { guard, membership, replica, trees, clock, random, reads, governor, outflow } = parts
+    const { log, indexHasGaps } = parts
+    this.keeper = new TreeKeeper({
+      clock,
+      log,
+      guard,
+      trees,
+      governor,
+      tombstones,
+      expiryIndex,
+      indexHasGaps,
+    })
     this.#chance = () => random.below(1024) / 1024
     this.#schedule = new Schedule(parts.everyMs)
     this.#lister = new SegmentLister(guard, trees, governor)
     this.alike = new Alike(clock)
     this.#holding = membership.ring.holding
     this.#departures = new Departures<Running>({
-      ...{ governor, outflow },
+      governor,
+      outflow,
       isUnderWay: ({ exchange }) => this.#running.has(exchange.task.id),
       perform: (effect) => {
         this.#count(effect.message)
@@ -136,7 +145,8 @@ export class Entropy implements Service {
       },
     })
     this.#answers = new ExchangeAnswers({
-      ...{ clock, outflow },
+      clock,
+      outflow,
       guard,
       membership,
       replica,
@@ -361,4 +371,124 @@ export class Entropy implements Service {
 export function exchangePace(options: RunningOptions): Pick<EntropyParts, 'everyMs' | 'atOnce'> {
   const { exchangeEveryMs = limits.exchangeEveryMs, transfers = limits.exchanges } = options
   return { everyMs: exchangeEveryMs, atOnce: transfers }
+}
+
+/** When each chunk of partitions that this node shares with another owner was last found alike, or made so: since the start of this node, or of the table in force. */
+
+class Alike {
+  readonly #clock: Clock
+  /** By peer and chunk. */
+  readonly #atMs = new Map<string, number[]>()
+  #sinceMs: number
+  /** The partitions shared with each other owner. */
+  #shared: ReadonlyMap<string, readonly number[]> = new Map()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#sinceMs = clock.monotonicMs()
+  }
+
+  /** What was compared under another table tells nothing. */
+  begin(shared: ReadonlyMap<string, readonly number[]>): void {
+    this.#atMs.clear()
+    this.#sinceMs = this.#clock.monotonicMs()
+    this.#shared = shared
+  }
+
+  found(peer: string, chunk: number): void {
+    const known = this.#atMs.get(peer) ?? []
+    known[chunk] = this.#clock.monotonicMs()
+    this.#atMs.set(peer, known)
+  }
+
+  ageSeconds(peer: string, chunk: number): number {
+    const sinceMs = this.#atMs.get(peer)?.[chunk] ?? this.#sinceMs
+    return (this.#clock.monotonicMs() - sinceMs) / 1_000
+  }
+
+  /** Seconds since each partition was last known alike here and at every other owner, by partition. */
+  agesSeconds(): ReadonlyMap<number, number> {
+    const ages = new Map<number, number>()
+    for (const [peer, shared] of this.#shared) {
+      shared.forEach((partition, index) => {
+        const age = this.ageSeconds(peer, Math.floor(index / limits.exchangePartitions))
+        ages.set(partition, Math.max(age, ages.get(partition) ?? 0))
+      })
+    }
+    return ages
+  }
+
+  /** The highest of these ages; 0 for a node that shares nothing with anybody. */
+  oldestAgeSeconds(): number {
+    let oldest = 0
+    for (const [peer, shared] of this.#shared) {
+      for (let chunk = 0; chunk < chunksOf(shared); chunk++)
+        oldest = Math.max(oldest, this.ageSeconds(peer, chunk))
+    }
+    return oldest
+  }
+}
+
+/** What exchanges that this node conducts send: questions and rows as fast as the governor grants, and rows no faster than an operator allows. */
+
+/** Rows that a peer joins for what one request costs. */
+const ROWS_OF_A_UNIT = 4
+
+type Send = Extract<Effect, { kind: 'send' }>
+
+/** An exchange, as far as it sends. */
+export interface Sender {
+  /** Rows that wait for nothing but the rate. */
+  rowsWaiting: number
+}
+
+interface Held<S> {
+  readonly sender: S
+  readonly effect: Send
+}
+
+export interface DeparturesParts<S> {
+  readonly governor: Pick<Governor, 'may' | 'spend'>
+  readonly outflow: Pick<Outflow, 'send'>
+  /** The exchange has not ended: what it has to say is still wanted. */
+  isUnderWay(sender: S): boolean
+  perform(effect: Send): void
+}
+
+export class Departures<S extends Sender> {
+  readonly #parts: DeparturesParts<S>
+  /** Messages that wait until they are granted; at most one question, or one load of rows, for each exchange. */
+  #held: Held<S>[] = []
+
+  constructor(parts: DeparturesParts<S>) {
+    this.#parts = parts
+  }
+
+  send(sender: S, effect: Send): void {
+    if (this.#held.length === 0 && this.#parts.governor.may('exchange')) this.#leave(sender, effect)
+    else this.#held.push({ sender, effect })
+  }
+
+  /** Call often: what has been granted since leaves. */
+  release(): void {
+    while (this.#held.length > 0 && this.#parts.governor.may('exchange')) {
+      const { sender, effect } = this.#held.shift()!
+      if (this.#parts.isUnderWay(sender)) this.#leave(sender, effect)
+    }
+  }
+
+  #leave(sender: S, effect: Send): void {
+    const { governor, perform, outflow, isUnderWay } = this.#parts
+    const { message } = effect
+    governor.spend('exchange', message.type === 'segmentRows' ? 1 + message.keys.length / ROWS_OF_A_UNIT : 1)
+    if (message.type !== 'replicaWrite') return perform(effect)
+    sender.rowsWaiting++
+    outflow.send('given', [message], {
+      isWanted: () => isUnderWay(sender),
+      leave: () => {
+        sender.rowsWaiting--
+        perform(effect)
+      },
+    })
+  }
 }

@@ -2,23 +2,22 @@
 import { DIGEST_BYTES, digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
-import { type ListedRow, relate } from '../../protocol/entropy/differences.js'
+import { type ListedRow, relate } from '../../protocol/entropy/exchange.js'
 import { chunkOf } from '../../protocol/entropy/schedule.js'
-import { RING_BITS } from '../../protocol/entropy/shape.js'
-import { digestOfRoots, type Trees } from '../../protocol/entropy/trees.js'
+import { digestOfRoots, RING_BITS, type Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { EntropyMessage } from '../../wire/entropy.js'
-import type {
-  Digest64,
-  SegmentKeys,
-  SegmentRows,
-  SegmentRowsFound,
-  TreeNodes,
-  TreePlace,
-  TreeRoots,
+import {
+  type Digest64,
+  ReplicaStatus,
+  type SegmentKeys,
+  type SegmentRows,
+  type SegmentRowsFound,
+  type TreeNodes,
+  type TreePlace,
+  type TreeRoots,
 } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
 import type { Outflow, OutgoingRow } from '../rebalance/outflow.js'
 import { readEach } from '../replica/read-each.js'
 import type { Replica } from '../replica/replica.js'

@@ -52,13 +52,21 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   ) {
     const { membership, governor } = running
     const { replica, conversations, coordination } = running.requests
-    const parts = { clock, scheduler, guard, membership, governor }
     this.#running = running
     this.#passing = passing
     this.#condition = condition
-    this.#copies = new Copies({ ...parts, replica })
+    this.#copies = new Copies({ clock, scheduler, guard, membership, governor, replica })
     const history = () => running.reaper.history
-    this.#restorer = new Restorer({ ...parts, conversations, coordination, history })
+    this.#restorer = new Restorer({
+      clock,
+      scheduler,
+      guard,
+      membership,
+      governor,
+      conversations,
+      coordination,
+      history,
+    })
   }
 
   view({ member, deadlineMs }: ViewRequest, done: Done<Viewed>): void {

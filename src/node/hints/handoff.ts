@@ -2,10 +2,13 @@
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import type { Delivery } from '../../protocol/hints/deliver.js'
-import { DeliverMachine } from '../../protocol/hints/deliver.js'
-import type { HandoffEffect, HintAt } from '../../protocol/hints/handoff.js'
-import { Handoff } from '../../protocol/hints/handoff.js'
+import {
+  DeliverMachine,
+  type Delivery,
+  Handoff,
+  type HandoffEffect,
+  type HintAt,
+} from '../../protocol/hints/deliver.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { gone } from '../../protocol/membership/state.js'
 import type { Peers } from '../membership/peers.js'

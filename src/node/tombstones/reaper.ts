@@ -11,9 +11,10 @@ import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Trees } from '../../protocol/entropy/trees.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { Flush, type FlushEffect } from '../../protocol/reaping/flush.js'
 import { ReapHistory } from '../../protocol/reaping/history.js'
 import {
+  Flush,
+  type FlushEffect,
   type ReapCandidate,
   type ReapEffect,
   type ReapOutcome,
@@ -98,10 +99,20 @@ export class Reaper implements Service {
   constructor(parts: ReaperParts) {
     this.#parts = parts
     this.#history = parts.begun
-    const now = () => parts.clock.monotonicMs()
+    const { clock, guard, membership, conversations, replica, reads, reply } = parts
     this.expiredRows = new ExpiredRows(parts)
-    const own = { now, pastMs: () => this.expiredRows.pastMs(), history: () => this.#history }
-    this.#answers = new ReapAnswers({ ...parts, ...own, flush: (done) => this.#flushAll(done) })
+    this.#answers = new ReapAnswers({
+      guard,
+      membership,
+      conversations,
+      replica,
+      reads,
+      reply,
+      now: () => clock.monotonicMs(),
+      pastMs: () => this.expiredRows.pastMs(),
+      history: () => this.#history,
+      flush: (done) => this.#flushAll(done),
+    })
     if (this.#history !== undefined) this.#answers.keep(this.#history, () => {})
   }
 

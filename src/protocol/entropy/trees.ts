@@ -29,6 +29,7 @@
 import {
   digestOf,
   KernelError,
+  type MerkleShape,
   merkleBytes,
   merkleClear,
   merkleCommit,
@@ -44,8 +45,6 @@ import {
   merkleUnpack,
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import { RingShape } from './shape.js'
-import { type ScannedPage, type ScannedRow, type ScanWish, TreeScan } from './tree-scan.js'
 
 const READY = 0
 const STALE = 1
@@ -372,4 +371,175 @@ class HandleValues implements Iterable<number> {
 /** 16 bytes over roots: what two replicas compare first. */
 export function digestOfRoots(roots: Uint8Array): Buffer {
   return Buffer.from(digestOf(roots).buffer)
+}
+
+/** One pass over the rows of neighbouring partitions whose trees are being built (see trees.ts for why it may run beside commits). */
+
+/** A page of rows to be read, in order of their keys. */
+export interface ScanWish {
+  readonly from: Uint8Array
+  /** Excluded; undefined = the end. */
+  readonly to: Uint8Array | undefined
+}
+
+export interface ScannedPage {
+  readonly rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array | 'unreadable' }[]
+  /** Where to go on; undefined = the range is finished. */
+  readonly next: Uint8Array | undefined
+}
+
+/** One that could be read. */
+export interface ScannedRow {
+  readonly rowKey: Uint8Array
+  readonly row: Uint8Array
+}
+
+class TreeScan {
+  /** The first partition that is not behind the cursor, and the one after the last. */
+  first: number
+  end: number
+  readonly #to: Uint8Array | undefined
+  #cursor: Uint8Array | undefined
+  /** What commits have left since the page under way was asked for (undefined: a drop), by row key as text; undefined: none is under way. */
+  #since: Map<string, { readonly rowKey: Uint8Array; readonly row: Uint8Array | undefined }> | undefined
+
+  constructor(first: number, end: number, from: Uint8Array, to: Uint8Array | undefined) {
+    this.first = first
+    this.end = end
+    this.#cursor = from
+    this.#to = to
+  }
+
+  /** Rows before this key are in the trees; undefined: all are. */
+  get cursor(): Uint8Array | undefined {
+    return this.#cursor
+  }
+
+  hasPassed(rowKey: Uint8Array): boolean {
+    return this.#cursor === undefined || Buffer.compare(rowKey, this.#cursor) < 0
+  }
+
+  /** A row that the cursor has not passed. */
+  committed(rowKey: Uint8Array, row: Uint8Array | undefined): void {
+    const since = this.#since
+    if (since === undefined) return
+    since.set(Buffer.from(rowKey).toString('latin1'), { rowKey, row })
+    // More than a page takes: this one is given up, and asked for again.
+    if (since.size > limits.treeUpdates) this.#since = undefined
+  }
+
+  /** Each partition is so many now; where the rows are has not changed. */
+  split(parts: number): void {
+    this.first *= parts
+    this.end *= parts
+  }
+
+  nextPage(): ScanWish | undefined {
+    if (this.#cursor === undefined) return undefined
+    this.#since = new Map()
+    return { from: this.#cursor, to: this.#to }
+  }
+
+  /** The rows that are now to be put into trees, and the keys of those that cannot be read; the cursor moves on behind them. */
+  take(page: ScannedPage | undefined): {
+    readonly rows: readonly ScannedRow[]
+    readonly unreadable: readonly Uint8Array[]
+  } {
+    const since = this.#since
+    this.#since = undefined
+    const rows: ScannedRow[] = []
+    const unreadable: Uint8Array[] = []
+    if (page === undefined || since === undefined) return { rows, unreadable }
+    for (const { rowKey, row } of page.rows) {
+      if (since.has(Buffer.from(rowKey).toString('latin1'))) continue
+      if (row === 'unreadable') unreadable.push(rowKey)
+      else rows.push({ rowKey, row })
+    }
+    this.#cursor = page.next
+    for (const { rowKey, row } of since.values()) {
+      if (row !== undefined && this.hasPassed(rowKey)) rows.push({ rowKey, row })
+    }
+    return { rows, unreadable }
+  }
+}
+
+/**
+ * How the trees of a ring are cut. The bits of the key hash that make partition and segment together belong to the ring: with
+ * twice the partitions each tree is half of the one before, segment for segment.
+ *
+ *     20 bits of hash   [ partition, log2 Q ][ segment ]        a million segments, whatever Q is
+ *
+ * One level divides a node by eight. Finding one row costs eight nodes of 16 bytes on each level: with Q = 256 four levels, 512 bytes. A
+ * fan of 16 would cost 768, one of 4 as many round trips again.
+ */
+
+export const RING_BITS = 20
+export const FAN_BITS = 3
+
+/** Bits of hash in front of a row key: rows of one value lie together, in as many segments as there are bits left. */
+const ROW_KEY_BITS = 16
+const SEGMENTS_OF_A_RANGE = 2 ** (RING_BITS - ROW_KEY_BITS)
+
+export class RingShape {
+  readonly partitions: number
+  readonly partitionBits: number
+  readonly segmentBits: number
+  /** Levels below the root. */
+  readonly depth: number
+
+  /** `partitions`: a power of two up to 65,536. */
+  constructor(partitions: number) {
+    this.partitions = partitions
+    this.partitionBits = Math.log2(partitions)
+    this.segmentBits = RING_BITS - this.partitionBits
+    this.depth = Math.ceil(this.segmentBits / FAN_BITS)
+  }
+
+  of(partition: number): MerkleShape {
+    const { partitionBits, segmentBits } = this
+    return { partition, partitionBits, segmentBits, fanBits: FAN_BITS }
+  }
+
+  partitionOf(rowKey: Uint8Array): number {
+    return ((rowKey[0]! << 8) | rowKey[1]!) >>> (ROW_KEY_BITS - this.partitionBits)
+  }
+
+  /** Ranges of row keys (see `rangeOfSegment`) in a partition; at least one. */
+  get rangesOfAPartition(): number {
+    return 2 ** (ROW_KEY_BITS - this.partitionBits)
+  }
+
+  /** Nodes of a level. */
+  width(level: number): number {
+    return 2 ** Math.min(level * FAN_BITS, this.segmentBits)
+  }
+
+  /** Nodes right below each node of a level. */
+  fan(level: number): number {
+    return this.width(level + 1) / this.width(level)
+  }
+
+  /** The number of a segment, counted over the whole ring. */
+  ringSegment(partition: number, segment: number): number {
+    return partition * 2 ** this.segmentBits + segment
+  }
+
+  partitionOfSegment(ringSegment: number): number {
+    return Math.floor(ringSegment / 2 ** this.segmentBits)
+  }
+
+  /** Where a partition's rows begin; undefined = behind the last. */
+  startOf(partition: number): Uint8Array | undefined {
+    return startOfRange(partition * 2 ** (ROW_KEY_BITS - this.partitionBits))
+  }
+}
+
+/** All rows of a segment lie in one range, with those of its neighbours: the range's number. */
+export function rangeOfSegment(ringSegment: number): number {
+  return Math.floor(ringSegment / SEGMENTS_OF_A_RANGE)
+}
+
+/** Where a range's rows begin; undefined = behind the last. */
+export function startOfRange(range: number): Uint8Array | undefined {
+  return range < 2 ** ROW_KEY_BITS ? Uint8Array.of(range >> 8, range & 0xff) : undefined
 }

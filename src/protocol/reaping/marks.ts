@@ -5,7 +5,7 @@
  */
 import { digestOf } from '../../kernel/index.js'
 import type { ReapKey } from '../../wire/messages.js'
-import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './key-set.js'
+import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 
 /** A round that has not come to its end by then never will. */
 const ROUND_MS = 60_000

@@ -19,10 +19,8 @@
  * Any member that does not answer stops the round; nothing is lost by that, and the next one begins anew. Riak reaps when its owners are up
  * (riak_kv#1094): a tombstone that was left on a fallback came back and killed a key that had been made anew.
  */
-import type { Message, ReapKey } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type Message, type ReapKey, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
-import { addKey, allKeys, bothKeys, hasKey, type KeySet, keysIn, noKeys } from './key-set.js'
 
 export interface ReapCandidate extends ReapKey {
   /** It holds a value: only what its clock has to spare, or what has expired, is to go. */
@@ -197,4 +195,95 @@ export class ReapRound {
 function nameOf(status: ReplicaStatus): ReapRefusal {
   const names = Object.keys(ReplicaStatus) as (keyof typeof ReplicaStatus)[]
   return names.find((name) => ReplicaStatus[name] === status)!
+}
+
+/**
+ * A flush: one message to every other member that overtakes nothing, and is answered at once. When all have answered, everything that this
+ * node had sent to anybody before has arrived and was taken in, but for requests that will be refused (early-requests.ts). A connection that broke meanwhile has lost what it has lost: what was sent on it
+ * arrives no more, because nobody reads it any more once the new one stands.
+ */
+
+export type FlushEffect =
+  | Extract<Effect, { kind: 'send' }>
+  | { readonly kind: 'flushed'; readonly complete: boolean }
+
+export class Flush {
+  readonly id: number
+  readonly #deadlineMs: number
+  readonly #waiting: Set<string>
+  #ended = false
+
+  /** `others`: every member but this node. */
+  constructor(id: number, others: readonly string[], deadlineMs: number) {
+    this.id = id
+    this.#waiting = new Set(others)
+    this.#deadlineMs = deadlineMs
+  }
+
+  start(out: FlushEffect[]): void {
+    if (this.#waiting.size === 0) this.#end(true, out)
+    for (const to of this.#waiting)
+      out.push({ kind: 'send', conversation: this.id, to, message: { type: 'reapFlush', id: this.id } })
+  }
+
+  step(input: Input, out: FlushEffect[]): void {
+    switch (input.kind) {
+      case 'answer':
+        if (input.message.type !== 'reapFlushed' || !this.#waiting.delete(input.from)) return
+        if (this.#waiting.size === 0) this.#end(true, out)
+        return
+      case 'unsent':
+      case 'lost':
+      case 'suspected':
+        if (this.#waiting.has(input.to)) this.#end(false, out)
+        return
+      default:
+    }
+  }
+
+  tick(nowMs: number, out: FlushEffect[]): void {
+    if (nowMs >= this.#deadlineMs) this.#end(false, out)
+  }
+
+  #end(complete: boolean, out: FlushEffect[]): void {
+    if (this.#ended) return
+    this.#ended = true
+    out.push({ kind: 'flushed', complete })
+  }
+}
+
+/** Which keys of a round: one bit for each, the lowest of the first byte first. Sets of peers may be shorter or longer than they should be. */
+
+export type KeySet = Uint8Array
+
+export function noKeys(count: number): KeySet {
+  return new Uint8Array(Math.ceil(count / 8))
+}
+
+export function allKeys(count: number): KeySet {
+  const keys = noKeys(count)
+  for (let index = 0; index < count; index++) addKey(keys, index)
+  return keys
+}
+
+export function hasKey(keys: KeySet, index: number): boolean {
+  return ((keys[index >> 3] ?? 0) & (1 << (index & 7))) !== 0
+}
+
+export function addKey(keys: KeySet, index: number): void {
+  keys[index >> 3]! |= 1 << (index & 7)
+}
+
+export function removeKey(keys: KeySet, index: number): void {
+  keys[index >> 3]! &= ~(1 << (index & 7))
+}
+
+/** Keys of both. */
+export function bothKeys(one: KeySet, other: KeySet): KeySet {
+  return one.map((bits, index) => bits & (other[index] ?? 0))
+}
+
+/** The numbers of the keys in it, rising. */
+export function keysIn(keys: KeySet, count: number): number[] {
+  return Array.from({ length: count }, (_, index) => index).filter((index) => hasKey(keys, index))
 }

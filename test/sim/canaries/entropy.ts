@@ -69,7 +69,7 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/entropy/tree-scan.js',
+        file: 'src/protocol/entropy/trees.js',
         find: "since.set(Buffer.from(rowKey).toString('latin1'), { rowKey, row });",
         replace: '',
       },
