@@ -1,8 +1,11 @@
 /** What a node says of itself, its cluster and its health, to whoever asks. */
+
+import type { Means } from '../ports/machine.js'
 import type { VersionsInUse } from '../protocol/membership/versions.js'
 import type { HistoryMark } from '../protocol/reaping/history.js'
 import type { Speaks } from '../wire/versions.js'
-import type { Condition } from './condition.js'
+import type { GuardState } from './storage/face.js'
+import type { Shrinking } from './storage/room-trend.js'
 
 export type Liveness = 'self' | 'up' | 'suspected' | 'down'
 
@@ -69,6 +72,48 @@ export interface ClusterView {
   readonly waitsFor: string | undefined
   /** How the node is that answers; undefined: it is no member yet, or of a build that does not say. */
   readonly condition: Condition | undefined
+}
+
+/** What only the node itself knows about its state. Diagnostics collect it from every member. */
+export interface Condition {
+  /** The version of its package; '' where it was given none. */
+  readonly build: string
+  /** Its wall clock, in ms since the Unix epoch. */
+  readonly wallMs: number
+  /** Why it cannot coordinate requests now, in words. */
+  readonly reasons: readonly string[]
+  /** Another cluster that takes this node for its member, in a sentence or two. */
+  readonly knownElsewhere: string | undefined
+  /** What others on the network can do to it or its clients, in sentences. */
+  readonly exposure: readonly string[]
+  readonly storage: {
+    readonly state: GuardState
+    /** For so long a write has been under way that should have ended. */
+    readonly stalledSeconds: number
+    readonly tablesDamaged: number
+    /** Since the node's start: rows that could not be trusted, and times that the storage was closed and checked for a failed write. */
+    readonly rowsDamaged: number
+    readonly fences: number
+    /** Undefined: not measured yet. */
+    readonly freeBytes: number | undefined
+    /** With less it takes no rows. */
+    readonly floorBytes: number
+    readonly shrinking: Shrinking | undefined
+  }
+  readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
+  readonly reapingStillSeconds: number
+  /** For so long some partition has not been found alike with another owner. */
+  readonly comparedSeconds: number
+  /** Members whose links are not encrypted although this node encrypts, by id. */
+  readonly inTheClear: readonly string[]
+  /** When the certificate ends that clients are shown, in ms since the Unix epoch; undefined: there is none. */
+  readonly certificateEndsMs: number | undefined
+  /** The same of the last authority whose certificates clients may show; undefined: they are asked for none. */
+  readonly clientAuthoritiesEndMs: number | undefined
+  /** Undefined for a node that has no machine of its own. */
+  readonly means: Means | undefined
+  /** How busy its main thread was in the last ten minutes; undefined: it is too early to tell. */
+  readonly busyPercent: number | undefined
 }
 
 export interface ReapHistoryView extends HistoryMark {

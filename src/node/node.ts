@@ -26,8 +26,8 @@ import type {
   Viewed,
   ViewRequest,
 } from './administration.js'
-import type { ClusterView, Health, RingView } from './cluster-view.js'
-import { type Condition, conditionOf } from './condition.js'
+import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
+import { conditionOf } from './condition.js'
 import { measurements } from './measuring.js'
 import { Elsewhere, Joiner, whatToDo } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'

@@ -13,8 +13,7 @@ import type {
   Viewed,
   ViewRequest,
 } from '../administration.js'
-import type { ClusterView } from '../cluster-view.js'
-import type { Condition } from '../condition.js'
+import type { ClusterView, Condition } from '../cluster-view.js'
 import type { NodePorts } from '../options.js'
 import type { Answered, Passing } from '../requests/passing.js'
 import type { Database, Failure } from '../requests.js'
