@@ -8,22 +8,36 @@
  * Deadlines on the wire are time left, never clock readings.
  */
 
-import type {
-  SegmentKeys,
-  SegmentKeysFound,
-  SegmentRows,
-  SegmentRowsFound,
-  TreeNodes,
-  TreeNodesFound,
-  TreeRoots,
-  TreeRootsFound,
-} from './entropy-messages.js'
-import type { PassingMessage } from './passing-messages.js'
-import type { ReapMessage } from './reaping-messages.js'
+import { limits } from '../limits.js'
+import { ByteReader, type ByteWriter, WireError } from './bytes.js'
+import { decodeEntropy, type EntropyMessage, encodeEntropy } from './entropy.js'
+import {
+  asFlag,
+  bounded,
+  type Digest64,
+  type RemoteFailure,
+  type ReplicaStatus,
+  readDigest64,
+  readEnd,
+  readFailure,
+  readRest,
+  readRowKey,
+  readStatus,
+  writeDigest64,
+  writeFailure,
+  writeShortBytes,
+} from './fields.js'
+import { decodeMembership, encodeMembership, type MembershipMessage } from './membership.js'
+import { decodePassing, encodePassing, type PassingMessage } from './passing.js'
+import { decodeReaping, encodeReaping, type ReapMessage } from './reaping.js'
+import { decodeScan, encodeScan, type ScanMessage } from './scans.js'
 
-export type * from './entropy-messages.js'
-export type * from './passing-messages.js'
-export type * from './reaping-messages.js'
+export type * from './entropy.js'
+export { type Digest64, type RemoteFailure, ReplicaStatus } from './fields.js'
+export type * from './membership.js'
+export type * from './passing.js'
+export type * from './reaping.js'
+export type * from './scans.js'
 
 /** Their numbers on the wire: append, never renumber. */
 export const MESSAGE_NUMBERS = {
@@ -80,39 +94,6 @@ export const MESSAGE_NUMBERS = {
   bucketPage: 81,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
-
-/** How a replica answered. The order is the wire's: append, never renumber. */
-export const ReplicaStatus = {
-  /** Written: durable in the mode in force. Read: see the object. */
-  ok: 0,
-  /** Read: the object equals the one whose digest was sent. */
-  same: 1,
-  /** Read: certainly no row. */
-  missing: 2,
-  /** Read: there may be a row that cannot be trusted. Never to be taken for missing. */
-  unknown: 3,
-  /** Another placement table is in force here; `state` carries the membership it follows from. */
-  stale: 4,
-  /** Storage is fenced or closed. */
-  unavailable: 5,
-  /** Storage is below its free-space floor. */
-  full: 6,
-  /** Queues are full; nothing was begun. */
-  overloaded: 7,
-  /** The bytes were not a valid object. */
-  refused: 8,
-  /** Written: held in memory, and the disk has it later (durability `buffered`). It counts towards W, and is no durable copy. */
-  buffered: 9,
-  /** Read: another object than the one whose digest was sent; `object` is its skeleton, which tells whether it is worth asking for. */
-  skeleton: 10,
-} as const
-export type ReplicaStatus = (typeof ReplicaStatus)[keyof typeof ReplicaStatus]
-
-/** 64 bits as two unsigned 32-bit halves: cheap to compare, cheap to send. */
-export interface Digest64 {
-  readonly high: number
-  readonly low: number
-}
 
 export interface ReplicaWrite {
   readonly type: 'replicaWrite'
@@ -208,75 +189,6 @@ export interface ForwardWriteDone {
         readonly fastest: string
       }
 }
-/** Why a forwarded request failed; `begun` is false when it certainly had no effect, so that another owner may be asked. */
-export interface RemoteFailure {
-  readonly status: 'error'
-  readonly begun: boolean
-  readonly code: string
-  readonly message: string
-  readonly numbers: readonly (readonly [string, number])[]
-}
-export interface RangeRead {
-  readonly type: 'rangeRead'
-  readonly id: number
-  readonly ring: Digest64
-  readonly from: Uint8Array
-  readonly maxRows: number
-  readonly maxBytes: number
-}
-export interface RangeRows {
-  readonly type: 'rangeRows'
-  readonly id: number
-  readonly status: ReplicaStatus
-  readonly incomplete: boolean
-  /** Where the scan goes on; empty = the range is finished. */
-  readonly next: Uint8Array
-  readonly rows: readonly { readonly rowKey: Uint8Array; readonly object: Uint8Array }[]
-}
-export interface ListKeys {
-  readonly type: 'listKeys'
-  readonly id: number
-  readonly ring: Digest64
-  readonly bucket: Uint8Array
-  readonly prefix: Uint8Array
-  /** Empty = from the start. */
-  readonly after: Uint8Array
-  readonly limit: number
-}
-export interface KeyPage {
-  readonly type: 'keyPage'
-  readonly id: number
-  readonly status: ReplicaStatus
-  readonly incomplete: boolean
-  readonly state: Uint8Array
-  /** Keys with the 16-byte version digest of their object, and whether a live version is in it; an empty digest = unreadable. */
-  readonly keys: readonly {
-    readonly key: Uint8Array
-    readonly live: boolean
-    readonly digest: Uint8Array
-    /** A reader is shown several values. Before wire version 9 the bit is never set, and ignored. */
-    readonly conflict?: boolean
-  }[]
-  readonly done: boolean
-}
-/** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
-export interface BucketRange {
-  readonly from: Uint8Array
-  readonly to: Uint8Array
-  readonly limit: number
-}
-/** Wire version 9. */
-export interface ListBuckets extends BucketRange {
-  readonly type: 'listBuckets'
-  readonly id: number
-}
-export interface BucketPage {
-  readonly type: 'bucketPage'
-  readonly id: number
-  /** Names may be missing: the scan failed, or the node is being refilled. */
-  readonly incomplete: boolean
-  readonly names: readonly Uint8Array[]
-}
 export interface Ping {
   readonly type: 'ping'
   readonly id: number
@@ -305,123 +217,6 @@ export interface HintedWrite {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array
 }
-export interface GossipDigest {
-  readonly type: 'gossipDigest'
-  readonly id: number
-  /** 16 bytes. */
-  readonly digest: Uint8Array
-}
-export interface GossipState {
-  readonly type: 'gossipState'
-  readonly id: number
-  readonly state: Uint8Array
-  /** The sender lacks nothing we know of: no answer is wanted. */
-  readonly final: boolean
-}
-export interface JoinRequest {
-  readonly type: 'joinRequest'
-  readonly id: number
-  readonly nodeId: string
-  readonly name: string
-  readonly address: string
-  readonly peerAddress: string
-  readonly zone: string
-  readonly weight: number
-  readonly boot: number
-  readonly incarnation: string
-  /** It is to come in as somebody's replacement. */
-  readonly place?: Place | undefined
-}
-/** The place that a newcomer is to take. */
-export interface Place {
-  /** Name or id of the member that has it. */
-  readonly of: string
-  /** Whose weight it is to have: that of the member, instead of its own. */
-  readonly weight: boolean
-  /** Likewise the zone. */
-  readonly zone: boolean
-}
-export interface JoinAnswer {
-  readonly type: 'joinAnswer'
-  readonly id: number
-  readonly verdict: 'accepted' | 'later' | 'refused'
-  /** A sentence, unless accepted. */
-  readonly reason: string
-  /** The id to use from now on: another than asked for when an empty directory comes back under a member's name. */
-  readonly nodeId: string
-  /** Added to the boot counter of the new directory, so that it counts on from the old one. */
-  readonly bootBase: number
-  readonly state: Uint8Array
-}
-export interface JoinPrepare {
-  readonly type: 'joinPrepare'
-  readonly id: number
-  readonly nodeId: string
-  readonly ring: Digest64
-}
-export interface JoinPrepared {
-  readonly type: 'joinPrepared'
-  readonly id: number
-  readonly verdict: 'ready' | 'busy' | 'data' | 'stale'
-  readonly state: Uint8Array
-}
-export interface JoinAbort {
-  readonly type: 'joinAbort'
-  readonly id: number
-  readonly nodeId: string
-}
-
-/** "This is what I know, in short; what do I lack?" Wire version 2. */
-export interface GossipSummary {
-  readonly type: 'gossipSummary'
-  readonly id: number
-  readonly summary: Uint8Array
-}
-/** Part of a membership state. Wire version 2. */
-export interface GossipNews {
-  readonly type: 'gossipNews'
-  readonly id: number
-  /** What the sender knows, in short, where it wants to be told what it lacks; else empty. */
-  readonly summary: Uint8Array
-  readonly news: Uint8Array
-}
-
-/** Between nodes without a cluster: who of them begins one. Only to those whose Hello has `births`. */
-export interface BirthWord {
-  readonly type: 'birth'
-  /** The number of the question, of whoever asks; an answer quotes it. */
-  readonly id: number
-  /** `ask`: may I begin? `yes`: nobody else may. `no`: not now. `withdrawn`: I do not ask that any more, and have begun nothing. */
-  readonly word: 'ask' | 'yes' | 'no' | 'withdrawn'
-  /** Of `ask`: where its sender stands in the list that it was given, from 0. */
-  readonly place: number
-  /** Of `no`: why, for people. */
-  readonly reason: string
-}
-
-/** "This is what I know of API tokens, in short." Wire version 6. */
-export interface TokensDigest {
-  readonly type: 'tokensDigest'
-  readonly id: number
-  /** 16 bytes. */
-  readonly digest: Uint8Array
-}
-/** New API tokens, for the arbiter to accept or not. It answers with `tokensKnown`. Wire version 9. */
-export interface TokensProposed {
-  readonly type: 'tokensProposed'
-  readonly id: number
-  readonly tokens: Uint8Array
-}
-
-/** Records of API tokens: all that are known, or some that are new. Wire version 6. */
-export interface TokensKnown {
-  readonly type: 'tokensKnown'
-  readonly id: number
-  /** The sender wants to be told what it lacks of all. */
-  readonly asks: boolean
-  readonly tokens: Uint8Array
-}
-
 export type Message =
   | ReplicaWrite
   | ReplicaWritten
@@ -431,37 +226,355 @@ export type Message =
   | ForwardReadDone
   | ForwardWrite
   | ForwardWriteDone
-  | RangeRead
-  | RangeRows
-  | ListKeys
-  | KeyPage
-  | ListBuckets
-  | BucketPage
   | Ping
   | Pong
   | ForwardOffer
   | ForwardAccept
   | HintedWrite
-  | GossipDigest
-  | GossipState
-  | JoinRequest
-  | JoinAnswer
-  | JoinPrepare
-  | JoinPrepared
-  | JoinAbort
-  | GossipSummary
-  | GossipNews
-  | BirthWord
-  | TokensDigest
-  | TokensKnown
-  | TokensProposed
-  | TreeRoots
-  | TreeRootsFound
-  | TreeNodes
-  | TreeNodesFound
-  | SegmentKeys
-  | SegmentKeysFound
-  | SegmentRows
-  | SegmentRowsFound
   | ReapMessage
   | PassingMessage
+  | ScanMessage
+  | MembershipMessage
+  | EntropyMessage
+
+/** Appends one message with its head. */
+export function encodeMessage(writer: ByteWriter, message: Message): void {
+  writer.u8(MESSAGE_NUMBERS[message.type])
+  writer.u32(message.id)
+  const lengthAt = writer.length
+  writer.u32(0)
+  encodeBody(writer, message)
+  writer.patchU32(lengthAt, writer.length - lengthAt - 4)
+}
+
+function encodeBody(writer: ByteWriter, message: Message): void {
+  switch (message.type) {
+    case 'replicaWrite':
+      return encodeReplicaWrite(writer, message)
+    case 'replicaWritten':
+      writer.u8(message.status)
+      writer.raw(message.state)
+      return
+    case 'replicaRead':
+      return encodeReplicaRead(writer, message)
+    case 'replicaRow':
+      return encodeReplicaRow(writer, message)
+    case 'forwardRead':
+      writer.u32(message.leftMs)
+      writer.u8(message.r)
+      writer.u8(message.strict ? 1 : 0)
+      writer.raw(message.rowKey)
+      return
+    case 'forwardReadDone':
+      return encodeForwardReadDone(writer, message)
+    case 'forwardWrite':
+      return encodeForwardWrite(writer, message)
+    case 'forwardWriteDone':
+      return encodeForwardWriteDone(writer, message)
+    case 'rangeRead':
+    case 'rangeRows':
+    case 'listKeys':
+    case 'keyPage':
+    case 'listBuckets':
+    case 'bucketPage':
+      return encodeScan(writer, message)
+    case 'ping':
+    case 'pong':
+    case 'forwardOffer':
+    case 'forwardAccept':
+      return
+    case 'hintedWrite':
+      return encodeHintedWrite(writer, message)
+    case 'gossipDigest':
+    case 'tokensDigest':
+    case 'tokensProposed':
+    case 'tokensKnown':
+    case 'gossipState':
+    case 'joinRequest':
+    case 'joinAnswer':
+    case 'joinPrepare':
+    case 'joinPrepared':
+    case 'joinAbort':
+    case 'gossipSummary':
+    case 'gossipNews':
+    case 'birth':
+      return encodeMembership(writer, message)
+    case 'reapAsk':
+    case 'expiryAsk':
+    case 'reapAnswer':
+    case 'reapAgree':
+    case 'reapDrop':
+    case 'reapDropped':
+    case 'reapFlush':
+    case 'reapFlushed':
+      return encodeReaping(writer, message)
+    case 'passedRequest':
+    case 'passedAnswer':
+    case 'passedArrived':
+      return encodePassing(writer, message)
+    default:
+      return encodeEntropy(writer, message)
+  }
+}
+
+const NOTHING = Buffer.alloc(0)
+/** By their numbers; holes where there is none. */
+const NAMES: (MessageType | undefined)[] = []
+for (const name of Object.keys(MESSAGE_NUMBERS) as MessageType[]) NAMES[MESSAGE_NUMBERS[name]] = name
+/** Reads the whole batch of one frame, giving each message to `take`; stops with a WireError at the first malformed one. */
+export function decodeBatch(frame: Uint8Array, take: (message: Message) => void): void {
+  const reader = new ByteReader(frame)
+  while (reader.left > 0) {
+    const number = reader.u8()
+    const id = reader.u32()
+    const end = reader.enter(reader.u32())
+    const message = decodeBody(typeOf(number), id, reader)
+    reader.leave(end)
+    take(message)
+  }
+}
+
+function typeOf(number: number): MessageType {
+  const type = NAMES[number]
+  if (type === undefined) throw new WireError(`message type ${number} is unknown`)
+  return type
+}
+
+function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
+  switch (type) {
+    case 'replicaWrite':
+      return {
+        type,
+        id,
+        durable: asFlag(body.u8()),
+        leftMs: body.u32(),
+        ring: readDigest64(body),
+        rowKey: readRowKey(body, body.u16()),
+        object: readRest(body),
+      }
+    case 'replicaWritten':
+      return { type, id, status: readStatus(body), state: readRest(body) }
+    case 'replicaRead':
+      return {
+        type,
+        id,
+        leftMs: body.u32(),
+        ring: readDigest64(body),
+        rowKey: readRowKey(body, body.u16()),
+        digest: readDigest(body),
+      }
+    case 'replicaRow':
+      return decodeReplicaRow(id, body)
+    case 'forwardRead':
+      return decodeForwardRead(id, body)
+    case 'forwardReadDone':
+      return decodeForwardReadDone(id, body)
+    case 'forwardWrite':
+      return decodeForwardWrite(id, body)
+    case 'forwardWriteDone':
+      return decodeForwardWriteDone(id, body)
+    case 'rangeRead':
+    case 'rangeRows':
+    case 'listKeys':
+    case 'keyPage':
+    case 'listBuckets':
+    case 'bucketPage':
+      return decodeScan(type, id, body)
+    case 'ping':
+    case 'pong':
+    case 'forwardOffer':
+    case 'forwardAccept':
+      return { type, id }
+    case 'hintedWrite':
+      return decodeHintedWrite(id, body)
+    case 'gossipDigest':
+    case 'tokensDigest':
+    case 'tokensProposed':
+    case 'tokensKnown':
+    case 'gossipState':
+    case 'joinRequest':
+    case 'joinAnswer':
+    case 'joinPrepare':
+    case 'joinPrepared':
+    case 'joinAbort':
+    case 'gossipSummary':
+    case 'gossipNews':
+    case 'birth':
+      return decodeMembership(type, id, body)
+    case 'reapAsk':
+    case 'expiryAsk':
+    case 'reapAnswer':
+    case 'reapAgree':
+    case 'reapDrop':
+    case 'reapDropped':
+    case 'reapFlush':
+    case 'reapFlushed':
+      return decodeReaping(type, id, body)
+    case 'passedRequest':
+    case 'passedAnswer':
+    case 'passedArrived':
+      return decodePassing(type, id, body)
+    default:
+      return decodeEntropy(type, id, body)
+  }
+}
+
+function readDigest(body: ByteReader): Buffer {
+  const digest = readRest(body)
+  if (digest.length !== 0 && digest.length !== 16) throw new WireError('a digest has 16 bytes')
+  return digest
+}
+
+function encodeReplicaWrite(writer: ByteWriter, message: ReplicaWrite): void {
+  writer.u8(message.durable ? 1 : 0)
+  writer.u32(message.leftMs)
+  writeDigest64(writer, message.ring)
+  writeShortBytes(writer, message.rowKey)
+  writer.raw(message.object)
+}
+
+function encodeHintedWrite(writer: ByteWriter, message: HintedWrite): void {
+  writer.u32(message.leftMs)
+  writeDigest64(writer, message.ring)
+  writer.text(message.target)
+  writeShortBytes(writer, message.rowKey)
+  writer.raw(message.object)
+}
+
+function decodeHintedWrite(id: number, body: ByteReader): HintedWrite {
+  const leftMs = body.u32()
+  const ring = readDigest64(body)
+  const target = body.text(64)
+  return {
+    type: 'hintedWrite',
+    id,
+    leftMs,
+    ring,
+    target,
+    rowKey: readRowKey(body, body.u16()),
+    object: readRest(body),
+  }
+}
+
+function encodeReplicaRead(writer: ByteWriter, message: ReplicaRead): void {
+  writer.u32(message.leftMs)
+  writeDigest64(writer, message.ring)
+  writeShortBytes(writer, message.rowKey)
+  writer.raw(message.digest)
+}
+
+function encodeReplicaRow(writer: ByteWriter, message: ReplicaRow): void {
+  writer.u8(message.status)
+  writer.u8(message.incomplete ? 1 : 0)
+  writer.raw(message.state.length > 0 ? message.state : message.object)
+}
+
+function decodeReplicaRow(id: number, body: ByteReader): ReplicaRow {
+  const code = readStatus(body)
+  const incomplete = asFlag(body.u8())
+  const bytes = readRest(body)
+  return {
+    type: 'replicaRow',
+    id,
+    status: code,
+    incomplete,
+    object: code === 4 ? NOTHING : bytes,
+    state: code === 4 ? bytes : NOTHING,
+  }
+}
+
+function decodeForwardRead(id: number, body: ByteReader): ForwardRead {
+  const leftMs = body.u32()
+  const r = body.u8()
+  const strict = asFlag(body.u8())
+  return { type: 'forwardRead', id, leftMs, r, strict, rowKey: readRowKey(body, body.left) }
+}
+
+function encodeForwardReadDone(writer: ByteWriter, { outcome }: ForwardReadDone): void {
+  if (outcome.status === 'error') return writeFailure(writer, outcome)
+  writer.u8(outcome.known ? 1 : 0)
+  writer.text(outcome.fastest)
+  writer.raw(outcome.object)
+}
+
+function decodeForwardReadDone(id: number, body: ByteReader): ForwardReadDone {
+  const known = body.u8()
+  if (known === 255) return { type: 'forwardReadDone', id, outcome: readFailure(body) }
+  const fastest = body.text(64)
+  return {
+    type: 'forwardReadDone',
+    id,
+    outcome: { status: 'ok', known: asFlag(known), fastest, object: readRest(body) },
+  }
+}
+
+function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
+  const { expiryMs = 0 } = message
+  writer.u32(message.leftMs)
+  writer.u8(message.w)
+  writer.u8(
+    (message.tombstone ? 1 : 0) |
+      (message.blind ? 2 : 0) |
+      (message.returnObject ? 4 : 0) |
+      (message.strict ? 8 : 0) |
+      (message.replaces ? 16 : 0) |
+      (expiryMs > 0 ? 32 : 0) |
+      (message.touches ? 64 : 0),
+  )
+  if (expiryMs > 0) writer.u53(expiryMs)
+  writer.u53(message.wallMs)
+  writeShortBytes(writer, message.rowKey)
+  writer.u8(message.operation.length)
+  writer.raw(message.operation)
+  writer.bytes(message.context)
+  writer.bytes(message.attributes)
+  writer.raw(message.value)
+}
+
+function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
+  const leftMs = body.u32()
+  const w = body.u8()
+  const flags = body.u8()
+  if (flags > 127) throw new WireError('an unknown flag is set')
+  const expiryMs = (flags & 32) === 0 ? 0 : readEnd(body)
+  const touches = (flags & 64) !== 0
+  if (touches && expiryMs === 0) throw new WireError('a touch names an end')
+  const write: ForwardWrite = {
+    type: 'forwardWrite',
+    id,
+    leftMs,
+    w,
+    tombstone: (flags & 1) !== 0,
+    blind: (flags & 2) !== 0,
+    returnObject: (flags & 4) !== 0,
+    strict: (flags & 8) !== 0,
+    replaces: (flags & 16) !== 0,
+    wallMs: body.u53(),
+    rowKey: readRowKey(body, body.u16()),
+    operation: bounded(body.raw(body.u8()), limits.operationBytes),
+    context: body.bytes(),
+    attributes: bounded(body.bytes(), limits.attributesBytes),
+    value: bounded(readRest(body), limits.valueBytesCeiling),
+  }
+  return expiryMs === 0 ? write : { ...write, expiryMs, touches }
+}
+
+function encodeForwardWriteDone(writer: ByteWriter, { outcome }: ForwardWriteDone): void {
+  if (outcome.status === 'error') return writeFailure(writer, outcome)
+  writer.u8(outcome.known ? 1 : 0)
+  writer.text(outcome.fastest)
+  writer.bytes(outcome.context)
+  writer.raw(outcome.object)
+}
+
+function decodeForwardWriteDone(id: number, body: ByteReader): ForwardWriteDone {
+  const known = body.u8()
+  if (known === 255) return { type: 'forwardWriteDone', id, outcome: readFailure(body) }
+  const fastest = body.text(64)
+  const context = body.bytes()
+  return {
+    type: 'forwardWriteDone',
+    id,
+    outcome: { status: 'ok', known: asFlag(known), fastest, context, object: readRest(body) },
+  }
+}

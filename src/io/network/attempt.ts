@@ -257,9 +257,7 @@ export class Attempt implements OpenDial {
   /** The network's listener, and this attempt's while the link is not complete. */
   #watching(listener: LinkListener): LinkListener {
     return {
-      linkUp: (link) => listener.linkUp(link),
-      linkFrame: (link, channel, bytes) => listener.linkFrame(link, channel, bytes),
-      linkRoom: (link) => listener.linkRoom(link),
+      ...listener,
       linkEnded: (link, ending) => {
         listener.linkEnded(link, ending)
         this.#fail(failureOf(ending.cause), ending.text)

@@ -1,0 +1,299 @@
+/** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
+import { type ByteReader, type ByteWriter, WireError } from './bytes.js'
+import {
+  asFlag,
+  type Digest64,
+  readChoice,
+  readDigest64,
+  readRest,
+  writeDigest64,
+  writeSentence,
+} from './fields.js'
+
+export interface GossipDigest {
+  readonly type: 'gossipDigest'
+  readonly id: number
+  /** 16 bytes. */
+  readonly digest: Uint8Array
+}
+export interface GossipState {
+  readonly type: 'gossipState'
+  readonly id: number
+  readonly state: Uint8Array
+  /** The sender lacks nothing we know of: no answer is wanted. */
+  readonly final: boolean
+}
+export interface JoinRequest {
+  readonly type: 'joinRequest'
+  readonly id: number
+  readonly nodeId: string
+  readonly name: string
+  readonly address: string
+  readonly peerAddress: string
+  readonly zone: string
+  readonly weight: number
+  readonly boot: number
+  readonly incarnation: string
+  /** It is to come in as somebody's replacement. */
+  readonly place?: Place | undefined
+}
+/** The place that a newcomer is to take. */
+export interface Place {
+  /** Name or id of the member that has it. */
+  readonly of: string
+  /** Whose weight it is to have: that of the member, instead of its own. */
+  readonly weight: boolean
+  /** Likewise the zone. */
+  readonly zone: boolean
+}
+export interface JoinAnswer {
+  readonly type: 'joinAnswer'
+  readonly id: number
+  readonly verdict: 'accepted' | 'later' | 'refused'
+  /** A sentence, unless accepted. */
+  readonly reason: string
+  /** The id to use from now on: another than asked for when an empty directory comes back under a member's name. */
+  readonly nodeId: string
+  /** Added to the boot counter of the new directory, so that it counts on from the old one. */
+  readonly bootBase: number
+  readonly state: Uint8Array
+}
+export interface JoinPrepare {
+  readonly type: 'joinPrepare'
+  readonly id: number
+  readonly nodeId: string
+  readonly ring: Digest64
+}
+export interface JoinPrepared {
+  readonly type: 'joinPrepared'
+  readonly id: number
+  readonly verdict: 'ready' | 'busy' | 'data' | 'stale'
+  readonly state: Uint8Array
+}
+export interface JoinAbort {
+  readonly type: 'joinAbort'
+  readonly id: number
+  readonly nodeId: string
+}
+
+/** "This is what I know, in short; what do I lack?" Wire version 2. */
+export interface GossipSummary {
+  readonly type: 'gossipSummary'
+  readonly id: number
+  readonly summary: Uint8Array
+}
+/** Part of a membership state. Wire version 2. */
+export interface GossipNews {
+  readonly type: 'gossipNews'
+  readonly id: number
+  /** What the sender knows, in short, where it wants to be told what it lacks; else empty. */
+  readonly summary: Uint8Array
+  readonly news: Uint8Array
+}
+
+/** Between nodes without a cluster: who of them begins one. Only to those whose Hello has `births`. */
+export interface BirthWord {
+  readonly type: 'birth'
+  /** The number of the question, of whoever asks; an answer quotes it. */
+  readonly id: number
+  /** `ask`: may I begin? `yes`: nobody else may. `no`: not now. `withdrawn`: I do not ask that any more, and have begun nothing. */
+  readonly word: 'ask' | 'yes' | 'no' | 'withdrawn'
+  /** Of `ask`: where its sender stands in the list that it was given, from 0. */
+  readonly place: number
+  /** Of `no`: why, for people. */
+  readonly reason: string
+}
+
+/** "This is what I know of API tokens, in short." Wire version 6. */
+export interface TokensDigest {
+  readonly type: 'tokensDigest'
+  readonly id: number
+  /** 16 bytes. */
+  readonly digest: Uint8Array
+}
+/** New API tokens, for the arbiter to accept or not. It answers with `tokensKnown`. Wire version 9. */
+export interface TokensProposed {
+  readonly type: 'tokensProposed'
+  readonly id: number
+  readonly tokens: Uint8Array
+}
+
+/** Records of API tokens: all that are known, or some that are new. Wire version 6. */
+export interface TokensKnown {
+  readonly type: 'tokensKnown'
+  readonly id: number
+  /** The sender wants to be told what it lacks of all. */
+  readonly asks: boolean
+  readonly tokens: Uint8Array
+}
+
+export type MembershipMessage =
+  | GossipDigest
+  | GossipState
+  | JoinRequest
+  | JoinAnswer
+  | JoinPrepare
+  | JoinPrepared
+  | JoinAbort
+  | GossipSummary
+  | GossipNews
+  | BirthWord
+  | TokensDigest
+  | TokensProposed
+  | TokensKnown
+
+const TEXT_BYTES = 1024
+const PREPARED = ['ready', 'busy', 'data', 'stale'] as const
+
+/** The order is the wire's: append only. */
+const BIRTH_WORDS = ['ask', 'yes', 'no', 'withdrawn'] as const
+
+export function encodeMembership(writer: ByteWriter, message: MembershipMessage): void {
+  switch (message.type) {
+    case 'gossipDigest':
+    case 'tokensDigest':
+      writer.raw(message.digest)
+      return
+    case 'tokensProposed':
+      writer.raw(message.tokens)
+      return
+    case 'tokensKnown':
+      writer.u8(message.asks ? 1 : 0)
+      writer.raw(message.tokens)
+      return
+    case 'gossipState':
+      writer.u8(message.final ? 1 : 0)
+      writer.raw(message.state)
+      return
+    case 'joinRequest':
+      return encodeJoinRequest(writer, message)
+    case 'joinAnswer':
+      return encodeJoinAnswer(writer, message)
+    case 'birth':
+      return encodeBirthWord(writer, message)
+    case 'joinPrepare':
+      writer.text(message.nodeId)
+      writeDigest64(writer, message.ring)
+      return
+    case 'joinPrepared':
+      writer.u8(PREPARED.indexOf(message.verdict))
+      writer.raw(message.state)
+      return
+    case 'joinAbort':
+      writer.text(message.nodeId)
+      return
+    case 'gossipSummary':
+      writer.raw(message.summary)
+      return
+    case 'gossipNews':
+      writer.bytes(message.summary)
+      writer.raw(message.news)
+      return
+    default:
+      message satisfies never
+  }
+}
+
+export function decodeMembership(
+  type: MembershipMessage['type'],
+  id: number,
+  body: ByteReader,
+): MembershipMessage {
+  switch (type) {
+    case 'gossipDigest':
+    case 'tokensDigest':
+      return { type, id, digest: body.raw(16) }
+    case 'tokensProposed':
+      return { type, id, tokens: readRest(body) }
+    case 'tokensKnown':
+      return { type, id, asks: asFlag(body.u8()), tokens: readRest(body) }
+    case 'gossipState':
+      return { type, id, final: asFlag(body.u8()), state: readRest(body) }
+    case 'joinRequest':
+      return decodeJoinRequest(id, body)
+    case 'joinAnswer':
+      return decodeJoinAnswer(id, body)
+    case 'joinPrepare':
+      return { type, id, nodeId: body.text(64), ring: readDigest64(body) }
+    case 'joinPrepared':
+      return { type, id, verdict: readChoice(body, PREPARED), state: readRest(body) }
+    case 'joinAbort':
+      return { type, id, nodeId: body.text(64) }
+    case 'gossipSummary':
+      return { type, id, summary: readRest(body) }
+    case 'gossipNews':
+      return { type, id, summary: body.bytes(), news: readRest(body) }
+    case 'birth':
+      return {
+        type,
+        id,
+        word: readChoice(body, BIRTH_WORDS),
+        place: body.u16(),
+        reason: body.text(TEXT_BYTES),
+      }
+  }
+}
+
+function encodeJoinRequest(writer: ByteWriter, message: JoinRequest): void {
+  writer.text(message.nodeId)
+  writer.text(message.name)
+  writer.text(message.address)
+  writer.text(message.peerAddress)
+  writer.text(message.zone)
+  writer.f64(message.weight)
+  writer.u53(message.boot)
+  writer.text(message.incarnation)
+  const { place } = message
+  if (place === undefined) return
+  writer.text(place.of)
+  writer.u8((place.weight ? 1 : 0) | (place.zone ? 2 : 0))
+}
+
+function decodeJoinRequest(id: number, body: ByteReader): JoinRequest {
+  return {
+    type: 'joinRequest',
+    id,
+    nodeId: body.text(64),
+    name: body.text(TEXT_BYTES),
+    address: body.text(TEXT_BYTES),
+    peerAddress: body.text(TEXT_BYTES),
+    zone: body.text(TEXT_BYTES),
+    weight: body.f64(),
+    boot: body.u53(),
+    incarnation: body.text(64),
+    ...(body.left > 0 ? { place: decodePlace(body) } : {}),
+  }
+}
+
+function decodePlace(body: ByteReader): Place {
+  const of = body.text(TEXT_BYTES)
+  const bits = body.u8()
+  if (bits > 3) throw new WireError('a place has weight and zone, and nothing else')
+  return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
+}
+
+function encodeJoinAnswer(writer: ByteWriter, message: JoinAnswer): void {
+  writer.u8(['accepted', 'later', 'refused'].indexOf(message.verdict))
+  writeSentence(writer, message.reason)
+  writer.text(message.nodeId)
+  writer.u53(message.bootBase)
+  writer.raw(message.state)
+}
+
+function decodeJoinAnswer(id: number, body: ByteReader): JoinAnswer {
+  return {
+    type: 'joinAnswer',
+    id,
+    verdict: readChoice(body, ['accepted', 'later', 'refused'] as const),
+    reason: body.text(TEXT_BYTES),
+    nodeId: body.text(64),
+    bootBase: body.u53(),
+    state: readRest(body),
+  }
+}
+
+function encodeBirthWord(writer: ByteWriter, { word, place, reason }: BirthWord): void {
+  writer.u8(BIRTH_WORDS.indexOf(word))
+  writer.u16(place)
+  writeSentence(writer, reason)
+}
