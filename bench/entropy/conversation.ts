@@ -7,9 +7,7 @@ import {
   type ExchangeTask,
 } from '../../src/protocol/entropy/exchange.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
-import { decodeBatch } from '../../src/wire/decode.js'
-import { encodeMessage } from '../../src/wire/encode.js'
-import type { Message } from '../../src/wire/messages.js'
+import { decodeBatch, encodeMessage, type Message } from '../../src/wire/messages.js'
 import { type MemoryReplica, RING } from './replica.js'
 
 /** Heads of the frame's piece and of the WebSocket message that it travels in, were each message sent alone. */

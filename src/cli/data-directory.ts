@@ -2,7 +2,7 @@
 import { accessSync, constants, lstatSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { makeDirectory, whyNotMade } from '../io/make-directory.js'
+import { makeDirectory, whyNotMade } from '../io/files.js'
 import { Fault } from './ask.js'
 
 /** Makes the directory if it is not there, and gives sentences for the log about what is dangerous. Throws Fault. */

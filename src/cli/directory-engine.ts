@@ -2,7 +2,7 @@
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EngineName } from '../io/engines/names.js'
-import { syncDirectoryNow } from '../io/sync-directory.js'
+import { syncDirectoryNow } from '../io/files.js'
 import { Fault } from './ask.js'
 
 const RECORD = 'engine'

@@ -1,7 +1,7 @@
 /** A data directory that must not be used any more is never deleted: it may hold the last copy of something. */
 import { mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { syncDirectoryNow } from '../io/sync-directory.js'
+import { syncDirectoryNow } from '../io/files.js'
 import type { NodeConfig } from './node-config.js'
 import { mysqlTable } from './storage-ports.js'
 

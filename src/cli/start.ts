@@ -1,5 +1,5 @@
 import { checkAuditLog } from '../io/audit-log.js'
-import { checkCertificate } from '../io/renewed-certificate.js'
+import { checkCertificate } from '../io/certificate.js'
 import type { ComposedNode } from './compose.js'
 import { processesOf, withCores } from './cores/plan.js'
 import { CoreProcesses } from './cores/processes.js'

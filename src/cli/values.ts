@@ -1,6 +1,6 @@
 /** From the text of a setting to its value. Each parser throws a UsageError that goes on after the setting's name: "--n" + " wants …". */
 import { BlockList, isIP } from 'node:net'
-import { usableCores } from '../io/usable-cores.js'
+import { usableCores } from '../io/resources.js'
 import { LABEL_PATTERN, limits } from '../limits.js'
 import { parseScope } from '../protocol/membership/tokens.js'
 import { meant, unmeant } from './unmeant.js'

@@ -1,8 +1,25 @@
 import { performance } from 'node:perf_hooks'
 import type { Clock } from '../ports/clock.js'
+import type { Scheduler } from '../ports/scheduler.js'
+import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 /** The machine's clocks. */
 export const machineClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
+}
+
+/** A longer delay makes Node's timers fire at once instead (they count in 31 bits). */
+const LONGEST_DELAY_MS = 2 ** 31 - 1
+
+/** The event loop's own turns and timers. */
+export const eventLoopScheduler: Scheduler = {
+  afterTurn(run) {
+    setImmediate(run)
+  },
+  after(delayMs, run) {
+    const timer = setTimeout(run, Math.min(Math.max(delayMs, 0), LONGEST_DELAY_MS))
+    timer.unref()
+    return () => clearTimeout(timer)
+  },
 }

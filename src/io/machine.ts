@@ -2,8 +2,7 @@ import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { openFilesLimit } from '../kernel/index.js'
 import type { Machine } from '../ports/machine.js'
-import { processMemory } from './memory-shares.js'
-import { usableCores } from './usable-cores.js'
+import { processMemory, usableCores } from './resources.js'
 
 /** The machine on which this process runs. */
 export const ownMachine: Machine = {

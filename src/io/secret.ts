@@ -23,7 +23,7 @@ import {
 import { homedir, tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { limits } from '../limits.js'
-import { makeDirectory, whyNotMade } from './make-directory.js'
+import { makeDirectory, whyNotMade } from './files.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 
 const SHORTEST_KEY_BYTES = 16

@@ -1,9 +1,8 @@
 import { type FileHandle, open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import type { SideFile } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import type { SideFile } from '../ports/side-file.js'
-import { settle } from './file-error.js'
-import { syncData, syncDirectory, syncFile } from './sync-directory.js'
+import { settle, syncData, syncDirectory, syncFile } from './files.js'
 
 /**
  * The side file on a disk: two slots, each in a block of its own so that a torn write of one cannot touch the other. A slot is

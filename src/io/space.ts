@@ -2,11 +2,10 @@ import { randomFillSync } from 'node:crypto'
 import { type FileHandle, open, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { allocateBlocks, fragmentBytes } from '../kernel/index.js'
+import type { Space } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import type { Space } from '../ports/space.js'
 import { nextTurn } from '../real-timers.js'
-import { settle } from './file-error.js'
-import { syncData } from './sync-directory.js'
+import { settle, syncData } from './files.js'
 
 const CHUNK_BYTES = 1024 * 1024
 /** Blocks that are set aside in one call, which holds up everything. */

@@ -3,33 +3,8 @@
  * Uint8Arrays; expected outcomes are numbers (CODES), mistakes throw KernelError. Results go into the caller's buffer, whose size the
  * function of the same name with `Bound` gives. Inputs are never kept and never changed.
  */
-export { type Attributes, DEFAULT_CONTENT_TYPE, decodeAttributes, encodeAttributes } from './attributes.js'
-export {
-  type Act,
-  type Change,
-  type ChangeKind,
-  type ChangeMark,
-  encodeChanges,
-  MAX_WEIGHT,
-  MAX_ZONE_BYTES,
-  MIN_WEIGHT,
-} from './changes.js'
-export {
-  ACTOR_BYTES,
-  type ClockEntry,
-  checkContext,
-  type Dot,
-  decodeClock,
-  EMPTY_CLOCK,
-  entryContains,
-  type Span,
-} from './clock.js'
-export { CODES, KernelError, type KernelErrorCode } from './codes.js'
-export { crc32c, DIGEST_BYTES, digestOf, objectDigest, versionDigest } from './digest.js'
-export { allocateBlocks, fragmentBytes } from './disk.js'
-export { touchObject, visibleObject, withoutEnded } from './expiry.js'
-export { holdFile, letGo } from './hold.js'
-export { keyHash, makeRowKey, partitionOf, sealRowKey, splitRowKey } from './key.js'
+
+export { CODES, KernelError, type KernelErrorCode } from './binding.js'
 export {
   MERKLE_NODE_BYTES,
   type MerkleShape,
@@ -51,13 +26,27 @@ export {
   merkleWidth,
 } from './merkle.js'
 export {
+  ACTOR_BYTES,
+  type Attributes,
+  type ClockEntry,
+  checkContext,
   checkObject,
   compareObjects,
   compareSkeleton,
   coversContext,
+  crc32c,
+  DEFAULT_CONTENT_TYPE,
   type DecodedObject,
+  DIGEST_BYTES,
+  type Dot,
+  decodeAttributes,
+  decodeClock,
   decodeObject,
+  digestOf,
+  EMPTY_CLOCK,
   earliestEndMs,
+  encodeAttributes,
+  entryContains,
   FINGERPRINT_BYTES,
   fingerprintBytes,
   hasConflict,
@@ -68,30 +57,52 @@ export {
   mergeObjectsBound,
   noteSettled,
   objectClock,
+  objectDigest,
   objectSkeleton,
   RELATION,
   readContext,
   type Sibling,
+  type Span,
   STANDING,
   shedObject,
   siblingCount,
   siblingStandings,
   skeletonOf,
   spareEntries,
+  touchObject,
+  versionDigest,
+  visibleObject,
   WITH_FINGERPRINTS,
+  withoutEnded,
   writtenContext,
   writtenContextBound,
 } from './object.js'
-export { type Move, type Placement, PlacementCheckpoint, type Plan, placementTable } from './placement.js'
-export { endProcess, endProcessWithin, openFilesLimit, releaseMemory } from './process.js'
+export {
+  type Act,
+  type Change,
+  type ChangeKind,
+  type ChangeMark,
+  encodeChanges,
+  MAX_WEIGHT,
+  MAX_ZONE_BYTES,
+  MIN_WEIGHT,
+  type Move,
+  type Placement,
+  PlacementCheckpoint,
+  type Plan,
+  placementTable,
+} from './placement.js'
 export {
   applyWrite,
   applyWriteBound,
   checkRow,
   clockActors,
   isLiveRow,
+  keyHash,
+  makeRowKey,
   mergeBound,
   mergeRow,
+  partitionOf,
   ROW_FLAGS,
   rowActor,
   rowCommit,
@@ -101,8 +112,20 @@ export {
   type Settled,
   type SiblingLimits,
   sealRow,
+  sealRowKey,
   setIncomplete,
   shedRow,
+  splitRowKey,
   type Write,
 } from './row.js'
+export {
+  allocateBlocks,
+  endProcess,
+  endProcessWithin,
+  fragmentBytes,
+  holdFile,
+  letGo,
+  openFilesLimit,
+  releaseMemory,
+} from './system.js'
 export { KEY_ID_BYTES, openToken, sealToken, TOKEN_KEY_BYTES, TOKEN_MAC_BYTES } from './token.js'

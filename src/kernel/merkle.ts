@@ -2,8 +2,7 @@
  * Hash trees over the rows of a partition replica (crates/kernel/src/merkle): kept up to date row by row, compared level by level.
  * A tree is a handle; it lives until merkleFree, in the thread that made it. A handle that was freed throws KernelError `bad-tree`.
  */
-import { binding } from './binding.js'
-import { outcome, wholeNumber } from './codes.js'
+import { binding, outcome, wholeNumber } from './binding.js'
 
 /** Bytes of a node. */
 export const MERKLE_NODE_BYTES = 16

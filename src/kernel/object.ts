@@ -1,8 +1,92 @@
 /** Objects: a clock and the siblings that survive (crates/kernel/src/object). Object bytes are the same on every replica. */
-import { binding } from './binding.js'
-import { ACTOR_BYTES, type Dot, skipClock } from './clock.js'
-import { outcome, wholeNumber } from './codes.js'
-import { Reader } from './reader.js'
+import { binding, KernelError, outcome, pushVarint, Reader, wholeNumber } from './binding.js'
+
+/** Clocks (exact sets of dots) as bytes: read here for people and checks; the algebra is the core's (crates/kernel/src/clock). */
+
+/** Bytes of an actor: 8 of an incarnation, 6 that count up within it. */
+export const ACTOR_BYTES = 14
+
+const CLOCK_VERSION = 1
+/** An entry is at least an actor and two varints. */
+const MIN_ENTRY_BYTES = ACTOR_BYTES + 2
+
+/** The clock of no dots. */
+export const EMPTY_CLOCK: Uint8Array = Uint8Array.of(CLOCK_VERSION, 0)
+
+/** The counters from `first` to `last`, both included. */
+export interface Span {
+  readonly first: number
+  readonly last: number
+}
+
+export interface ClockEntry {
+  readonly actor: Uint8Array
+  /** All counters from 1 to here are in the clock; 0 = not even the first. */
+  readonly contiguous: number
+  /** What is in the clock beyond the first gap: spans in order, none touching the next. */
+  readonly beyond: readonly Span[]
+}
+
+/** One write: who minted it, and its number there (1, 2, 3 …). */
+export interface Dot {
+  readonly actor: Uint8Array
+  readonly counter: number
+}
+
+/** Reads clock bytes, or none for the empty clock. Throws KernelError `bad-context` for anything else. */
+export function decodeClock(bytes: Uint8Array): ClockEntry[] {
+  if (bytes.length === 0) return []
+  const reader = new Reader(bytes, 'bad-context')
+  const count = readClockHead(reader)
+  const entries: ClockEntry[] = []
+  for (let i = 0; i < count; i++) entries.push(readEntry(reader))
+  if (reader.left > 0) reader.fail('Something follows the version vector')
+  return entries
+}
+
+function readClockHead(reader: Reader): number {
+  if (reader.byte() !== CLOCK_VERSION) reader.fail('Unknown format of a version vector')
+  const count = reader.varint()
+  if (count > reader.left / MIN_ENTRY_BYTES) reader.fail('The version vector is shorter than it says')
+  return count
+}
+
+function readEntry(reader: Reader): ClockEntry {
+  const actor = reader.take(ACTOR_BYTES)
+  const contiguous = reader.varint()
+  const beyond: Span[] = []
+  let end = contiguous
+  for (let left = reader.varint(); left > 0; left--) {
+    const first = end + 2 + reader.varint()
+    end = first + reader.varint()
+    if (!Number.isSafeInteger(end)) reader.fail('A counter is too high')
+    beyond.push({ first, last: end })
+  }
+  if (end === 0) reader.fail('An actor without a dot')
+  return { actor, contiguous, beyond }
+}
+
+/** Moves the cursor over a clock. */
+export function skipClock(reader: Reader): void {
+  for (let entries = readClockHead(reader); entries > 0; entries--) {
+    reader.skip(ACTOR_BYTES)
+    reader.varint()
+    for (let numbers = 2 * reader.varint(); numbers > 0; numbers--) reader.varint()
+  }
+}
+
+/** Whether an entry (or none) contains a counter. */
+export function entryContains(entry: ClockEntry | undefined, counter: number): boolean {
+  if (entry === undefined || counter < 1) return false
+  return (
+    counter <= entry.contiguous || entry.beyond.some((span) => span.first <= counter && counter <= span.last)
+  )
+}
+
+/** 0 for the one encoding of a clock, or for no bytes; else CODES.BAD_CONTEXT. */
+export function checkContext(bytes: Uint8Array): number {
+  return outcome(binding.checkContext(bytes))
+}
 
 const OBJECT_VERSION = 1
 const OBJECT_EXTENSIONS = 1
@@ -287,4 +371,125 @@ export function hasConflict(object: Uint8Array): boolean {
   const standings = new Uint8Array(siblings.length)
   siblingStandings(object, standings)
   return siblings.filter(({ tombstone }, at) => !tombstone && standings[at] === STANDING.SHOWN).length > 1
+}
+
+/** Versions that have an end (crates/kernel/src/object/expiry.rs). Times are wall milliseconds. All throw KernelError for bytes that are no object. */
+
+/**
+ * The object as readers see it: without ended values, and with `newest` without all but the value written last.
+ * Its clock still covers what is hidden, so it is for answers only and must never be merged into a replica.
+ */
+export function visibleObject(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  const endMs = earliestEndMs(object)
+  const hidesSome = (endMs > 0 && endMs <= nowMs) || (newest && siblingCount(object) > 1)
+  return hidesSome ? rewritten(object, (out) => binding.visibleObject(object, nowMs, newest, out)) : object
+}
+
+/** The object without the values that had ended by `nowMs`. With `newest`, also without those hidden behind such a value. */
+export function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  return rewritten(object, (out) => binding.withoutEnded(object, nowMs, newest, out))
+}
+
+/** The object with every end between `nowMs` and `endMs` raised to `endMs`. */
+export function touchObject(object: Uint8Array, nowMs: number, endMs: number): Uint8Array {
+  return rewritten(object, (out) => binding.touchObject(object, nowMs, endMs, out))
+}
+
+function rewritten(object: Uint8Array, write: (out: Buffer) => number): Uint8Array {
+  const out = Buffer.allocUnsafe(object.length)
+  const length = outcome(write(out))
+  if (length <= 0) throw new KernelError('bad-object', 'These bytes are no object.')
+  return out.subarray(0, length)
+}
+
+/** Checksums and digests (crates/kernel/src/digest.rs). */
+
+/** Bytes of an object digest and a version digest. */
+export const DIGEST_BYTES = 16
+
+/** CRC-32C of the bytes, continuing from the checksum of what came before. */
+export function crc32c(bytes: Uint8Array, seed = 0): number {
+  return binding.crc32c(bytes, seed)
+}
+
+/** The 16-byte digest (XXH3-128) of an object's bytes, into `out`: equal on replicas that hold the same. */
+export function objectDigest(object: Uint8Array, out: Uint8Array): void {
+  outcome(binding.objectDigest(object, out))
+}
+
+/** The same in 16 bytes of its own. */
+export function digestOf(object: Uint8Array): Uint8Array {
+  const digest = new Uint8Array(DIGEST_BYTES)
+  objectDigest(object, digest)
+  return digest
+}
+
+/** The 16-byte digest of clock and surviving dots, into `out`; its length or CODES.BAD_OBJECT. */
+export function versionDigest(object: Uint8Array, out: Uint8Array): number {
+  const code = outcome(binding.versionDigest(object, out))
+  return code === 0 ? DIGEST_BYTES : code
+}
+
+/**
+ * What a value says of itself: content type, content encoding, meta. Opaque to the core. Bytes: `[version][content type]`
+ * `[content encoding]([name][value]) …`, each a varint length and UTF-8. No bytes at all are no attributes.
+ */
+
+const ATTRIBUTES_VERSION = 1
+
+/** What a value is that does not say. */
+export const DEFAULT_CONTENT_TYPE = 'application/octet-stream'
+
+export interface Attributes {
+  /** '' = the default. */
+  readonly contentType: string
+  /** '' = identity. */
+  readonly contentEncoding: string
+  /** Names and values, by name. */
+  readonly meta: readonly (readonly [name: string, value: string])[]
+}
+
+const NONE: Attributes = { contentType: '', contentEncoding: '', meta: [] }
+
+/** What readers are shown alike has one encoding: the core compares bytes to tell which versions are one. */
+export function encodeAttributes(attributes: Attributes): Uint8Array {
+  const { contentEncoding } = attributes
+  const contentType = attributes.contentType === DEFAULT_CONTENT_TYPE ? '' : attributes.contentType
+  const meta = attributes.meta.length < 2 ? attributes.meta : [...attributes.meta].sort(byName)
+  if (contentType === '' && contentEncoding === '' && meta.length === 0) return new Uint8Array(0)
+  const parts: Uint8Array[] = [Uint8Array.of(ATTRIBUTES_VERSION)]
+  for (const text of [contentType, contentEncoding, ...meta.flat()]) {
+    const bytes = Buffer.from(text, 'utf8')
+    const length: number[] = []
+    pushVarint(length, bytes.length)
+    parts.push(Uint8Array.from(length), bytes)
+  }
+  return Buffer.concat(parts)
+}
+
+function byName([one]: readonly [string, string], [other]: readonly [string, string]): number {
+  return one < other ? -1 : Number(one > other)
+}
+
+/** Throws KernelError `bad-attributes` for bytes that hold none. Meta may stand in any order, as earlier builds wrote it. */
+export function decodeAttributes(bytes: Uint8Array): Attributes {
+  if (bytes.length === 0) return NONE
+  const reader = new Reader(bytes, 'bad-attributes')
+  if (reader.byte() !== ATTRIBUTES_VERSION) reader.fail('Unknown version of attributes')
+  const contentType = text(reader)
+  const contentEncoding = text(reader)
+  const meta: [string, string][] = []
+  while (reader.left > 0) meta.push([text(reader), text(reader)])
+  return { contentType, contentEncoding, meta }
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+function text(reader: Reader): string {
+  const bytes = reader.sized()
+  try {
+    return utf8.decode(bytes)
+  } catch {
+    throw new KernelError('bad-attributes', 'An attribute is not UTF-8.')
+  }
 }

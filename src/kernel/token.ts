@@ -1,6 +1,5 @@
 /** Sealed tokens, put together and taken apart in one buffer (crates/kernel/src/token.rs). */
-import { binding } from './binding.js'
-import { outcome } from './codes.js'
+import { binding, outcome } from './binding.js'
 
 /** Bytes of a key's name, and of the key behind it: `keys` are any number of such pairs. */
 export const KEY_ID_BYTES = 4

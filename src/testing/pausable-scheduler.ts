@@ -1,5 +1,5 @@
 /** A scheduler that holds back a node's work while the node is paused, and runs it in order afterwards. */
-import { eventLoopScheduler } from '../io/scheduler.js'
+import { eventLoopScheduler } from '../io/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
 
 export class PausableScheduler implements Scheduler {

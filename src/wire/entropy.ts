@@ -1,14 +1,16 @@
 /** What two owners say to each other when they compare their trees (types 40 to 47). */
-import { type ByteReader, type ByteWriter, WireError } from './bytes.js'
 import {
+  type ByteReader,
+  type ByteWriter,
   type Digest64,
   type ReplicaStatus,
   readDigest64,
   readRowKey,
   readStatus,
+  WireError,
   writeDigest64,
   writeShortBytes,
-} from './fields.js'
+} from './bytes.js'
 
 /** "Are our trees of these partitions alike?" The asker counts the partitions that both own, in order, in chunks (src/protocol/entropy). */
 export interface TreeRoots {

@@ -1,14 +1,16 @@
 /** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
-import { type ByteReader, type ByteWriter, WireError } from './bytes.js'
 import {
   asFlag,
+  type ByteReader,
+  type ByteWriter,
   type Digest64,
   readChoice,
   readDigest64,
   readRest,
+  WireError,
   writeDigest64,
   writeSentence,
-} from './fields.js'
+} from './bytes.js'
 
 export interface GossipDigest {
   readonly type: 'gossipDigest'

@@ -9,10 +9,10 @@
  */
 
 import { limits } from '../limits.js'
-import { ByteReader, type ByteWriter, WireError } from './bytes.js'
-import { decodeEntropy, type EntropyMessage, encodeEntropy } from './entropy.js'
 import {
   asFlag,
+  ByteReader,
+  type ByteWriter,
   bounded,
   type Digest64,
   type RemoteFailure,
@@ -23,17 +23,19 @@ import {
   readRest,
   readRowKey,
   readStatus,
+  WireError,
   writeDigest64,
   writeFailure,
   writeShortBytes,
-} from './fields.js'
+} from './bytes.js'
+import { decodeEntropy, type EntropyMessage, encodeEntropy } from './entropy.js'
 import { decodeMembership, encodeMembership, type MembershipMessage } from './membership.js'
 import { decodePassing, encodePassing, type PassingMessage } from './passing.js'
 import { decodeReaping, encodeReaping, type ReapMessage } from './reaping.js'
 import { decodeScan, encodeScan, type ScanMessage } from './scans.js'
 
+export { type Digest64, type RemoteFailure, ReplicaStatus } from './bytes.js'
 export type * from './entropy.js'
-export { type Digest64, type RemoteFailure, ReplicaStatus } from './fields.js'
 export type * from './membership.js'
 export type * from './passing.js'
 export type * from './reaping.js'

@@ -1,7 +1,14 @@
 /** Requests that reached another member than the one that is meant, and what that one answers (types 56 to 58, wire version 3; src/node/requests/passing.ts). */
-import { ByteReader, ByteWriter, WireError } from './bytes.js'
+import {
+  ByteReader,
+  ByteWriter,
+  type RemoteFailure,
+  readFailure,
+  WireError,
+  writeFailure,
+  writeShortBytes,
+} from './bytes.js'
 import { ROW_KEY_BYTES } from './copied-rows.js'
-import { type RemoteFailure, readFailure, writeFailure, writeShortBytes } from './fields.js'
 
 /** What can be asked of a member by its id. */
 export type MemberRequest =

@@ -1,6 +1,14 @@
 /** What members say to each other before tombstones go (types 48 to 54 and 60; src/protocol/reaping says why). */
-import { type ByteReader, type ByteWriter, WireError } from './bytes.js'
-import { type ReplicaStatus, readEnd, readRowKey, readStatus, writeShortBytes } from './fields.js'
+import {
+  type ByteReader,
+  type ByteWriter,
+  type ReplicaStatus,
+  readEnd,
+  readRowKey,
+  readStatus,
+  WireError,
+  writeShortBytes,
+} from './bytes.js'
 
 /** A tombstone, as the digest of the object in which nothing but tombstones is left. */
 export interface ReapKey {

@@ -1,8 +1,9 @@
 /** Messages that page through rows, keys and bucket names, with their codecs. */
 import { limits } from '../limits.js'
-import { type ByteReader, type ByteWriter, WireError } from './bytes.js'
 import {
   asFlag,
+  type ByteReader,
+  type ByteWriter,
   bounded,
   type Digest64,
   type ReplicaStatus,
@@ -10,9 +11,10 @@ import {
   readRest,
   readRowKey,
   readStatus,
+  WireError,
   writeDigest64,
   writeShortBytes,
-} from './fields.js'
+} from './bytes.js'
 
 export interface RangeRead {
   readonly type: 'rangeRead'

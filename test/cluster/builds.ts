@@ -13,7 +13,11 @@ function speaking(wire: string, storage: string): Patch {
 }
 
 /** Before wire version 4. */
-const BEFORE_REPLACING = { file: 'src/wire/decode.js', find: 'if (flags > 127)', replace: 'if (flags > 15)' }
+const BEFORE_REPLACING = {
+  file: 'src/wire/messages.js',
+  find: 'if (flags > 127)',
+  replace: 'if (flags > 15)',
+}
 
 /** Before wire version 5: contexts are clocks, and a token with more holds the name of a node that nobody knows. */
 const BEFORE_FINGERPRINTS = [
@@ -41,7 +45,7 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   old: [
     speaking('min: 1, max: 1', 'min: 1, max: 1'),
     {
-      file: 'src/wire/decode.js',
+      file: 'src/wire/messages.js',
       find: 'if (type === undefined)',
       replace: 'if (type === undefined || (number > 26 && number < 32))',
     },
@@ -53,7 +57,7 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   unnamed: [
     speaking('min: 1, max: 2', 'min: 1, max: 1'),
     {
-      file: 'src/wire/decode.js',
+      file: 'src/wire/messages.js',
       find: 'if (type === undefined)',
       replace: 'if (type === undefined || number === 30 || number === 31 || number >= 56)',
     },

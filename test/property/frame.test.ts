@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { Outbox } from '../../src/io/network/outbox.js'
+import { Outbox } from '../../src/io/network/connection.js'
 import { FrameError, PIECE_BYTES, PIECE_CONTENT_BYTES, Reassembly, sealPiece } from '../../src/wire/frame.js'
 import { crc32c } from '../unit/crc32c.js'
 

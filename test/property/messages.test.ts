@@ -1,9 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { ByteReader, ByteWriter, WireError } from '../../src/wire/bytes.js'
-import { decodeBatch } from '../../src/wire/decode.js'
-import { encodeMessage } from '../../src/wire/encode.js'
-import type { Message } from '../../src/wire/messages.js'
+import { decodeBatch, encodeMessage, type Message } from '../../src/wire/messages.js'
 import { bytes, message, NOTHING } from '../model/messages.js'
 
 const runs = { numRuns: 2000 }

@@ -1,7 +1,11 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { AcceptorHandshake, DiallerHandshake, HandshakeError } from '../../src/io/network/handshake.js'
-import { Keyring } from '../../src/io/network/keyring.js'
+import {
+  AcceptorHandshake,
+  DiallerHandshake,
+  HandshakeError,
+  Keyring,
+} from '../../src/io/network/handshake.js'
 import type { Hello } from '../../src/ports/network.js'
 import { encodeBegin, encodeChallenge, seal } from '../../src/wire/handshake.js'
 import { helloOf } from '../conformance/network-node.js'

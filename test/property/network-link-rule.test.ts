@@ -1,11 +1,11 @@
 /**
  * Two nodes that dial each other, as a model: sockets are queues of words, and anything may happen in any order, resets and
- * restarts included. The rules under test are the real ones (src/io/network/link-rule.ts); everything around them is as small as
+ * restarts included. The rules under test are the real ones (src/io/network/link.ts); everything around them is as small as
  * it can be. When the faults end, both nodes must come to hold the same link, and keep it.
  */
 import test from 'ava'
 import fc from 'fast-check'
-import { mayAccept, mayProve } from '../../src/io/network/link-rule.js'
+import { mayAccept, mayProve } from '../../src/io/network/link.js'
 
 type Word = 'begin' | 'challenge' | 'proof' | 'welcome' | 'refused' | 'closed'
 

@@ -1,7 +1,7 @@
 /** The two-slot side file and the free space of a simulated disk. A crash can tear the slot that was being written, anywhere. */
+
+import type { SideFile, Space } from '../../src/ports/disk.js'
 import { type Completion, EngineError } from '../../src/ports/engine.js'
-import type { SideFile } from '../../src/ports/side-file.js'
-import type { Space } from '../../src/ports/space.js'
 import type { SimDisk } from './disk.js'
 import type { Prng } from './prng.js'
 import type { SimProcess } from './process.js'

@@ -1,8 +1,7 @@
 /** Files that are given for a node's certificate and its key: those that people have, and what they are told of others. */
 import { chmodSync, readFileSync } from 'node:fs'
 import test from 'ava'
-import { CertificateError, certificateOf } from '../../src/io/certificate.js'
-import { RenewedCertificate } from '../../src/io/renewed-certificate.js'
+import { CertificateError, certificateOf, RenewedCertificate } from '../../src/io/certificate.js'
 import { Certificates, type Pair } from '../model/certificates.js'
 
 const DAY_MS = 86_400_000

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { coreConfig, withCores } from '../../src/cli/cores/plan.js'
 import type { NodeConfig } from '../../src/cli/node-config.js'
-import { usableCores } from '../../src/io/usable-cores.js'
+import { usableCores } from '../../src/io/resources.js'
 
 const OUTSIDE = { host: '10.0.0.1', port: 7500 }
 const LOOPBACK = { host: '127.0.0.1', port: 7500 }

@@ -1,8 +1,7 @@
 import test from 'ava'
 import { WriteMachine } from '../../src/protocol/coordinator/write.js'
 import type { DurableBy, Effect } from '../../src/protocol/effects.js'
-import type { Message } from '../../src/wire/messages.js'
-import { ReplicaStatus } from '../../src/wire/messages.js'
+import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf } from '../model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, step } from './machines.js'
 

@@ -1,6 +1,5 @@
 import test from 'ava'
-import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
-import { readFailure, writeFailure } from '../../src/wire/fields.js'
+import { ByteReader, ByteWriter, readFailure, writeFailure } from '../../src/wire/bytes.js'
 import {
   FIRST_PIECE,
   type FrameError,

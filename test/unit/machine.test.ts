@@ -1,8 +1,7 @@
 /** The real clock, random numbers and scheduler keep what their ports promise. */
 import test from 'ava'
-import { machineClock } from '../../src/io/clock.js'
+import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
 import { systemRandom } from '../../src/io/random.js'
-import { eventLoopScheduler } from '../../src/io/scheduler.js'
 
 test('below: whole numbers within the bound, all of them, evenly', (t) => {
   const counts = Array.from({ length: 6 }, () => 0)

@@ -3,8 +3,7 @@ import { chmodSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { makeDirectory } from '../../src/io/make-directory.js'
-import { syncDirectory, syncDirectoryNow } from '../../src/io/sync-directory.js'
+import { makeDirectory, syncDirectory, syncDirectoryNow } from '../../src/io/files.js'
 import { canTrace } from '../cluster/tracer.js'
 
 const root = mkdtempSync(join(tmpdir(), 'rotunda-directory-'))
@@ -23,7 +22,7 @@ test('what is missing above it is made too, for this user alone; what is there s
 const underTracer = canTrace() ? test : test.skip
 
 underTracer('each new directory is synced into the one above it', (t) => {
-  const file = new URL('../../src/io/make-directory.js', import.meta.url).href
+  const file = new URL('../../src/io/files.js', import.meta.url).href
   const made = join(root, 'synced', 'b', 'c')
   const script = `import(${JSON.stringify(file)}).then(({ makeDirectory }) => makeDirectory(${JSON.stringify(made)}))`
   const tracer = ['-f', '-qq', '-y', '-e', 'trace=mkdir,mkdirat,fsync']

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { memoryShares } from '../../src/io/memory-shares.js'
+import { memoryShares } from '../../src/io/resources.js'
 
 const MiB = 1024 ** 2
 const GiB = 1024 ** 3

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { Fifo } from '../../src/fifo.js'
-import { Backoff } from '../../src/io/network/backoff.js'
+import { Backoff } from '../../src/io/network/dialler.js'
 
 const at = (place: 'least' | 'most') => ({
   below: (bound: number) => (place === 'least' ? 0 : bound - 1),

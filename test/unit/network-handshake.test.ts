@@ -6,9 +6,9 @@ import {
   DiallerHandshake,
   HandshakeError,
   type HandshakeFault,
+  Keyring,
   refusalText,
 } from '../../src/io/network/handshake.js'
-import { Keyring } from '../../src/io/network/keyring.js'
 import type { Channel, Hello } from '../../src/ports/network.js'
 import { encodeBegin, encodeChallenge, encodeProof, seal, type Verdict } from '../../src/wire/handshake.js'
 import { helloOf } from '../conformance/network-node.js'

@@ -1,8 +1,8 @@
 /** The network towards peers that know the secret and then misbehave: their connection ends, with a reason, and nothing else does. */
 import test, { type ExecutionContext } from 'ava'
 import type { WebSocket } from 'ws'
-import type { WsNetwork } from '../../src/io/network/index.js'
-import { sealWhole } from '../../src/io/network/outbox.js'
+import { sealWhole } from '../../src/io/network/connection.js'
+import type { WsNetwork } from '../../src/io/network/ws-network.js'
 import { limits } from '../../src/limits.js'
 import {
   FIRST_PIECE,

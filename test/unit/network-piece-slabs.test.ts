@@ -1,6 +1,6 @@
 /** Memory of pieces is used anew, and never while a piece cut from it may still be written. */
 import test from 'ava'
-import { PieceSlabs, type Slab } from '../../src/io/network/piece-slabs.js'
+import { PieceSlabs, type Slab } from '../../src/io/network/connection.js'
 import { PIECE_BYTES } from '../../src/wire/frame.js'
 
 interface Cut {

@@ -2,7 +2,11 @@
 import { connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
-import { WsNetwork as Network, type WsNetwork, type WsNetworkOptions } from '../../src/io/network/index.js'
+import {
+  WsNetwork as Network,
+  type WsNetwork,
+  type WsNetworkOptions,
+} from '../../src/io/network/ws-network.js'
 import { connect, helloOf, numberOf, TestNode, u32 } from '../conformance/network-node.js'
 import { eventually, QUICK, SECRET, WsWorld, wsOptions } from '../conformance/ws-world.js'
 

@@ -3,9 +3,7 @@ import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
 import type { Network, SendResult } from '../../src/ports/network.js'
-import { decodeBatch } from '../../src/wire/decode.js'
-import type { Message } from '../../src/wire/messages.js'
-import { ReplicaStatus } from '../../src/wire/messages.js'
+import { decodeBatch, type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { KEY } from './machines.js'
 
 const RING = { high: 1, low: 2 }

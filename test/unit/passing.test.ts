@@ -6,9 +6,13 @@ import type { Failure } from '../../src/node/requests.js'
 import { Services } from '../../src/node/services.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
-import { decodeBatch } from '../../src/wire/decode.js'
-import { encodeMessage } from '../../src/wire/encode.js'
-import type { MemberRequest, Message, PassingMessage } from '../../src/wire/messages.js'
+import {
+  decodeBatch,
+  encodeMessage,
+  type MemberRequest,
+  type Message,
+  type PassingMessage,
+} from '../../src/wire/messages.js'
 
 const VIEW: MemberRequest = { kind: 'view' }
 const PAGE: MemberRequest = { kind: 'rows', from: new Uint8Array(0), to: new Uint8Array(0) }

@@ -1,5 +1,5 @@
 /** A node's network in a process of its own, for tests that stop or kill it. Says its address, then counts what it receives. */
-import { WsNetwork } from '../../src/io/network/index.js'
+import { WsNetwork } from '../../src/io/network/ws-network.js'
 import { helloOf } from '../conformance/network-node.js'
 import { wsOptions } from '../conformance/ws-world.js'
 

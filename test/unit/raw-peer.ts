@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { WebSocket } from 'ws'
-import { DiallerHandshake } from '../../src/io/network/handshake.js'
-import { Keyring } from '../../src/io/network/keyring.js'
+import { DiallerHandshake, Keyring } from '../../src/io/network/handshake.js'
 import type { Channel, Hello } from '../../src/ports/network.js'
 import { SECRET } from '../conformance/ws-world.js'
 

@@ -9,8 +9,7 @@ import { ReapAnswers, type ReapAnswersParts } from '../../src/node/tombstones/re
 import { ReapHistory } from '../../src/protocol/reaping/history.js'
 import { ReapMarks } from '../../src/protocol/reaping/marks.js'
 import { keysIn } from '../../src/protocol/reaping/round.js'
-import type { ReapMessage } from '../../src/wire/messages.js'
-import { ReplicaStatus } from '../../src/wire/messages.js'
+import { type ReapMessage, ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from '../model/objects.js'
 
 type Written = readonly (WriteOperation & { readonly type: 'system' })[]

@@ -1,23 +1,20 @@
 import { applyWrite, applyWriteBound, makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import type {
-  IndexPage,
-  ReopenReport,
-  RowRange,
-  RowRead,
-  ScanPage,
-  StorageFault,
-  WriteOperation,
-} from '../../src/node/storage/index.js'
 import {
   type GuardOptions,
+  type IndexPage,
   type OpenFailure,
   type OpenReport,
+  type ReopenReport,
+  type RowRange,
+  type RowRead,
+  type ScanPage,
+  type StorageFault,
   StorageGuard,
+  type WriteOperation,
 } from '../../src/node/storage/index.js'
+import type { SideFile, Space } from '../../src/ports/disk.js'
 import { type Completion, EngineError, type EngineErrorKind } from '../../src/ports/engine.js'
-import type { SideFile } from '../../src/ports/side-file.js'
-import type { Space } from '../../src/ports/space.js'
 import { type BatchFailure, bytesOf, Disk, ScriptedEngine, Timeline, textOf } from './scripted-engine.js'
 
 /**

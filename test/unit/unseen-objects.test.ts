@@ -7,10 +7,13 @@ import { Drain } from '../../src/node/requests/drain.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
-import { decodeBatch } from '../../src/wire/decode.js'
-import { encodeMessage } from '../../src/wire/encode.js'
-import type { Message, ReplicaRow } from '../../src/wire/messages.js'
-import { ReplicaStatus } from '../../src/wire/messages.js'
+import {
+  decodeBatch,
+  encodeMessage,
+  type Message,
+  type ReplicaRow,
+  ReplicaStatus,
+} from '../../src/wire/messages.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 import { begin, closes, KEY, NOTHING, outcome, sent, step } from './machines.js'
 

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { makeDirectory } from '../../io/make-directory.js'
+import { makeDirectory } from '../../io/files.js'
 import { configurationDirectory } from '../../io/secret.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
 import { UsageError } from '../usage-error.js'

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { coreName } from '../../core-names.js'
-import { usableCores } from '../../io/usable-cores.js'
+import { usableCores } from '../../io/resources.js'
 import { hasData } from '../directory-engine.js'
 import type { NodeConfig } from '../node-config.js'
 import { isLoopback } from '../values.js'

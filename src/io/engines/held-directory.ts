@@ -2,8 +2,7 @@ import { closeSync, openSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { holdFile, letGo } from '../../kernel/index.js'
 import { EngineError } from '../../ports/engine.js'
-import { fileError } from '../file-error.js'
-import { makeDirectory } from '../make-directory.js'
+import { fileError, makeDirectory } from '../files.js'
 
 /** Whose files are in a directory. */
 export interface Inhabitant {

@@ -1,6 +1,6 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileError } from '../file-error.js'
+import { fileError } from '../files.js'
 import { holdDirectory } from './held-directory.js'
 
 /** The rows, and the file by which LMDB's readers and writers know of each other. */

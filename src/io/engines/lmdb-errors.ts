@@ -1,6 +1,6 @@
 import { getSystemErrorName } from 'node:util'
 import { EngineError, type EngineErrorKind } from '../../ports/engine.js'
-import { fileError } from '../file-error.js'
+import { fileError } from '../files.js'
 
 /** LMDB's own codes (lmdb.h); all others are the system's. */
 const CODES: Readonly<Record<number, EngineErrorKind>> = {

@@ -1,5 +1,5 @@
+import type { Space } from '../../ports/disk.js'
 import type { Completion } from '../../ports/engine.js'
-import type { Space } from '../../ports/space.js'
 import type { LmdbEngine } from './lmdb.js'
 
 /** The room on the disk, and in LMDB's file, which never gets smaller: what was deleted there makes room for rows alone. */

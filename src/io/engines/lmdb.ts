@@ -9,7 +9,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { performance, setImmediate } from '../../real-timers.js'
-import { settle } from '../file-error.js'
+import { settle } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'

@@ -10,7 +10,7 @@ import type {
   ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
-import { settle } from '../file-error.js'
+import { settle } from '../files.js'
 import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'
 import { holdDirectory } from './held-directory.js'

@@ -1,3 +1,4 @@
+import type { SideFile, Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
   type Completion,
@@ -7,8 +8,6 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import type { SideFile } from '../../ports/side-file.js'
-import type { Space } from '../../ports/space.js'
 import { setImmediate } from '../../real-timers.js'
 import { Gate } from './gate.js'
 import { HEAD_BYTES, RowArena } from './row-arena.js'

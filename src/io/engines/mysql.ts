@@ -1,3 +1,4 @@
+import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
   type Completion,
@@ -7,9 +8,8 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import type { Space } from '../../ports/space.js'
 import { performance, setImmediate } from '../../real-timers.js'
-import { settle } from '../file-error.js'
+import { settle } from '../files.js'
 import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'
 import type { MysqlRows } from './mysql-binding.js'

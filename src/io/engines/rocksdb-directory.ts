@@ -1,7 +1,6 @@
 import { readdir } from 'node:fs'
 import { type Completion, EngineError } from '../../ports/engine.js'
-import { fileError } from '../file-error.js'
-import { makeDirectory } from '../make-directory.js'
+import { fileError, makeDirectory } from '../files.js'
 
 /**
  * Looks at a database directory before RocksDB does. RocksDB takes a directory without its CURRENT file for a new database,

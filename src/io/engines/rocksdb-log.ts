@@ -1,6 +1,6 @@
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileError } from '../file-error.js'
+import { fileError } from '../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND } from './rocksdb-record.js'
 
 /**

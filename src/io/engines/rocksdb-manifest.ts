@@ -1,7 +1,7 @@
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncFile } from '../sync-directory.js'
+import { syncFile } from '../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './rocksdb-record.js'
 import { applyEdit, editWithout, NotUnderstood } from './rocksdb-version-edit.js'
 

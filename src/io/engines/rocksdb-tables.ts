@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { EngineError } from '../../ports/engine.js'
-import { fileError } from '../file-error.js'
+import { fileError } from '../files.js'
 import { RocksdbManifest } from './rocksdb-manifest.js'
 import { verifyTable } from './rocksdb-table.js'
 

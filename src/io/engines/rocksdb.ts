@@ -10,8 +10,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
-import { settle } from '../file-error.js'
-import { flushDrive, NEEDS_FLUSH } from '../flush-drive.js'
+import { flushDrive, NEEDS_FLUSH, settle } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { Gate, refuse } from './gate.js'
 import { loadRocksdb, type RocksDatabase, type RocksIterator } from './rocksdb-binding.js'

@@ -1,8 +1,22 @@
 import type { Clock } from '../../ports/clock.js'
-import type { NamedPeer } from '../../ports/network.js'
+import type { Channel, Hello, NamedPeer } from '../../ports/network.js'
+import type { Random } from '../../ports/random.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
-import { Attempt, type Outcome, type Surroundings } from './attempt.js'
-import { Backoff } from './backoff.js'
+import { WireError } from '../../wire/bytes.js'
+import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
+import type { ConnectionOptions } from './connection.js'
+import {
+  acquaintance,
+  DiallerHandshake,
+  HandshakeError,
+  type HandshakeFault,
+  type Keyring,
+  mustEncrypt,
+  refusalText,
+} from './handshake.js'
+import { Link, type LinkListener, type Links, type OpenDial } from './link.js'
+import type { NetworkTiming } from './options.js'
+import type { EndCause, PeerSocket } from './peer-socket.js'
 
 /** A node that stops or is crowded also hangs up, but not at the proof several times in a row. */
 const REFUSALS_OF_OTHER_SECRET = 2
@@ -124,5 +138,344 @@ export class Dialler {
   #clearTimer(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
+  }
+}
+
+/** What an attempt, and an acceptance, need of the network around them. */
+export interface Surroundings {
+  readonly links: Links
+  readonly random: Random
+  readonly timing: NetworkTiming
+  readonly listener: LinkListener
+  keyring(): Keyring
+  hello(): Hello
+  connectionOptions(channel: Channel): ConnectionOptions
+  /** A socket that is being connected. Throws TypeError for an address that is none. */
+  connect(address: string, isEncrypted: boolean): PeerSocket
+  /** A peer that is dialled at an address of its own. */
+  isNamed(peerId: string): boolean
+}
+
+export type DialFailure =
+  | 'unreachable'
+  | 'deadline'
+  /** Closed before our proof was answered: their secret is another one, or they are busy. */
+  | 'refused'
+  /** Another node than the one expected lives there. */
+  | 'wrong-node'
+  | HandshakeFault
+  | Exclude<Verdict, 'welcome'>
+
+export type Outcome =
+  | { readonly kind: 'linked'; readonly peerId: string }
+  /** There is a link or another dial with this node already. */
+  | { readonly kind: 'held'; readonly peerId: string }
+  | {
+      readonly kind: 'failed'
+      readonly reason: DialFailure
+      readonly text: string
+      readonly peerId?: string
+      /** Of a node that has proven itself. */
+      readonly hello?: Hello
+      /** The other side hung up on our proof of the secret, or its own proof was wrong. */
+      readonly isProofRefused: boolean
+    }
+  | { readonly kind: 'aborted' }
+
+/**
+ * One attempt to make a link: connect control, prove both ways, then the same for data. Ends exactly once with an outcome,
+ * within the handshake's deadline; after 'linked' it has no part in the link any more.
+ */
+export class Attempt implements OpenDial {
+  readonly #around: Surroundings
+  readonly #address: string
+  readonly #expected: NamedPeer | undefined
+  readonly #done: (outcome: Outcome) => void
+  readonly #linkId: string
+  readonly #deadline: NodeJS.Timeout
+  /** How it connects. Both connections of a link are alike. */
+  #isEncrypted: boolean
+  #challengedId: string | undefined
+  #link: Link | undefined
+  /** The socket whose handshake is under way. */
+  #socket: PeerSocket | undefined
+  #over = false
+
+  constructor(
+    around: Surroundings,
+    address: string,
+    expected: NamedPeer | undefined,
+    done: (outcome: Outcome) => void,
+  ) {
+    this.#around = around
+    this.#address = address
+    this.#expected = expected
+    this.#done = done
+    this.#isEncrypted = around.hello().encrypts === true
+    this.#linkId = Buffer.from(around.random.bytes(LINK_BYTES)).toString('hex')
+    this.#deadline = setTimeout(() => this.#fail('deadline', 'took too long'), around.timing.handshakeMs)
+    this.#deadline.unref()
+    around.links.opened(this)
+  }
+
+  get peerId(): string | undefined {
+    return this.#challengedId ?? this.#expected?.id
+  }
+
+  get challenged(): boolean {
+    return this.#challengedId !== undefined && this.#link === undefined
+  }
+
+  start(): void {
+    this.#connect('control')
+  }
+
+  giveUp(): void {
+    this.#finish({ kind: 'held', peerId: this.peerId! }, 'another link won')
+  }
+
+  abort(): void {
+    this.#finish({ kind: 'aborted' }, 'not wanted any more')
+  }
+
+  #connect(channel: Channel, address = this.#address): void {
+    let socket: PeerSocket
+    try {
+      socket = this.#around.connect(address, this.#isEncrypted)
+    } catch (error) {
+      this.#fail('unreachable', (error as Error).message)
+      return
+    }
+    this.#socket = socket
+    let opened = false
+    socket.onOpen = () => {
+      opened = true
+      this.#begin(socket, channel, address)
+    }
+    socket.onEnd = (ending) => {
+      if (!opened && this.#mayTryInTheClear(socket, channel)) return this.#connect(channel, address)
+      if (!opened) return this.#fail('unreachable', noPeerText(ending.text))
+      const reason = failureOf(ending.cause)
+      const isDoubt = reason === 'refused' && this.challenged
+      this.#fail(reason, isDoubt ? `it did not take our proof: the two secrets may differ` : ending.text)
+    }
+  }
+
+  /**
+   * Builds that know nothing of TLS hang up when they hear it. So does an attacker who wants the link in the clear: what the other side then proves to be tells them apart
+   * (`mustEncrypt`).
+   */
+  #mayTryInTheClear(socket: PeerSocket, channel: Channel): boolean {
+    if (!this.#isEncrypted || !socket.isReached || channel === 'data' || this.#over) return false
+    this.#isEncrypted = false
+    return true
+  }
+
+  #begin(socket: PeerSocket, channel: Channel, address: string): void {
+    const keyring = this.#around.keyring().boundTo(socket.binding)
+    const handshake = new DiallerHandshake(keyring, channel, this.#around.random.bytes(NONCE_BYTES))
+    socket.onMessage = (bytes) =>
+      this.#reading(() => {
+        if (channel === 'data' && this.#isAstray(handshake.challenged(bytes), address)) return
+        this.#challenge(socket, channel, handshake, bytes)
+      })
+    socket.send(handshake.begin())
+  }
+
+  /** Behind a balancer's address the second connection may reach another node than the first: then it goes to that one's own address. */
+  #isAstray(peerId: string, address: string): boolean {
+    const { peerId: wantedId, hello } = this.#link!
+    if (peerId === wantedId || address === hello.peerAddress) return false
+    const socket = this.#socket!
+    this.#socket = undefined
+    socket.onEnd = () => {}
+    socket.end('abandoned', 'another node lives there')
+    this.#connect('data', hello.peerAddress)
+    return true
+  }
+
+  #challenge(socket: PeerSocket, channel: Channel, handshake: DiallerHandshake, bytes: Uint8Array): void {
+    const peerId = handshake.challenged(bytes)
+    const mine = this.#around.hello()
+    if (peerId === mine.nodeId) return this.#fail('same-node', 'this address leads back to this node')
+    const expectedId = this.#link?.peerId ?? this.#expected?.id
+    if (expectedId !== undefined && expectedId !== peerId)
+      return this.#sayWhomItSeeks(socket, channel, handshake, mine, peerId)
+    if (channel === 'control') {
+      if (!this.#around.links.mayProve(this, peerId))
+        return this.#finish({ kind: 'held', peerId }, 'already linked')
+      this.#challengedId = peerId
+    }
+    socket.onMessage = (answer) => this.#reading(() => this.#answer(socket, channel, handshake, mine, answer))
+    socket.send(handshake.prove({ link: this.#linkId, hello: mine }))
+  }
+
+  /**
+   * Another node lives there. One that nobody here knows is told who was expected: it may be that very member, come back without its disk, in a cluster of its
+   * own or looking for one. No link comes of it, whatever it answers.
+   */
+  #sayWhomItSeeks(
+    socket: PeerSocket,
+    channel: Channel,
+    handshake: DiallerHandshake,
+    mine: Hello,
+    peerId: string,
+  ): void {
+    const wrong = (hello?: Hello): void => {
+      const who = hello === undefined ? peerId : `${hello.name}, ${peerId}`
+      this.#fail('wrong-node', `another node (${who}) lives there`)
+    }
+    const { links, isNamed } = this.#around
+    const seeks = this.#expected?.name
+    const isKnown = isNamed(peerId) || links.get(peerId) !== undefined
+    if (channel === 'data' || seeks === undefined || isKnown) return wrong()
+    socket.onMessage = (answer) =>
+      this.#reading(() => {
+        const { hello } = handshake.answered(answer)
+        const judgement = this.#judge(mine, hello)
+        if (judgement === 'welcome') wrong(hello)
+        else this.#fail(judgement, refusalText(judgement, mine, hello), hello)
+      })
+    socket.send(handshake.prove({ link: this.#linkId, hello: mine, seeks }))
+  }
+
+  #answer(
+    socket: PeerSocket,
+    channel: Channel,
+    handshake: DiallerHandshake,
+    mine: Hello,
+    bytes: Uint8Array,
+  ): void {
+    const { verdict, hello } = handshake.answered(bytes)
+    const judgement = verdict === 'welcome' ? this.#judge(mine, hello) : verdict
+    if (judgement !== 'welcome') return this.#fail(judgement, refusalText(judgement, mine, hello), hello)
+    socket.trust()
+    this.#socket = undefined
+    if (channel === 'control') {
+      this.#holdHalf(socket, hello)
+      this.#connect('data')
+    } else {
+      this.#link!.attach(socket, this.#around.connectionOptions('data'))
+      this.#complete()
+    }
+  }
+
+  #judge(mine: Hello, theirs: Hello): Verdict {
+    if (!this.#isEncrypted && mustEncrypt(mine, theirs)) return 'in-the-clear'
+    return acquaintance(mine, theirs)
+  }
+
+  #holdHalf(socket: PeerSocket, hello: Hello): void {
+    const { links, listener } = this.#around
+    const acceptedOrder = links.nextOrder()
+    const link = new Link(
+      { id: this.#linkId, hello, dialledBySelf: true, acceptedOrder },
+      this.#watching(listener),
+    )
+    this.#link = link
+    link.attach(socket, this.#around.connectionOptions('control'))
+    links.add(link, this)
+  }
+
+  /** The network's listener, and this attempt's while the link is not complete. */
+  #watching(listener: LinkListener): LinkListener {
+    return {
+      ...listener,
+      linkEnded: (link, ending) => {
+        listener.linkEnded(link, ending)
+        this.#fail(failureOf(ending.cause), ending.text)
+      },
+    }
+  }
+
+  #complete(): void {
+    const link = this.#link!
+    this.#settle({ kind: 'linked', peerId: link.peerId })
+    link.bringUp()
+  }
+
+  #reading(read: () => void): void {
+    try {
+      read()
+    } catch (error) {
+      if (error instanceof HandshakeError) this.#fail(error.fault, error.message)
+      else if (error instanceof WireError) this.#fail('malformed', error.message)
+      else throw error
+    }
+  }
+
+  #fail(reason: DialFailure, text: string, hello?: Hello): void {
+    const { peerId } = this
+    const whom = { ...(peerId === undefined ? {} : { peerId }), ...(hello === undefined ? {} : { hello }) }
+    const isProofRefused = this.challenged && (reason === 'refused' || reason === 'bad-proof')
+    this.#finish({ kind: 'failed', reason, text, isProofRefused, ...whom }, text)
+  }
+
+  #finish(outcome: Outcome, text: string): void {
+    if (this.#over) return
+    this.#settle(outcome)
+    this.#socket?.end('abandoned', text)
+    this.#link?.end('abandoned', text)
+  }
+
+  #settle(outcome: Outcome): void {
+    if (this.#over) return
+    this.#over = true
+    clearTimeout(this.#deadline)
+    this.#around.links.closed(this)
+    this.#done(outcome)
+  }
+}
+
+/** What the system and the WebSocket library say of an address where no node answers other nodes. */
+function noPeerText(text: string): string {
+  if (text.includes('ECONNREFUSED')) return `nothing listens there (${text})`
+  const isOther = /^(Unexpected server response|Parse Error)/.test(text)
+  return isOther ? `this is not where a node listens for others, --peer-listen (${text})` : text
+}
+
+function failureOf(cause: EndCause): DialFailure {
+  switch (cause) {
+    case 'malformed':
+    case 'oversize':
+      return 'malformed'
+    case 'deadline':
+      return 'deadline'
+    case 'broken':
+      return 'unreachable'
+    default:
+      return 'refused'
+  }
+}
+
+export interface BackoffOptions {
+  readonly leastMs: number
+  readonly mostMs: number
+}
+
+/**
+ * Exponential backoff with full jitter: each wait is uniform between the least and a ceiling that doubles with every failure.
+ * Without the jitter all nodes that lost the same peer would come back to it at the same instant.
+ */
+export class Backoff {
+  readonly #options: BackoffOptions
+  readonly #random: Random
+  #failures = 0
+
+  constructor(options: BackoffOptions, random: Random) {
+    this.#options = options
+    this.#random = random
+  }
+
+  /** How long to wait after one more failure. */
+  nextMs(): number {
+    const { leastMs, mostMs } = this.#options
+    const ceilingMs = Math.min(mostMs, leastMs * 2 ** Math.min(++this.#failures, 30))
+    return leastMs + this.#random.below(Math.max(1, ceilingMs - leastMs + 1))
+  }
+
+  /** To be called after a success that lasted: one that did not is a failure like any other. */
+  reset(): void {
+    this.#failures = 0
   }
 }

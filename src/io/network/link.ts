@@ -1,7 +1,9 @@
+import { limits } from '../../limits.js'
 import type { Channel, Hello, SendResult } from '../../ports/network.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
+import type { Verdict } from '../../wire/handshake.js'
 import { Connection, type ConnectionOptions } from './connection.js'
-import type { HeldLink } from './link-rule.js'
+import { acquaintance } from './handshake.js'
 import type { EndCause, Ending, PeerSocket } from './peer-socket.js'
 
 export interface LinkOrigin extends HeldLink {
@@ -138,4 +140,133 @@ export class Link implements LinkOrigin {
     delete this.#connections.data
     this.#listener.linkEnded(this, ending)
   }
+}
+
+/** A dial of our own, as far as the table of links cares. */
+export interface OpenDial {
+  /** The node it is with, once known: expected from the start, or told by the challenge. */
+  readonly peerId: string | undefined
+  /** Past its challenge and not yet answered. */
+  readonly challenged: boolean
+  /** Another link with that node won. */
+  giveUp(): void
+}
+
+/** Which links and which dials this node has: at most one link and one dial past its challenge for each peer. */
+export class Links {
+  readonly #links = new Map<string, Link>()
+  readonly #dials = new Set<OpenDial>()
+  #order = 0
+
+  /** One number for each challenge sent and each yes received. */
+  nextOrder(): number {
+    return ++this.#order
+  }
+
+  get(peerId: string): Link | undefined {
+    return this.#links.get(peerId)
+  }
+
+  all(): IterableIterator<Link> {
+    return this.#links.values()
+  }
+
+  opened(dial: OpenDial): void {
+    this.#dials.add(dial)
+  }
+
+  closed(dial: OpenDial): void {
+    this.#dials.delete(dial)
+  }
+
+  /** Rule 1, for a dial that has just been challenged by `peerId`. */
+  mayProve(dial: OpenDial, peerId: string): boolean {
+    return mayProve(this.#links.has(peerId), this.#challengedDial(peerId, dial))
+  }
+
+  /** What to answer to the proof of a control connection. */
+  judgeControl(mine: Hello, theirs: Hello, challengeOrder: number): Verdict {
+    const verdict = acquaintance(mine, theirs)
+    if (verdict !== 'welcome') return verdict
+    const held = this.#links.get(theirs.nodeId)
+    if (held === undefined && this.#links.size >= limits.members) return 'too-many-peers'
+    const ownDialChallenged = this.#challengedDial(theirs.nodeId)
+    const dial = { selfId: mine.nodeId, peerId: theirs.nodeId, challengeOrder, ownDialChallenged, held }
+    return mayAccept(dial) ? 'welcome' : 'duplicate'
+  }
+
+  /** What to answer to the proof of a data connection. */
+  judgeData(theirs: Hello, linkId: string): Verdict {
+    const link = this.#links.get(theirs.nodeId)
+    const fits = link !== undefined && link.id === linkId && !link.dialledBySelf && !link.has('data')
+    return fits ? 'welcome' : 'no-such-link'
+  }
+
+  /** Takes a link in; an older one with the same node ends, and so does every dial of ours to it but `own`. */
+  add(link: Link, own?: OpenDial): void {
+    this.#links.get(link.peerId)?.end('replaced', 'replaced by a newer connection')
+    this.#links.set(link.peerId, link)
+    for (const dial of this.#dials) if (dial !== own && dial.peerId === link.peerId) dial.giveUp()
+  }
+
+  remove(link: Link): void {
+    if (this.#links.get(link.peerId) === link) this.#links.delete(link.peerId)
+  }
+
+  #challengedDial(peerId: string, except?: OpenDial): boolean {
+    for (const dial of this.#dials)
+      if (dial !== except && dial.challenged && dial.peerId === peerId) return true
+    return false
+  }
+}
+
+/**
+ * One link for each pair of nodes, though both dial.
+ *
+ * A *link* is the pair of connections (control, then data) that one node dialled to another. Both nodes of a pair dial whenever
+ * they hold no link, so two links can be under way at once, and each end must throw away the same one. Nobody may decide by
+ * what only it can see. Two rules suffice:
+ *
+ *  1. *Dialler, on the challenge* (`mayProve`): it now knows whom it reached. If it holds a link with that node, or has another
+ *     dial with it past this point, it gives this one up. So a proof always says: when I sent this I held no link with you.
+ *  2. *Acceptor, on a proof* (`mayAccept`): it takes the link in, in place of any older one, unless
+ *      - its own dial to that node is past the challenge and its id is the lower one: the dial of the lower id wins; or
+ *      - it holds a link that it dialled itself, and the other side's yes to that one came after this dial was challenged: the
+ *        proof may have been sent before that yes, and says nothing against the link.
+ *
+ * Why both ends keep the same one: of two dials past the challenge the higher id's is refused by the lower (rule 2) and the
+ * lower's is accepted by the higher, which gives its own up. Why nothing is lost when one end has restarted or dropped a link
+ * that the other still holds: its next dial is challenged after the yes to the old link, so its proof counts against that link
+ * and replaces it, without waiting until the dead one is noticed. Where rule 2 refuses too much, the dialler comes again with
+ * backoff and is then challenged late enough.
+ *
+ * Order is counted by each node for itself, with one number for each challenge that it sends and each yes that it receives.
+ */
+
+/** A link that a node holds, as far as the rules care. */
+export interface HeldLink {
+  readonly dialledBySelf: boolean
+  /** When the other side's yes came; of meaning where `dialledBySelf`. */
+  readonly acceptedOrder: number
+}
+
+/** Rule 1. */
+export function mayProve(holdsLink: boolean, otherDialChallenged: boolean): boolean {
+  return !holdsLink && !otherDialChallenged
+}
+
+export interface IncomingDial {
+  readonly selfId: string
+  readonly peerId: string
+  readonly challengeOrder: number
+  /** Has a dial of our own to that node come past its challenge, without an answer yet? */
+  readonly ownDialChallenged: boolean
+  readonly held: HeldLink | undefined
+}
+
+/** Rule 2. */
+export function mayAccept(dial: IncomingDial): boolean {
+  if (dial.ownDialChallenged && dial.selfId < dial.peerId) return false
+  const { held } = dial
+  return held === undefined || !held.dialledBySelf || held.acceptedOrder < dial.challengeOrder
 }

@@ -1,9 +1,8 @@
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
-import type { HandingOver } from '../../ports/handing-over.js'
 import type { Log } from '../../ports/log.js'
-import type { Channel } from '../../ports/network.js'
+import type { Channel, HandingOver } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import type { Checksum } from '../../wire/frame.js'
 

@@ -5,7 +5,9 @@ import { coreOf } from '../../core-address.js'
 import { limits } from '../../limits.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
 import { bindingOf, dialEncrypted } from './encryption.js'
-import { PEER_PATH } from './peer-path.js'
+
+/** Where a node answers others, also with the number of the process that is wanted (core-address.ts). */
+export const PEER_PATH = /^(\/\d{1,3})?\/peer$/
 
 /** Why a connection ended, as a fixed name (counted), and in words (logged, told to the sink). */
 export interface Ending {

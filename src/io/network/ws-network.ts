@@ -6,25 +6,24 @@
  *        └──────── Dialler ──── Attempt ─────┘
  *
  * `PeerServer` lets strangers in, `Acceptance` and `Attempt` are the two halves of proving each other, `Links` decides which
- * link of two nodes stays (link-rule.ts), `Connection` moves frames, `Dialler` comes back after a loss. This file joins them and
+ * link of two nodes stays (link.ts), `Connection` moves frames, `Dialler` comes back after a loss. This file joins them and
  * speaks to the sink. The protocol on the wire is in docs/protocol.md.
  */
 
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Log } from '../../ports/log.js'
+import type { LogEvent } from '../../ports/log-events.js'
 import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../../ports/network.js'
 import { clearInterval, setInterval } from '../../real-timers.js'
-import { Acceptance, type Refusal } from './acceptance.js'
-import type { Outcome, Surroundings } from './attempt.js'
-import { Dialler, type DiallerListener } from './dialler.js'
-import { Keyring } from './keyring.js'
-import type { Link, LinkListener } from './link.js'
-import { Links } from './links.js'
+import { PieceSlabs } from './connection.js'
+import { Dialler, type DiallerListener, type Outcome, type Surroundings } from './dialler.js'
+import { Keyring } from './handshake.js'
+import { type Link, type LinkListener, Links } from './link.js'
 import { DEFAULT_TIMING, type NetworkTiming, type WsNetworkOptions, windowsOf } from './options.js'
-import { PeerServer, type Stranger } from './peer-server.js'
+import { Acceptance, PeerServer, type Refusal, type Stranger } from './peer-server.js'
 import { connectPeer, type Ending, type PeerSocket } from './peer-socket.js'
-import { PieceSlabs } from './piece-slabs.js'
-import { Quiet } from './quiet.js'
 import { count, type NetworkStats, newCounters } from './stats.js'
 
 export class WsNetwork implements Network {
@@ -323,3 +322,40 @@ export class WsNetwork implements Network {
     for (const link of this.#links.all()) link.tick()
   }
 }
+
+const QUIET_MS = 30_000
+const KINDS = 256
+
+/**
+ * Warnings that others can provoke as often as they like: each kind is written once, then at most every half minute, with the
+ * number of those left out.
+ */
+export class Quiet {
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #kinds = new Map<string, { sinceMs: number; leftOut: number }>()
+
+  constructor(clock: Clock, log: Log) {
+    this.#clock = clock
+    this.#log = log
+  }
+
+  warn(event: LogEvent, kind: string, fields: Record<string, unknown>): void {
+    const key = `${event} ${kind}`
+    const nowMs = this.#clock.monotonicMs()
+    const last = this.#kinds.get(key)
+    if (last !== undefined && nowMs - last.sinceMs < QUIET_MS) {
+      last.leftOut++
+      return
+    }
+    if (this.#kinds.size >= KINDS) this.#kinds.clear()
+    this.#kinds.set(key, { sinceMs: nowMs, leftOut: 0 })
+    this.#log.warn(
+      event,
+      last === undefined || last.leftOut === 0 ? fields : { ...fields, leftOut: last.leftOut },
+    )
+  }
+}
+
+export type { NetworkTiming, WsNetworkOptions } from './options.js'
+export type { NetworkStats } from './stats.js'

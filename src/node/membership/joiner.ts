@@ -10,9 +10,13 @@ import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { Birth, type BirthEffect, isStray } from '../../protocol/membership/birth.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
-import { decodeBatch } from '../../wire/decode.js'
-import { encodeMessage } from '../../wire/encode.js'
-import type { JoinAnswer, JoinRequest, Message } from '../../wire/messages.js'
+import {
+  decodeBatch,
+  encodeMessage,
+  type JoinAnswer,
+  type JoinRequest,
+  type Message,
+} from '../../wire/messages.js'
 import type { RunningNode } from '../running.js'
 
 /** Shared out at random between this and twice as much, so that two that wait do not meet again and again. */

@@ -1,7 +1,6 @@
 /** What of a message is values of clients, which may be large, and what an answer says that leaves them out. */
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
-import type { Message } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type Message, ReplicaStatus } from '../../wire/messages.js'
 import type { Failure } from '../requests.js'
 import { OVERLOADED } from './refusals.js'
 

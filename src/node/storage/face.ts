@@ -1,10 +1,9 @@
 import type { Clock } from '../../ports/clock.js'
+import type { SideFile, Space } from '../../ports/disk.js'
 import type { Engine, EngineErrorKind } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { SideFile } from '../../ports/side-file.js'
-import type { Space } from '../../ports/space.js'
 import type { RecordSpace } from './key-space.js'
 
 /** What the storage guard takes and gives. The rules for its callers are at the head of guard.ts. */

@@ -1,6 +1,6 @@
+import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'
 import type { Random } from '../../ports/random.js'
-import type { SideFile } from '../../ports/side-file.js'
 import { markOperation } from './batch.js'
 import { decodeWatermark } from './boot-record.js'
 import { OpenFailure, type OpenReport } from './face.js'

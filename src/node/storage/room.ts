@@ -1,8 +1,8 @@
 import { limits } from '../../limits.js'
+import type { Space } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { Space } from '../../ports/space.js'
 import type { GuardStats } from './face.js'
 
 /** Of the floor, what is left for the engine itself: below that tombstones are refused, too. */

@@ -1,6 +1,6 @@
+import type { SideFile } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { SideFile } from '../../ports/side-file.js'
 import { encodeWatermark, type Position } from './boot-record.js'
 import type { Lost } from './face.js'
 

@@ -4,8 +4,15 @@ import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ReapHistory } from '../../protocol/reaping/history.js'
 import { addKey, keysIn, noKeys } from '../../protocol/reaping/round.js'
-import type { ExpiryAsk, ReapAgree, ReapAsk, ReapDrop, ReapKey, ReapMessage } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import {
+  type ExpiryAsk,
+  type ReapAgree,
+  type ReapAsk,
+  type ReapDrop,
+  type ReapKey,
+  type ReapMessage,
+  ReplicaStatus,
+} from '../../wire/messages.js'
 import { RECORDS } from '../records.js'
 import { readEach } from '../replica/read-each.js'
 import type { LocalRow, Replica } from '../replica/replica.js'

@@ -3,8 +3,7 @@
  * many again, are asked what they keep for owners that are away; of them only those that keep something are told of. Repairs nothing.
  */
 
-import type { ReplicaRow } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Machine, Placement } from '../effects.js'
 
 export interface ReplicaAnswer {

@@ -7,8 +7,7 @@
  */
 import type { Failure } from '../../errors.js'
 import { hasConflict, liveCount } from '../../kernel/index.js'
-import type { KeyPage } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type KeyPage, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement } from '../effects.js'
 import { type Found, TOO_FEW_TO_READ } from './read.js'
 

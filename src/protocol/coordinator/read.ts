@@ -21,8 +21,7 @@
  */
 import type { Failure } from '../../errors.js'
 import { checkObject, digestOf, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
-import type { ReplicaRow } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Machine, Placement } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { UnseenObjects } from './unseen-objects.js'

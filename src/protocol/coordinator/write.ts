@@ -27,8 +27,12 @@ import {
   siblingCount,
   writtenContext,
 } from '../../kernel/index.js'
-import type { HintedWrite, ReplicaWrite, ReplicaWritten } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import {
+  type HintedWrite,
+  ReplicaStatus,
+  type ReplicaWrite,
+  type ReplicaWritten,
+} from '../../wire/messages.js'
 import type { DurableBy, Effect, Input, LocalFault, Machine, Placement, WriteFields } from '../effects.js'
 import { DurableCopy } from './durable-copy.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'

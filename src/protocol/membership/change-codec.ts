@@ -1,7 +1,6 @@
 /** Fields that several parts of the membership state have in common, as bytes. */
 import { limits } from '../../limits.js'
-import type { ByteReader, ByteWriter } from '../../wire/bytes.js'
-import { WireError } from '../../wire/bytes.js'
+import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { Change, ChangeKind } from './state.js'
 
 /** By their numbers, which are those of the kernel. */

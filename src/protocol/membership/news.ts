@@ -16,8 +16,7 @@
  */
 
 import { limits } from '../../limits.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { readDigest64, writeDigest64 } from '../../wire/fields.js'
+import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { type BucketRegister, decodeBuckets, encodeBuckets } from './buckets.js'
 import { decodeChange, encodeChange, isPartitionCount } from './change-codec.js'

@@ -9,8 +9,7 @@
  * Pages are merged through the lanes like any write; a cursor is kept, so that a killed rebuild resumes where it was.
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import type { Digest64, RangeRows } from '../../wire/messages.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type Digest64, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 import { isCovered } from '../entropy/refill.js'
 

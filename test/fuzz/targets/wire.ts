@@ -11,11 +11,9 @@ import {
   encodePage,
   encodeRows,
 } from '../../../src/wire/copied-rows.js'
-import { decodeBatch } from '../../../src/wire/decode.js'
-import { encodeMessage } from '../../../src/wire/encode.js'
 import { FrameError, PIECE_HEADER_BYTES, Reassembly, sealPiece } from '../../../src/wire/frame.js'
 import * as handshake from '../../../src/wire/handshake.js'
-import type { Message } from '../../../src/wire/messages.js'
+import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
 import { decodeRestored, encodeRestored } from '../../../src/wire/passing.js'
 import { message } from '../../model/messages.js'
 import { decoded, roundTrip, type Target } from '../target.js'

@@ -1,4 +1,5 @@
-import { totalmem } from 'node:os'
+import { readFileSync } from 'node:fs'
+import { availableParallelism, totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { limits } from '../limits.js'
 import type { EngineName } from './engines/names.js'
@@ -61,4 +62,29 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
   const left = (totalBytes - NODE_BYTES - cacheBytes) / 2
   const most = Math.min(totalBytes / 4, left, ENGINE_OF_HEAP * heapBytes)
   return Math.max(LEAST_ENGINE_BYTES, Math.floor(most))
+}
+
+/** What each process of a member should have (docs/operations.md#sizes). */
+const MEMORY_BYTES = 1024 ** 3
+
+/**
+ * Processor cores that a member can keep busy: fewer than the machine has where this process is bound to some, where its container has a quota, or where there is no memory for a
+ * process for each.
+ */
+export function usableCores(): number {
+  const { totalBytes } = processMemory()
+  return Math.max(
+    1,
+    Math.min(availableParallelism(), Math.floor(quota()), Math.floor(totalBytes / MEMORY_BYTES)),
+  )
+}
+
+/** In cores; Linux alone has one. */
+function quota(): number {
+  try {
+    const [most, period] = readFileSync('/sys/fs/cgroup/cpu.max', 'latin1').trim().split(' ').map(Number)
+    return most! / period! || Number.POSITIVE_INFINITY
+  } catch {
+    return Number.POSITIVE_INFINITY
+  }
 }

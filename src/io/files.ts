@@ -1,0 +1,154 @@
+import { closeSync, fdatasync, fsync, fsyncSync, mkdirSync, openSync, statSync } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { type Completion, EngineError, type EngineErrorKind } from '../ports/engine.js'
+import { setImmediate } from '../real-timers.js'
+
+/** Syncs a file by its descriptor. Yarn's Plug'n'Play replaces FileHandle by a class whose own `sync` and `datasync` throw. */
+export function syncFile({ fd }: FileHandle): Promise<void> {
+  return promisify(fsync)(fd)
+}
+
+/** The same, without the file's times. */
+export function syncData({ fd }: FileHandle): Promise<void> {
+  return promisify(fdatasync)(fd)
+}
+
+/**
+ * Makes new names in a directory durable: a file that was synced is gone after a power cut if its name was not.
+ *
+ * Nothing is done where nothing can be: Windows opens no directories, some file systems sync none, and some directories may be used but not read.
+ */
+export async function syncDirectory(directory: string): Promise<void> {
+  try {
+    const file = await open(directory, 'r')
+    try {
+      await syncFile(file)
+    } finally {
+      await file.close()
+    }
+  } catch (error) {
+    if (!isNotToBeHad(error)) throw error
+  }
+}
+
+/** The same, at once. */
+export function syncDirectoryNow(directory: string): void {
+  try {
+    const file = openSync(directory, 'r')
+    try {
+      fsyncSync(file)
+    } finally {
+      closeSync(file)
+    }
+  } catch (error) {
+    if (!isNotToBeHad(error)) throw error
+  }
+}
+
+const NOT_TO_BE_HAD = new Set([
+  'EACCES',
+  'EPERM',
+  'EISDIR',
+  'EINVAL',
+  'EBADF',
+  'ENOSYS',
+  'ENOTSUP',
+  'EOPNOTSUPP',
+])
+
+function isNotToBeHad(error: unknown): boolean {
+  return NOT_TO_BE_HAD.has((error as NodeJS.ErrnoException).code ?? '')
+}
+
+/**
+ * Has the drive write out what it holds in its own memory. On macOS that is more than an `fsync`, which only hands the drive what the system held: Node's sync asks for it
+ * (F_FULLFSYNC) where the file system can, RocksDB's does not. It is asked by way of any file, for all that the drive was given before.
+ */
+export async function flushDrive(path: string): Promise<void> {
+  const file = await open(path, 'r')
+  try {
+    await syncFile(file)
+  } finally {
+    await file.close()
+  }
+}
+
+/** Where a sync by anybody but Node needs it. */
+export const NEEDS_FLUSH = process.platform === 'darwin'
+
+/**
+ * Makes a directory for this user alone, and those above it that are missing; each is on the disk when its parent was synced, and so is what is synced below it. Throws what mkdir throws; EEXIST where something else is in
+ * its place.
+ *
+ * Not `mkdirSync` with `recursive`: where a directory can have no new ones and says ENOENT instead (/proc), that goes round in circles for ever.
+ */
+export function makeDirectory(path: string): void {
+  const missing: string[] = []
+  let at = resolve(path)
+  while (!isThere(at)) {
+    missing.push(at)
+    if (at === dirname(at)) break
+    at = dirname(at)
+  }
+  for (const directory of missing.reverse()) make(directory)
+  if (missing.length === 0 && !statSync(path).isDirectory()) mkdirSync(path)
+}
+
+function make(directory: string): void {
+  try {
+    mkdirSync(directory, { mode: 0o700 })
+    syncDirectoryNow(dirname(directory))
+  } catch (error) {
+    // Another process was faster.
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST' || !statSync(directory).isDirectory()) throw error
+  }
+}
+
+function isThere(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false }) !== undefined
+}
+
+/** Why a file or directory cannot be made there, in words. */
+export function whyNotMade({ code, message }: NodeJS.ErrnoException): string {
+  switch (code) {
+    case 'EEXIST':
+    case 'ENOTDIR':
+      return 'a file is in its place'
+    case 'EACCES':
+    case 'EPERM':
+      return 'this user may not read and write there'
+    case 'ENOENT':
+      return 'no directory can be made there'
+    case 'EROFS':
+      return 'the file system is read-only'
+    case 'ENOSPC':
+      return 'the disk is full'
+    default:
+      return code ?? message
+  }
+}
+
+const CODES: Readonly<Record<string, EngineErrorKind>> = {
+  ENOSPC: 'full',
+  EDQUOT: 'full',
+  EIO: 'io',
+  EACCES: 'unavailable',
+  EPERM: 'unavailable',
+  EROFS: 'unavailable',
+  ENOTDIR: 'unavailable',
+}
+
+/** A Node.js file error as an engine error. */
+export function fileError(cause: NodeJS.ErrnoException): EngineError {
+  return new EngineError(CODES[cause.code ?? ''] ?? 'unknown', cause.message, { cause })
+}
+
+/** Gives the outcome of work on files to a completion, as an input of its own and never within the promise. */
+export function settle<T>(work: Promise<T>, done: Completion<T>): void {
+  work.then(
+    (result) => setImmediate(done, undefined, result),
+    (error) => setImmediate(done, error instanceof EngineError ? error : fileError(error), undefined as T),
+  )
+}

@@ -1,1 +1,0 @@
-export { decodeBatch } from './messages.js'

@@ -1,1 +1,0 @@
-export { encodeMessage } from './messages.js'
