@@ -13,7 +13,7 @@ import { ExchangeAnswers } from '../../src/node/anti-entropy/exchange-answers.js
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
 import { Outflow } from '../../src/node/rebalance/outflow.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
-import { Drain } from '../../src/node/requests/drain.js'
+import { Drain } from '../../src/node/requests/answering.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

@@ -27,13 +27,12 @@ import type {
   ViewRequest,
 } from './administration.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
-import { conditionOf } from './condition.js'
 import { measurements } from './measuring.js'
 import { Elsewhere, Joiner, whatToDo } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeApart, RECORDS } from './records.js'
-import { NO_EXPIRY } from './requests/refusals.js'
+import { NO_EXPIRY } from './requests/coordination.js'
 import type {
   BucketNamesRequest,
   BucketsFound,
@@ -49,7 +48,15 @@ import type {
 import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
 import { type OpenReport, StorageGuard } from './storage/index.js'
-import { clusterView, NO_CLUSTER, reasonsNotReady, ringView, warningsOf, whereabouts } from './views.js'
+import {
+  clusterView,
+  conditionOf,
+  NO_CLUSTER,
+  reasonsNotReady,
+  ringView,
+  warningsOf,
+  whereabouts,
+} from './views.js'
 
 /** How long `stop` lets requests in flight finish. */
 const DRAIN_MS = 5000

@@ -6,6 +6,7 @@ import type { Hello } from '../ports/network.js'
 import type { BackgroundTask } from '../protocol/background/governor.js'
 import type { Input } from '../protocol/effects.js'
 import type { Message, MessageType } from '../wire/messages.js'
+import type { Slices } from './slices.js'
 import type { ReopenReport } from './storage/index.js'
 
 /** Nothing more is to be expected of this peer for now: `lost` with its connection, or `suspected`, as it does not answer. */
@@ -37,4 +38,89 @@ export interface Service {
   reopened?(report: ReopenReport): void
   /** Comes all the time, every 25 to 250 ms; `stoodStillMs`: it should have come so much earlier. */
   tick?(nowMs: number, stoodStillMs: number): void
+}
+
+/** All services of a node. Each hears of what concerns it, one after the other in the order of their list. */
+
+export interface Taker {
+  /** Its messages are answers: who sends one is there. */
+  readonly isAnswer: boolean
+  take(from: string, message: Message): void
+}
+
+export class Services {
+  readonly #slices: Pick<Slices, 'run'>
+  readonly #all: readonly Service[]
+  readonly #takers = new Map<MessageType, Taker>()
+
+  /** Throws where two of them take the same message. */
+  constructor(slices: Pick<Slices, 'run'>, all: readonly Service[]) {
+    this.#slices = slices
+    this.#all = all
+    for (const service of all) {
+      this.#enlist(service, service.takes, false)
+      this.#enlist(service, service.hears, true)
+    }
+  }
+
+  /** Undefined: no service takes such messages. */
+  takerOf(type: MessageType): Taker | undefined {
+    return this.#takers.get(type)
+  }
+
+  /** One of them has a conversation with this number. They are asked what they have at hand, so that no number has to be given back. */
+  owns(conversation: number): boolean {
+    return this.#ownerOf(conversation) !== undefined
+  }
+
+  step(conversation: number, input: Input): void {
+    const owner = this.#ownerOf(conversation)
+    if (owner !== undefined) this.#work(owner, () => owner.step?.(conversation, input))
+  }
+
+  get isBusy(): boolean {
+    return this.#all.some(({ isBusy }) => isBusy)
+  }
+
+  peerUp(peer: string, hello: Hello): void {
+    for (const service of this.#all) service.peerUp?.(peer, hello)
+  }
+
+  away(input: Away): void {
+    for (const service of this.#all) service.away?.(input)
+  }
+
+  adopted(ringChanged: boolean): void {
+    for (const service of this.#all) service.adopted?.(ringChanged)
+  }
+
+  reopened(report: ReopenReport): void {
+    for (const service of this.#all) service.reopened?.(report)
+  }
+
+  tick(nowMs: number, stoodStillMs: number): void {
+    for (const service of this.#all)
+      if (service.tick !== undefined) this.#work(service, () => service.tick?.(nowMs, stoodStillMs))
+  }
+
+  #ownerOf(conversation: number): Service | undefined {
+    return this.#all.find((service) => service.owns?.(conversation))
+  }
+
+  #work({ task }: Service, slice: () => void): void {
+    if (task === undefined) slice()
+    else this.#slices.run(task, slice)
+  }
+
+  #enlist(service: Service, takes: Takes = {}, isAnswer: boolean): void {
+    for (const [name, taken] of Object.entries(takes)) {
+      const type = name as MessageType
+      if (this.#takers.has(type)) throw new Error(`two services take ${type}: only one of them may`)
+      const take = taken as Taker['take']
+      this.#takers.set(type, {
+        isAnswer,
+        take: (from, message) => this.#work(service, () => take(from, message)),
+      })
+    }
+  }
 }

@@ -1,5 +1,6 @@
 /** What people and clients are shown of a running node. */
 
+import { limits } from '../limits.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
 import type { Membership } from '../protocol/membership/membership.js'
@@ -20,6 +21,7 @@ import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import type { Peers } from './membership/peers.js'
+import type { NodeOptions, NodePorts } from './options.js'
 import type { RunningNode } from './running.js'
 import type { StorageGuard } from './storage/index.js'
 
@@ -221,4 +223,49 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
     warnings.push('this replica lost rows and is being filled again; it does not count for reads until then')
   if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)
   return warnings
+}
+
+/** How a node is, as only it can say: for whoever looks for trouble in the whole cluster. */
+
+interface Parts extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
+  readonly running: RunningNode
+  readonly guard: StorageGuard
+  readonly ports: Pick<NodePorts, 'clock' | 'machine' | 'certificate' | 'network'>
+  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'freeSpaceFloorBytes'>
+}
+
+export function conditionOf(parts: Parts): Condition {
+  const { running, guard, ports, options, reasons, knownElsewhere } = parts
+  const { trends } = running
+  const { build = '', exposure = [], hintBytes = limits.hintBytes, freeSpaceFloorBytes } = options
+  const { stats } = guard
+  return {
+    build,
+    wallMs: ports.clock.wallMs(),
+    reasons,
+    knownElsewhere,
+    exposure,
+    storage: {
+      state: guard.state,
+      stalledSeconds: Math.round(guard.stalledMs / 1_000),
+      tablesDamaged: stats.tablesDamaged,
+      rowsDamaged: stats.rowsDamaged,
+      fences: stats.fences,
+      freeBytes: stats.freeBytes < 0 ? undefined : stats.freeBytes,
+      floorBytes: freeSpaceFloorBytes,
+      shrinking: trends.room.shrinking,
+    },
+    hints: {
+      bytes: running.requests.replica.hints.count.bytes,
+      limitBytes: hintBytes,
+      stillSeconds: trends.hintsStillSeconds,
+    },
+    reapingStillSeconds: trends.reapingStillSeconds,
+    comparedSeconds: Math.round(running.entropy.alike.oldestAgeSeconds()),
+    inTheClear: ports.network.inTheClear?.() ?? [],
+    certificateEndsMs: ports.certificate?.endsMs,
+    clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
+    means: ports.machine?.means(),
+    busyPercent: trends.busy.percent,
+  }
 }

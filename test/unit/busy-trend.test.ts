@@ -1,5 +1,5 @@
 import test from 'ava'
-import { BusyTrend } from '../../src/node/busy-trend.js'
+import { BusyTrend } from '../../src/node/trends.js'
 
 const MINUTE_MS = 60_000
 

@@ -1,7 +1,7 @@
 /** Against a Map: whatever comes and goes, each number leads to its own entry or to none. */
 import test from 'ava'
 import fc from 'fast-check'
-import { ConversationTable } from '../../src/node/requests/conversation-table.js'
+import { ConversationTable } from '../../src/node/requests/conversations.js'
 
 type Step = { readonly do: 'begin' | 'end' | 'get' | 'skip'; readonly which: number }
 

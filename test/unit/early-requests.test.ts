@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { EarlyRequests } from '../../src/node/requests/early-requests.js'
+import { EarlyRequests } from '../../src/node/requests/answering.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import type { Digest64 } from '../../src/wire/messages.js'
 

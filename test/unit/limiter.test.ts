@@ -1,7 +1,6 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { Limiter } from '../../src/protocol/admission/limiter.js'
-import { RetrySpread } from '../../src/protocol/admission/retry-spread.js'
+import { Limiter, RetrySpread } from '../../src/node/requests/admission.js'
 
 const LOOK_MS = 25
 const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000 }

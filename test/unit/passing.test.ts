@@ -3,7 +3,7 @@ import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { type Answered, Passing, type PassingParts } from '../../src/node/requests/passing.js'
 import type { Failure } from '../../src/node/requests.js'
-import { Services } from '../../src/node/services.js'
+import { Services } from '../../src/node/service.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
 import {

@@ -1,6 +1,6 @@
 /** What peers ask here for their clients is timed, now and then: the governor of a node that serves no client itself knows of nothing else. */
 import test from 'ava'
-import { PeerService } from '../../src/node/requests/peer-service.js'
+import { PeerService } from '../../src/node/requests/answering.js'
 
 class World {
   nowMs = 1_000

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { digestOf, makeRowKey } from '../../src/kernel/index.js'
 import type { LocalRow } from '../../src/node/replica/replica.js'
-import { Drain } from '../../src/node/requests/drain.js'
+import { Drain } from '../../src/node/requests/answering.js'
 import { Slices } from '../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../src/node/storage/index.js'
 import { ReapAnswers, type ReapAnswersParts } from '../../src/node/tombstones/reap-answers.js'

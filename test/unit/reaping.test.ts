@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../src/kernel/index.js'
-import { Drain } from '../../src/node/requests/drain.js'
+import { Drain } from '../../src/node/requests/answering.js'
 import { ReapMarks } from '../../src/protocol/reaping/marks.js'
 import {
   allKeys,

@@ -1,7 +1,6 @@
 /** Services hear of what they named, in the order of their list, and nobody else does. */
 import test from 'ava'
-import type { Service } from '../../src/node/service.js'
-import { Services } from '../../src/node/services.js'
+import { type Service, Services } from '../../src/node/service.js'
 import type { BackgroundTask } from '../../src/protocol/background/governor.js'
 
 /** What happened, in order: a slice stands before what was done in it. */

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Sparing } from '../../src/node/requests/sparing.js'
+import { Sparing } from '../../src/node/requests/coordination.js'
 import type { Placement } from '../../src/protocol/effects.js'
 
 const RING = { high: 1, low: 2 }

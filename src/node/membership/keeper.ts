@@ -59,7 +59,7 @@ export interface KeeperParts {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  readonly audit?: Audit
+  readonly audit?: Audit | undefined
   readonly scheduler: Scheduler
   readonly network: Network
   readonly guard: StorageGuard

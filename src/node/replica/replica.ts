@@ -2,6 +2,8 @@
  * This node's own copy of the data: lanes above the guard. Reads show durable rows; writes go through the key's lane and are
  * committed together at the end of the turn.
  */
+
+import { empty } from '../../fifo.js'
 import {
   liveCount,
   mergeObjects,
@@ -18,7 +20,6 @@ import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
 import { ReapMarks } from '../../protocol/reaping/marks.js'
 import type { ActorSource } from '../../protocol/replica/actor.js'
 import { type LaneCommit, type LaneEffect, type LaneOperation, Lanes } from '../../protocol/replica/lanes.js'
-import { empty } from '../empty.js'
 import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { Hints } from '../hints/hints.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'

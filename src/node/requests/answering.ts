@@ -9,13 +9,14 @@ import {
   versionDigest,
   visibleObject,
 } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import type { LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { sameDigest } from '../../protocol/membership/ring.js'
+import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
@@ -31,10 +32,7 @@ import type { Outflow } from '../rebalance/outflow.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
-import type { Drain } from './drain.js'
-import { EarlyRequests } from './early-requests.js'
 import type { Outbox } from './outbox.js'
-import { PeerService } from './peer-service.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
@@ -359,5 +357,173 @@ function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
       return ReplicaStatus.unavailable
     case 'refused':
       return ReplicaStatus.refused
+  }
+}
+
+/**
+ * Requests of peers that count by lists of owners which this node is about to adopt: it has heard of them, and they are on their way to its disk. To refuse such a request
+ * would have its coordinator ask again and again; a moment later it is answered like any other.
+ *
+ * A peer that counts by the lists from before is told at once: it is the peer that has something to hear.
+ */
+
+type Request = ReplicaWrite | ReplicaRead | HintedWrite
+
+interface Early {
+  readonly sinceMs: number
+  readonly bytes: number
+  /** Looks at the request again, which has been there since then. */
+  readonly again: (sinceMs: number) => void
+  readonly cancel: () => void
+}
+
+export interface EarlyRequestsParts {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly membership: Membership
+}
+
+export class EarlyRequests {
+  readonly #parts: EarlyRequestsParts
+  readonly #waiting = new Set<Early>()
+  #bytes = 0
+  /** In force, and before that. */
+  #now: Ring
+  #before: Ring | undefined
+
+  constructor(parts: EarlyRequestsParts) {
+    this.#parts = parts
+    this.#now = parts.membership.ring
+  }
+
+  /**
+   * Whether a request that names other lists than those in force is looked at again, when the next state is adopted, or `limits.earlyMs` after it came. `sinceMs`: when that was, if
+   * it has waited before. False: it has to be answered now.
+   */
+  holds(request: Request, sinceMs: number | undefined, again: Early['again']): boolean {
+    const { clock, scheduler, membership } = this.#parts
+    const { ring, rowKey } = request
+    const bytes = rowKey.length + ('object' in request ? request.object.length : 0)
+    const isFull = this.#waiting.size >= limits.earlyRequests || this.#bytes + bytes > limits.earlyBytes
+    if (!membership.isAdopting || isFull) return false
+    if (this.#before !== undefined && sameDigest(this.#before.placementOf(rowKey).ring, ring)) return false
+    const nowMs = clock.monotonicMs()
+    const since = sinceMs ?? nowMs
+    const leftMs = since + limits.earlyMs - nowMs
+    if (leftMs <= 0) return false
+    const cancel = scheduler.after(leftMs, () => this.#look(early))
+    const early: Early = { sinceMs: since, bytes, again, cancel }
+    this.#waiting.add(early)
+    this.#bytes += bytes
+    return true
+  }
+
+  /** Other lists may be in force. Requests that still name others may wait on. */
+  adopted(): void {
+    const { ring } = this.#parts.membership
+    if (!sameDigest(ring.digest, this.#now.digest)) this.#before = this.#now
+    this.#now = ring
+    for (const early of [...this.#waiting]) if (this.#waiting.has(early)) this.#look(early)
+  }
+
+  /** Nobody answers any more. */
+  stop(): void {
+    for (const early of this.#waiting) this.#drop(early)
+  }
+
+  #look(early: Early): void {
+    this.#drop(early)
+    early.again(early.sinceMs)
+  }
+
+  #drop(early: Early): void {
+    early.cancel()
+    this.#waiting.delete(early)
+    this.#bytes -= early.bytes
+  }
+}
+
+/**
+ * How long that takes which peers ask here for their clients. A node that clients do not talk to serves them all the same: without this it would take itself for
+ * idle, and do its work in the background as fast as it can.
+ *
+ * One in four is timed, and one that is overtaken by sixty-four others is forgotten: a distribution is wanted, and no memory.
+ */
+
+const TIMED_MASK = 3
+const SLOTS = 64
+
+export class PeerService {
+  readonly #clock: Clock
+  readonly #served: (tookMs: number) => void
+  readonly #peers: string[] = Array.from({ length: SLOTS }, () => '')
+  readonly #ids = new Float64Array(SLOTS)
+  readonly #beganMs = new Float64Array(SLOTS)
+  #count = 0
+  #slot = 0
+
+  constructor(clock: Clock, served: (tookMs: number) => void) {
+    this.#clock = clock
+    this.#served = served
+  }
+
+  /** A peer's message of that number is being worked on. */
+  began(peer: string, id: number): void {
+    if ((this.#count++ & TIMED_MASK) !== 0) return
+    this.#slot = (this.#slot + 1) % SLOTS
+    this.#peers[this.#slot] = peer
+    this.#ids[this.#slot] = id
+    this.#beganMs[this.#slot] = this.#clock.monotonicMs()
+  }
+
+  /** It was answered; for one that was not timed nothing happens. */
+  ended(peer: string, id: number): void {
+    const slot = this.#ids.indexOf(id)
+    if (slot < 0 || this.#peers[slot] !== peer) return
+    this.#peers[slot] = ''
+    this.#served(this.#clock.monotonicMs() - this.#beganMs[slot]!)
+  }
+}
+
+/** Knows when everything that is under way now has come to its end, whatever begins meanwhile. */
+export class Drain {
+  #epoch = 0
+  /** Under way, begun in this epoch. */
+  #current = 0
+  /** Under way by earlier epochs; those without any are not there. */
+  readonly #earlier = new Map<number, number>()
+  #waiting: { readonly epoch: number; readonly done: () => void }[] = []
+
+  /** Something begins: what it gives back goes to `leave`. */
+  enter(): number {
+    this.#current++
+    return this.#epoch
+  }
+
+  leave(epoch: number): void {
+    if (epoch === this.#epoch) {
+      this.#current--
+      return
+    }
+    const left = (this.#earlier.get(epoch) ?? 1) - 1
+    if (left > 0) this.#earlier.set(epoch, left)
+    else this.#earlier.delete(epoch)
+    if (left === 0) this.#tell()
+  }
+
+  /** `done` when all that began before this call has ended; at once if there is nothing. */
+  after(done: () => void): void {
+    if (this.#current === 0 && this.#earlier.size === 0) return done()
+    this.#waiting.push({ epoch: this.#epoch, done })
+    if (this.#current > 0) this.#earlier.set(this.#epoch, this.#current)
+    this.#current = 0
+    this.#epoch++
+  }
+
+  #tell(): void {
+    const oldest = Math.min(...this.#earlier.keys(), this.#epoch)
+    const over = this.#waiting.filter((waiting) => waiting.epoch < oldest)
+    this.#waiting = this.#waiting.filter((waiting) => waiting.epoch >= oldest)
+    for (const { done } of over) done()
   }
 }

@@ -7,7 +7,6 @@ import { fingerprintBytes, makeRowKey, type Settled, visibleObject } from '../..
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
-import { DeleteMachine } from '../../protocol/coordinator/delete.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
   type ForwardBody,
@@ -15,12 +14,17 @@ import {
   remoteFailure,
   type Unreached,
 } from '../../protocol/coordinator/forward.js'
-import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import {
+  contextToReplace,
+  DeleteMachine,
+  ReplaceMachine,
+  TouchMachine,
+} from '../../protocol/coordinator/look-first.js'
+import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
-import { contextToReplace, ReplaceMachine } from '../../protocol/coordinator/replace.js'
-import { TouchMachine } from '../../protocol/coordinator/touch.js'
 import { WriteMachine, type WriteRequest as WriteMachineRequest } from '../../protocol/coordinator/write.js'
 import type { DurableBy, LocalFault, Machine, Placement, WriteFields } from '../../protocol/effects.js'
+import { UsualTime } from '../../protocol/liveness/detector.js'
 import {
   type Membership,
   propertiesOf,
@@ -34,17 +38,6 @@ import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } 
 import type { Durability } from '../storage/index.js'
 import type { Conversations } from './conversations.js'
 import { LargeWrites } from './large-writes.js'
-import {
-  choiceOf,
-  forwardBody,
-  forwardedChoice,
-  isOutOfRange,
-  type ReadOrder,
-  type WriteOrder,
-  writeFields,
-} from './orders.js'
-import { isBegun, NO_EXPIRY, OVERLOADED, outOfRange, unreachable } from './refusals.js'
-import { Sparing } from './sparing.js'
 
 export interface CoordinationParts {
   readonly clock: Clock
@@ -574,4 +567,218 @@ function asVisible<Outcome extends Found>(
   if (outcome.status === 'error' || outcome.object === undefined) return outcome
   const object = visibleObject(outcome.object, wallMs, newest)
   return object === outcome.object ? outcome : { ...outcome, object }
+}
+
+/** Requests as a node's coordination takes them, whoever asked: a client here, or a node that forwarded. */
+
+/** A read, whoever asked for it. */
+export interface ReadOrder {
+  readonly rowKey: Uint8Array
+  readonly r: QuorumChoice | undefined
+  readonly sloppy: boolean
+  readonly deadlineMs: number
+  /** It was forwarded here and goes no further. */
+  readonly forwarded: boolean
+}
+
+/** A write, whoever asked for it. */
+export interface WriteOrder {
+  readonly rowKey: Uint8Array
+  readonly fields: WriteFields
+  readonly context: Uint8Array | undefined
+  /** What a quorum read sees takes the place of the context that is not there. */
+  readonly replaces: boolean
+  /** It raises ends to `fields.expiryMs` and writes no version. */
+  readonly touches: boolean
+  readonly w: QuorumChoice | undefined
+  readonly sloppy: boolean
+  readonly returnObject: boolean
+  readonly preferred: string
+  readonly deadlineMs: number
+  /** It was forwarded here and goes no further. */
+  readonly forwarded: boolean
+}
+
+export function writeFields(
+  {
+    tombstone,
+    wallMs,
+    attributes,
+    value,
+  }: Pick<WriteFields, 'tombstone' | 'wallMs' | 'attributes' | 'value'>,
+  operation: Uint8Array,
+  expiryMs = 0,
+  settled?: WriteFields['settled'],
+): WriteFields {
+  const operationIsClients = operation.length > 0
+  return {
+    tombstone,
+    incomplete: false,
+    wallMs,
+    expiryMs,
+    operation,
+    attributes,
+    value,
+    operationIsClients,
+    settled,
+  }
+}
+
+/** As a forwarded request says that all owners are asked for, whatever N is where it arrives. */
+const ALL = 255
+
+/**
+ * What a forwarded request asks for, as one number. `quorum` and `all` go as what they are, for whoever coordinates may know of another N, and counts
+ * in each list by that list's length. Where some owner does not understand `all` yet it goes as the length of the longest list in force here.
+ */
+export function forwardedChoice(
+  choice: QuorumChoice | undefined,
+  { owners, others }: Placement,
+  understandsAll: (owner: string) => boolean,
+): number {
+  if (choice === undefined || choice === 'quorum') return 0
+  if (choice === 'one') return 1
+  if (choice === 'all' && owners.every(understandsAll)) return ALL
+  return choice === 'all' ? Math.max(owners.length, ...(others ?? []).map(({ length }) => length)) : choice
+}
+
+/** The other way round. */
+export function choiceOf(forwarded: number): QuorumChoice | undefined {
+  if (forwarded === 0) return undefined
+  return forwarded === ALL ? 'all' : forwarded
+}
+
+export function forwardBody(order: WriteOrder, w: number): ForwardBody {
+  const { rowKey, fields, context, replaces, touches, returnObject } = order
+  const blind = context === undefined
+  return {
+    type: 'forwardWrite',
+    ...fields,
+    rowKey,
+    w,
+    blind,
+    replaces,
+    touches,
+    returnObject,
+    strict: !order.sloppy,
+    context: context ?? NOTHING,
+  }
+}
+
+/** What was forwarded here was in range where it came from, under the N in force there: of a shorter list it asks for all. */
+export function isOutOfRange(
+  choice: QuorumChoice | undefined,
+  { forwarded }: { readonly forwarded: boolean },
+  n: number,
+): boolean {
+  return !forwarded && resolveQuorum(choice, n) === undefined
+}
+
+/** The failures with which a node answers before a conversation begins, as values. */
+
+export const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
+
+/** These are decided before anything is minted. */
+const NOT_BEGUN: readonly string[] = [
+  'OVERLOADED',
+  'NOT_READY',
+  'NOT_PASSED_ON',
+  'BAD_CONTEXT',
+  'BAD_PARAM',
+  'TOO_MANY_SIBLINGS',
+]
+
+export function isBegun(failure: Failure): boolean {
+  return failure.begun !== false && !NOT_BEGUN.includes(failure.code)
+}
+
+export function outOfRange(name: string, n: number): Failure {
+  return {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: `${name} must be 1 to ${n}, or one, quorum or all${name === 'w' ? '; nothing was written' : ''}.`,
+    numbers: { n },
+  }
+}
+
+export function unreachable(needed: number, got: number, n: number): Failure {
+  const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
+  return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n } }
+}
+
+export const NO_EXPIRY: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
+}
+
+/**
+ * Which owners a read need not ask (`protocol/coordinator/read.ts`): first those that may be behind, because they have just come back or hints for them wait here. Whatever they are asked
+ * then, they answer with an old version, and each such answer costs a value, a merge and a repair, while their hints are on their way. Nobody is spared where an owner is away or the key is
+ * on its way to others, and where all others seem to have just come back: then it is this node that has. One read in sixteen asks all owners, and so repairs what is read often; the rest is for anti-entropy.
+ */
+
+const ASKS_ALL_MASK = 15
+const NOBODY: readonly string[] = []
+/** Conversations are told that they are late no more often. */
+const LEAST_LATE_MS = 25
+
+export interface SparingParts {
+  readonly peers: Pick<Peers, 'upForMs' | 'near'>
+  readonly self: string
+  /** An owner that has been there for so long is no more likely to be behind than others. */
+  readonly steadyMs: number
+  /** Reads that did not ask everybody. */
+  readonly counts: { sparing: number }
+  /** Something is kept here for this owner. */
+  holdsHintsFor(owner: string): boolean
+}
+
+export class Sparing {
+  readonly #parts: SparingParts
+  readonly #usual = new UsualTime(LEAST_LATE_MS)
+
+  constructor(parts: SparingParts) {
+    this.#parts = parts
+  }
+
+  /** How long a read may take before those who were spared are asked. */
+  get lateAfterMs(): number {
+    return this.#usual.lateAfterMs
+  }
+
+  /** A read that spared somebody was answered. */
+  took(ms: number): void {
+    this.#usual.took(ms)
+  }
+
+  /** Of read number `id`, which needs `needed` owners. */
+  of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
+    const spare = owners.length - needed
+    if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NOBODY
+    const { self, peers, steadyMs, counts } = this.#parts
+    const steady: string[] = []
+    const behind: string[] = []
+    for (const owner of owners) {
+      if (owner === self) continue
+      const upMs = peers.upForMs(owner, nowMs)
+      if (upMs === 0) return NOBODY
+      const isSteady = upMs >= steadyMs && !this.#parts.holdsHintsFor(owner)
+      if (isSteady) steady.push(owner)
+      else behind.push(owner)
+    }
+    const isOwner = steady.length + behind.length < owners.length
+    if (!isOwner || steady.length === 0 || behind.length > spare) return NOBODY
+    counts.sparing++
+    const near = peers.near(steady)
+    const far = near.length === steady.length ? NOBODY : steady.filter((owner) => !near.includes(owner))
+    return [...behind, ...far, ...turned(near, id)].slice(0, spare)
+  }
+}
+
+/** Each read spares others, once those that are far have been. */
+function turned(nodes: readonly string[], by: number): string[] {
+  const from = by % nodes.length
+  return [...nodes.slice(from), ...nodes.slice(0, from)]
 }

@@ -1,14 +1,18 @@
 /** Listings under way: each page is a machine of its own kind, because it also reads single keys at quorum. */
 import { makeRowKey } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
-import type { ListEffect } from '../../protocol/coordinator/list.js'
-import { ListMachine } from '../../protocol/coordinator/list.js'
+import { type ListEffect, ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
+import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
-import type { Failure, Listed, ListRequest } from '../requests.js'
-import type { Away, Service } from '../service.js'
+import type { ListBuckets, Message } from '../../wire/messages.js'
+import { WIRE_OF_BUCKET_NAMES, WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
+import type { BucketNamesRequest, BucketsFound, Failure, Listed, ListRequest } from '../requests.js'
+import type { Away, Service, Takes } from '../service.js'
+import type { StorageGuard } from '../storage/index.js'
+import { keyText } from '../storage/key-space.js'
 import type { Conversations } from './conversations.js'
 import type { Coordination } from './coordination.js'
 
@@ -130,6 +134,123 @@ export class Listing implements Service {
   #readKey(machine: ListMachine, id: number, key: Uint8Array, bucket: Uint8Array): void {
     this.#parts.coordination.get({ bucket, key, r: 'quorum', deadlineMs: machine.deadlineMs }, (outcome) => {
       this.#run(id, (out) => machine.keyRead(key, outcome, out))
+    })
+  }
+}
+
+/** Asks all members which buckets they have rows of, and answers that question. The rows may all be tombstones. */
+
+export interface BucketNamesParts
+  extends Pick<ListingParts, 'membership' | 'conversations' | 'perform' | 'wireInUse'> {
+  readonly guard: Pick<StorageGuard, 'scanBuckets'>
+  wireWith(peer: string): number
+  reply(to: string, message: Message): void
+}
+
+interface Question {
+  readonly request: BucketNamesRequest
+  readonly done: (outcome: BucketsFound | Failure) => void
+  readonly awaited: Set<string>
+  /** By `keyText`, which sorts like the bytes. */
+  readonly names: Set<string>
+  /** Members that may still fail to give a complete answer. */
+  spare: number
+}
+
+const OLD_MEMBERS: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: 'Buckets can be listed once all members are upgraded to this version.',
+}
+
+export class BucketNames implements Service {
+  readonly takes: Takes = { listBuckets: (from, message) => this.#answer(from, message) }
+  readonly #parts: BucketNamesParts
+  readonly #questions = new Map<number, Question>()
+
+  constructor(parts: BucketNamesParts) {
+    this.#parts = parts
+  }
+
+  ask(request: BucketNamesRequest, done: Question['done']): void {
+    const { membership, conversations, perform, wireInUse, wireWith } = this.#parts
+    if (wireInUse() < WIRE_OF_BUCKET_NAMES) return done(OLD_MEMBERS)
+    const { ring, self } = membership
+    const id = conversations.nextId()
+    this.#questions.set(id, {
+      request,
+      done,
+      awaited: new Set(ring.members),
+      names: new Set(),
+      spare: spareMembers(ring),
+    })
+    const message = {
+      type: 'listBuckets',
+      id,
+      from: request.from,
+      to: request.to,
+      limit: request.limit,
+    } as const
+    for (const to of ring.members) {
+      // A member that has just gone back to an earlier build would hang up on this message.
+      if (to !== self && wireWith(to) < WIRE_OF_BUCKET_NAMES) this.step(id, { kind: 'unsent', to })
+      else perform({ kind: 'send', conversation: id, to, message })
+    }
+  }
+
+  owns(id: number): boolean {
+    return this.#questions.has(id)
+  }
+
+  step(id: number, input: Input): void {
+    if (input.kind === 'answer' && input.message.type === 'bucketPage')
+      this.#heard(id, input.from, input.message.names, input.message.incomplete)
+    else if (input.kind === 'unsent') this.#heard(id, input.to, [], true)
+  }
+
+  away({ to }: Away): void {
+    for (const id of [...this.#questions.keys()]) this.#heard(id, to, [], true)
+  }
+
+  tick(nowMs: number): void {
+    for (const [id, { request, done }] of this.#questions) {
+      if (nowMs < request.deadlineMs) continue
+      this.#questions.delete(id)
+      done({ status: 'error', code: 'TIMEOUT' })
+    }
+  }
+
+  #heard(id: number, member: string, names: readonly Uint8Array[], incomplete: boolean): void {
+    const question = this.#questions.get(id)
+    if (!question?.awaited.delete(member)) return
+    for (const name of names) question.names.add(keyText(name))
+    if (incomplete) question.spare--
+    if (question.awaited.size > 0) return
+    this.#questions.delete(id)
+    question.done(this.#outcome(question))
+  }
+
+  #outcome({ spare, names, request }: Question): BucketsFound | Failure {
+    if (spare < 0) {
+      const { n } = this.#parts.membership.ring
+      const numbers = { needed: quorum(n), got: Math.max(0, quorum(n) + spare), n }
+      return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
+    }
+    const first = [...names].sort().slice(0, request.limit)
+    return { status: 'ok', names: first.map((name) => Buffer.from(name, 'latin1')) }
+  }
+
+  #answer(asker: string, { id, from, to, limit }: ListBuckets): void {
+    const { guard, membership, reply } = this.#parts
+    // Copies: the scan outlives the frame.
+    const range = {
+      from: Buffer.from(from),
+      to: Buffer.from(to),
+      limit: Math.min(limit, limits.listPageBuckets),
+    }
+    guard.scanBuckets(range, (names) => {
+      const incomplete = names === undefined || membership.own.incomplete
+      reply(asker, { type: 'bucketPage', id, incomplete, names: names ?? [] })
     })
   }
 }

@@ -32,7 +32,7 @@ import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 import type { Away, Service, Takes } from '../service.js'
 import type { Conversations } from './conversations.js'
-import { isBegun, OVERLOADED } from './refusals.js'
+import { isBegun, OVERLOADED } from './coordination.js'
 
 const LOOK_AGAIN_MS = 25
 /** Room for the head of an answer, and for what else stands in its frame. */

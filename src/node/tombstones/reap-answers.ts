@@ -16,8 +16,8 @@ import {
 import { RECORDS } from '../records.js'
 import { readEach } from '../replica/read-each.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
+import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { Drain } from '../requests/drain.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)

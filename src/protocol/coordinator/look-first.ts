@@ -3,12 +3,22 @@
  * own; its answer starts the write.
  */
 import type { Failure } from '../../errors.js'
+import {
+  coversContext,
+  decodeObject,
+  liveCount,
+  liveCovered,
+  readContext,
+  type Sibling,
+  touchObject,
+  visibleObject,
+  writtenContext,
+  writtenContextBound,
+} from '../../kernel/index.js'
 import type { DurableBy, Effect, Input, Machine, Placement, WriteFields } from '../effects.js'
 import type { QuorumChoice } from './quorum.js'
-import type { Found } from './read.js'
-import { ReadMachine } from './read.js'
-import type { WriteTask } from './write.js'
-import { WriteMachine } from './write.js'
+import { type Found, ReadMachine } from './read.js'
+import { WriteMachine, type WriteTask } from './write.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -110,5 +120,116 @@ export abstract class LookFirstMachine implements Machine {
     const { w: needed } = this.#request
     this.#write = new WriteMachine({ ...this.#request, task, needed, placement: this.#placement })
     this.#write.start(nowMs, out)
+  }
+}
+
+/**
+ * A delete: read at quorum, then write a tombstone over what is to go.
+ *
+ * Without a context it removes what the read sees now. With one it removes what that context has seen. Where nothing that it
+ * would remove is live, it mints nothing; but it still makes sure that W nodes hold the state in which it is gone: answering from one
+ * surviving tombstone, which may die with its node, would let an acknowledged delete be undone.
+ */
+
+export interface DeleteRequest extends LookFirstRequest {
+  /** undefined = whatever the read sees. */
+  readonly context: Uint8Array | undefined
+}
+
+export class DeleteMachine extends LookFirstMachine {
+  readonly #write: WriteFields
+  readonly #context: Uint8Array | undefined
+
+  constructor(request: DeleteRequest) {
+    super(request)
+    this.#write = request.write
+    this.#context = request.context
+  }
+
+  protected override task(object: Uint8Array | undefined): WriteTask | undefined {
+    const write = this.#write
+    const context = this.#context
+    if (object === undefined) return context === undefined ? undefined : { kind: 'write', write, context }
+    const removes = context === undefined ? liveCount(object) > 0 : this.#removes(object, context)
+    if (!removes) return { kind: 'keep', object }
+    return { kind: 'write', write, context: context ?? readContext(object) }
+  }
+
+  /** A context that knows more than the replicas asked must be recorded: what it saw may still be somewhere. */
+  #removes(object: Uint8Array, context: Uint8Array): boolean {
+    return liveCovered(object, context) > 0 || coversContext(object, context) !== 1
+  }
+}
+
+/**
+ * A put that replaces whatever is there: read at quorum, then write with the context of what was found. Puts one after the other leave one value; those that were under
+ * way together have not seen each other, and are siblings.
+ *
+ * Where the read finds that the operation has been carried out already, nothing is minted: what was written beside it since is not for this attempt to
+ * replace. What it found is still made durable on W nodes.
+ */
+
+export class ReplaceMachine extends LookFirstMachine {
+  readonly #write: WriteFields
+  readonly #newest: boolean
+
+  constructor(request: LookFirstRequest) {
+    super(request)
+    this.#write = request.write
+    this.#newest = request.newest === true
+  }
+
+  protected override task(object: Uint8Array | undefined): WriteTask {
+    const write = this.#newest && object !== undefined ? stampedAbove(object, this.#write) : this.#write
+    if (object === undefined) return { kind: 'write', write, context: NOTHING }
+    const { operation } = write
+    if (attemptIn(object, operation) !== undefined) return { kind: 'keep', object, operation }
+    return { kind: 'write', write, context: readContext(object) }
+  }
+}
+
+/** A node with a slow clock must not stamp a write as older than the versions that it has seen. */
+function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
+  const latestMs = decodeObject(object).siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs), 0)
+  return write.wallMs > latestMs ? write : { ...write, wallMs: latestMs + 1 }
+}
+
+/**
+ * The same for owners that know of contexts only: what the put is to carry. Where the operation has been carried out already, that covers it, and nothing
+ * that was written beside it since.
+ */
+export function contextToReplace(object: Uint8Array | undefined, operation: Uint8Array): Uint8Array {
+  if (object === undefined) return NOTHING
+  const attempt = attemptIn(object, operation)
+  if (attempt === undefined) return readContext(object)
+  const out = new Uint8Array(writtenContextBound(object))
+  return out.subarray(0, writtenContext(object, attempt.dot.actor, attempt.dot.counter, out))
+}
+
+function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {
+  if (operation.length === 0) return undefined
+  return decodeObject(object).siblings.find((sibling) => Buffer.compare(sibling.operation, operation) === 0)
+}
+
+/**
+ * A touch: read at quorum, raise the ends of the live versions, and make the result durable on W nodes.
+ *
+ * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may lack the
+ * version that the client means. Ends that are late enough already are replicated too: only one node may have them.
+ */
+
+export class TouchMachine extends LookFirstMachine {
+  readonly #request: LookFirstRequest
+
+  constructor(request: LookFirstRequest) {
+    super(request)
+    this.#request = request
+  }
+
+  protected override task(object: Uint8Array | undefined): WriteTask | undefined {
+    const { write, newest = false } = this.#request
+    const { wallMs, expiryMs = 0 } = write
+    if (object === undefined || liveCount(visibleObject(object, wallMs, newest)) === 0) return undefined
+    return { kind: 'keep', object: touchObject(object, wallMs, expiryMs) }
   }
 }

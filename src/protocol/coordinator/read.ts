@@ -8,7 +8,7 @@
  * The coordinator is an owner: it reads its own row first and sends the digest of it along, so that a replica that agrees answers
  * with one byte instead of the value. Converged replicas thus move no values and merge nothing. One that holds a large object which
  * differs answers with its skeleton first: what it lacks is all that is asked of a replica that is behind, and of several that are ahead alike one is
- * asked for the object (see unseen-objects.ts).
+ * asked for the object (see read.ts).
  *
  * Where its own row takes long (a slow disk), it does not wait for it: the others are asked as well. Then, too, a large object comes from one of them only.
  *
@@ -20,11 +20,17 @@
  * "unknown". A row that cannot be trusted likewise.
  */
 import type { Failure } from '../../errors.js'
-import { checkObject, digestOf, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import {
+  checkObject,
+  compareSkeleton,
+  digestOf,
+  mergeObjects,
+  mergeObjectsBound,
+  RELATION,
+} from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Machine, Placement } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
-import { UnseenObjects } from './unseen-objects.js'
 
 export interface Found {
   readonly status: 'ok'
@@ -62,7 +68,7 @@ const ABSENT = new Uint8Array(16)
 /** No object has this digest: "show me what you have, and of a large object its skeleton first". */
 const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
-const NOBODY: readonly string[] = []
+const NOBODY: readonly never[] = []
 
 export class ReadMachine implements Machine {
   readonly id: number
@@ -362,4 +368,78 @@ function unmetRead(tally: QuorumTally, n: number): Failure {
 
 export function timedOut(tally: QuorumTally, n: number): Failure {
   return { status: 'error', code: 'TIMEOUT', numbers: { needed: tally.needed, got: tally.gotInAll, n } }
+}
+
+/**
+ * Objects of which a read has been told clock and dots, and not the values (the skeleton).
+ *
+ *     skeleton is within what is merged here      the replica is behind, or alike: its values are not needed
+ *     it has something more                       it is asked for the object, unless one with the same skeleton is already
+ *
+ * Nothing counts for the read before all that the skeleton names is in what is merged: an answer shows everything of everybody who counts.
+ */
+
+interface Unseen {
+  readonly from: string
+  readonly skeleton: Uint8Array
+  /** The replica counts towards R. */
+  readonly counts: boolean
+  asked: boolean
+}
+
+export interface Seen {
+  readonly from: string
+  readonly counts: boolean
+  /** `alike`: the replica holds what is merged here. `behind`: less. `malformed`: what it sent is no skeleton. */
+  readonly standing: 'alike' | 'behind' | 'malformed'
+}
+
+export class UnseenObjects {
+  #unseen: Unseen[] = []
+
+  /** A replica that says the same twice is asked once. */
+  add(from: string, skeleton: Uint8Array, counts: boolean): void {
+    const asked = this.#unseen.some((other) => other.from === from && other.asked)
+    this.forget(from)
+    this.#unseen.push({ from, skeleton, counts, asked })
+  }
+
+  /** The replica has shown its object, or will not. */
+  forget(from: string): void {
+    if (this.#unseen.length > 0) this.#unseen = this.#unseen.filter((other) => other.from !== from)
+  }
+
+  clear(): void {
+    this.#unseen = []
+  }
+
+  /** Takes out those of which nothing is missing in `merged` (undefined: no object), and those that are none. */
+  settle(merged: Uint8Array | undefined): readonly Seen[] {
+    if (this.#unseen.length === 0 || merged === undefined) return NOBODY
+    const seen: Seen[] = []
+    this.#unseen = this.#unseen.filter(({ from, skeleton, counts }) => {
+      const relation = compareSkeleton(merged, skeleton)
+      if (relation === RELATION.SECOND_NEWER || relation === RELATION.CONCURRENT) return true
+      const standing =
+        relation < 0 ? 'malformed' : relation === RELATION.EQUAL ? ('alike' as const) : ('behind' as const)
+      seen.push({ from, counts, standing })
+      return false
+    })
+    return seen
+  }
+
+  /** Who is to be asked for its object now; each is named once. */
+  toAsk(): readonly string[] {
+    if (this.#unseen.length === 0) return NOBODY
+    const names: string[] = []
+    for (const unseen of this.#unseen) {
+      const isAsked = this.#unseen.some(
+        ({ asked, skeleton }) => asked && Buffer.compare(skeleton, unseen.skeleton) === 0,
+      )
+      if (isAsked) continue
+      unseen.asked = true
+      names.push(unseen.from)
+    }
+    return names
+  }
 }

@@ -1,6 +1,6 @@
 /**
  * Lanes by their key: those of rows here, and those of what is kept for others (hints/hint-lanes.ts). Buckets by the hash that a row key begins
- * with, and in each a list; lanes come and go with every write, so this is not a Map (conversation-table.ts says why).
+ * with, and in each a list; lanes come and go with every write, so this is not a Map (conversations.ts says why).
  */
 import type { LaneOperation } from './lanes.js'
 

@@ -26,7 +26,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, durability: 'buffered', only: ['kill'] },
     patches: [
       {
-        file: 'src/protocol/coordinator/durable-copy.js',
+        file: 'src/protocol/coordinator/write.js',
         find: "this.#isThere = by === 'nobody';",
         replace: 'this.#isThere = true;',
       },

@@ -57,7 +57,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     focus: AWAY,
     patches: [
       {
-        file: 'src/protocol/coordinator/stand-ins.js',
+        file: 'src/protocol/coordinator/quorum.js',
         find: 'return counted;\n    }\n    get open',
         replace: 'return 2 * counted;\n    }\n    get open',
       },

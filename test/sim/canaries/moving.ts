@@ -333,7 +333,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/requests/orders.js',
+        file: 'src/node/requests/coordination.js',
         find: "if (choice === undefined || choice === 'quorum')\n        return 0;",
         replace:
           "if (choice === undefined || choice === 'quorum')\n        return Math.floor(Math.min(owners.length, ...(others ?? []).map(({ length }) => length)) / 2) + 1;",
