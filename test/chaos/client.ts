@@ -85,8 +85,8 @@ export class Client {
 
   async #recreate(slot: Slot, key: string, stop: AbortSignal): Promise<void> {
     // A delete without a context weakens what can be asked of its key, so those keep to one slot.
-    const sweeping = slot.number === 0 && this.#prng.chance(0.2)
-    if (sweeping) return this.#write(slot, this.#make('delete', key, undefined, 0), stop, 1)
+    const replacesAll = slot.number === 0 && this.#prng.chance(0.2)
+    if (replacesAll) return this.#write(slot, this.#make('delete', key, undefined, 0), stop, 1)
     await this.#read(key)
     const context = this.#anyContext(key)
     if (context === undefined || this.#prng.chance(0.5)) return this.#put(slot, key, context, stop)

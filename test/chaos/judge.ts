@@ -6,7 +6,7 @@
  * coordinated. Here that is everything that had been superseded by then, which is at least as much.
  */
 import { ERRORS, type ErrorCode } from '../../src/errors.js'
-import { coverSwept, HistoryCheck } from '../sim/check/history-check.js'
+import { coverReplaced, HistoryCheck } from '../sim/check/history-check.js'
 import { Violations } from '../sim/check/violation.js'
 import { KNOWS_NOTHING, type Knowledge, Ledger, type WriteEntry } from '../sim/ledger.js'
 import type { Completion, HistoryEvent, Invocation } from './history.js'
@@ -78,9 +78,13 @@ export class Judge {
       return this.ledger.again(known, true)
     }
     const kind = asked.f === 'put' ? 'put' : 'delete'
-    const sweeping = kind === 'delete' && asked.context === undefined
+    const replacesAll = kind === 'delete' && asked.context === undefined
     const knowledge = this.#contexts.get(asked.context ?? 0) ?? KNOWS_NOTHING
-    const entry = this.ledger.begin(key, { kind, sweeping, w, valueBytes, sloppy: this.#sloppy }, knowledge)
+    const entry = this.ledger.begin(
+      key,
+      { kind, replacesAll, w, valueBytes, sloppy: this.#sloppy },
+      knowledge,
+    )
     if (entry.id !== write) throw new Error(`the history calls write ${entry.id} ${write}`)
   }
 
@@ -111,7 +115,7 @@ export class Judge {
     const entry = this.ledger.find(asked.write ?? 0)
     if (entry === undefined) return
     if (type !== 'ok') return this.ledger.end(entry, type === 'fail' ? 'refused' : 'unknown')
-    if (entry.sweeping) coverSwept(this.ledger, entry, begunAt, this.#cluster.n)
+    if (entry.replacesAll) coverReplaced(this.ledger, entry, begunAt, this.#cluster.n)
     this.ledger.end(entry, 'acked')
     this.judged.acknowledged += 1
     if (this.#used.has(op)) this.#contexts.set(op, this.#afterWrite(entry, asked))

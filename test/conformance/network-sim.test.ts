@@ -23,14 +23,14 @@ class SimWorld implements NetworkWorld {
   constructor(seed: string) {
     const prng = new Prng(seed)
     this.#timeline = new Timeline(prng.split('timeline'), new Trace(false))
-    const manners = { minMs: 0.1, meanMs: 0.5, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
+    const linkProfile = { minMs: 0.1, meanMs: 0.5, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
     const windows = {
       dataWindowBytes: limits.peerDataWindowBytes,
       crowdedBytes: limits.peerCrowdedBytes,
       controlWindowBytes: limits.peerControlWindowBytes,
     }
     this.#fabric = new Fabric(this.#timeline, prng.split('network'), {
-      manners,
+      linkProfile,
       patienceMs: 20_000,
       ...windows,
     })

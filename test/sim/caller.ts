@@ -40,11 +40,11 @@ const OVERDUE_MS = 4_000
 
 /** Sends one request into a node and sees to it that exactly one of `answered` and `silence` follows, once. */
 export class Caller {
-  readonly #parts: ClientWorld
+  readonly #deps: ClientWorld
   readonly #prng: Prng
 
-  constructor(parts: ClientWorld, prng: Prng) {
-    this.#parts = parts
+  constructor(deps: ClientWorld, prng: Prng) {
+    this.#deps = deps
     this.#prng = prng
   }
 
@@ -55,7 +55,7 @@ export class Caller {
     asked: Omit<Asked<Found>, 'host' | 'what'>,
   ): void {
     this.ask<Found>({ ...asked, host, what: `get of ${key} at ${host.name}` }, (deadlineMs, done) => {
-      const choice = typeof r === 'number' ? this.#parts.world.several.choice(r) : r
+      const choice = typeof r === 'number' ? this.#deps.world.replicationFactors.choice(r) : r
       host.node?.get({ bucket: bytes(BUCKET), key: bytes(key), r: choice, sloppy, deadlineMs }, done)
     })
   }
@@ -68,7 +68,7 @@ export class Caller {
     const { key } = fields
     this.ask<Written>({ ...asked, host, what: `write of ${key} at ${host.name}` }, (deadlineMs, done) => {
       const wallMs = host.clock.wallMs()
-      const w = typeof fields.w === 'number' ? this.#parts.world.several.choice(fields.w) : fields.w
+      const w = typeof fields.w === 'number' ? this.#deps.world.replicationFactors.choice(fields.w) : fields.w
       const request = { ...fields, ...(w === undefined ? {} : { w }), wallMs, deadlineMs }
       host.node?.write({ ...request, bucket: bytes(BUCKET), key: bytes(key) }, done)
     })
@@ -87,7 +87,7 @@ export class Caller {
 
   ask<T>(asked: Asked<T>, send: (deadlineMs: number, done: (outcome: T | Failure) => void) => void): void {
     const { host } = asked
-    const { timeline } = this.#parts.world
+    const { timeline } = this.#deps.world
     const process = host.process
     let open = true
     const finish = (run: () => void): void => {
@@ -104,7 +104,7 @@ export class Caller {
         send(host.clock.monotonicMs() + asked.timeoutMs, (outcome) => {
           answers += 1
           if (answers === 1) process.requests -= 1
-          if (answers > 1) this.#parts.violations.add('A11', `${asked.what} was answered twice`)
+          if (answers > 1) this.#deps.violations.add('A11', `${asked.what} was answered twice`)
           else finish(() => asked.answered(outcome))
         })
       })
@@ -117,14 +117,14 @@ export class Caller {
     const admitted = host.node?.admits(process.requests) ?? true
     const most = limits.requestsInFlight
     if (process.requests > most)
-      this.#parts.violations.add('A11', `${host.name} has more than ${most} requests in progress`)
+      this.#deps.violations.add('A11', `${host.name} has more than ${most} requests in progress`)
     return admitted
   }
 
   /** A request is answered by its deadline, or its process is gone or stands still. */
   #watch<T>(asked: Asked<T>, isOpen: () => boolean, finish: (run: () => void) => void): void {
     const { host } = asked
-    const { timeline } = this.#parts.world
+    const { timeline } = this.#deps.world
     const process = host.process
     const sentMs = timeline.nowMs
     const watch = (): void => {
@@ -133,7 +133,7 @@ export class Caller {
       const waitedMs = timeline.nowMs - Math.max(sentMs, host.disturbedAtMs)
       const overdue = !gone && !process.stopped && waitedMs > 2 * asked.timeoutMs + OVERDUE_MS
       if (overdue)
-        this.#parts.violations.add(
+        this.#deps.violations.add(
           'A5',
           `${asked.what} was not answered ${Math.round(waitedMs)} ms after it was sent`,
         )

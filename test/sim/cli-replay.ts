@@ -3,15 +3,15 @@ import { canaryNamed } from './canaries/index.js'
 import { plant } from './canary-hooks.js'
 import { INVARIANTS, type Violation } from './check/violation.js'
 import { gitCommit } from './git-commit.js'
-import { keptSeeds, wishOf } from './kept-seeds.js'
+import { keptSeeds, overridesOf } from './kept-seeds.js'
 import type { Verdict } from './simulation.js'
-import { AS_RECORDED, type Wish } from './swarm.js'
+import { AS_RECORDED, type ConfigOverrides } from './swarm.js'
 
 export interface ReplayOptions {
   readonly full: boolean
   readonly twice: boolean
   readonly canary: string | undefined
-  readonly wish: Wish
+  readonly overrides: ConfigOverrides
 }
 
 /** The exit code: 0 all promises kept, 1 one was broken. */
@@ -20,19 +20,19 @@ export async function replay(seed: number, options: ReplayOptions): Promise<numb
   if (canary !== undefined) plant(canaryNamed(canary).patches)
   const { runSeed } = await import('./run-seed.js')
   let isKept = true
-  for (const wish of wishesOf(seed, options)) {
-    const run = () => runSeed(seed, wish, options.full)
+  for (const overrides of overridesToTry(seed, options)) {
+    const run = () => runSeed(seed, overrides, options.full)
     isKept = tell(run, options.twice) && isKept
   }
   return isKept ? 0 : 1
 }
 
 /** A kept seed is played as its test plays it: once for each time that it is kept. */
-function wishesOf(seed: number, { canary, wish }: ReplayOptions): Wish[] {
-  if (canary !== undefined) return [{ ...AS_RECORDED, ...wish }]
+function overridesToTry(seed: number, { canary, overrides }: ReplayOptions): ConfigOverrides[] {
+  if (canary !== undefined) return [{ ...AS_RECORDED, ...overrides }]
   const kept = keptSeeds().filter((one) => one.seed === seed)
   for (const { why } of kept) console.log(`a kept seed: ${why}`)
-  return kept.length === 0 ? [wish] : kept.map((one) => ({ ...wishOf(one), ...wish }))
+  return kept.length === 0 ? [overrides] : kept.map((one) => ({ ...overridesOf(one), ...overrides }))
 }
 
 /** Whether all promises were kept, and a second run was like the first. */
@@ -40,7 +40,7 @@ function tell(run: () => Verdict, twice: boolean): boolean {
   const startedMs = performance.now()
   const verdict = run()
   const tookMs = performance.now() - startedMs
-  for (const line of verdict.story) console.log(line)
+  for (const line of verdict.transcript) console.log(line)
   console.log('')
   for (const line of summary(verdict, tookMs)) console.log(line)
   const isKept = verdict.violations.length === 0

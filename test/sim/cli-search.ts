@@ -8,17 +8,17 @@ import { gitCommit } from './git-commit.js'
 import { canarySeeds, keepSeed, keptAsPlayed, recordCanarySeeds } from './kept-seeds.js'
 import { runPool } from './pool.js'
 import { neverHappened } from './sometimes.js'
-import type { Wish } from './swarm.js'
+import type { ConfigOverrides } from './swarm.js'
 import type { Report } from './worker.js'
 
 const CANARY_SEEDS = 1_000
 /** Beyond this many failing seeds, more of them tell nothing new. */
-const MOST_FAILURES = 10
+const MAX_FAILURES = 10
 
 export interface SearchOptions {
   readonly keep: boolean
   readonly canary: string | undefined
-  readonly wish: Wish
+  readonly overrides: ConfigOverrides
   readonly processes: number
 }
 
@@ -33,14 +33,14 @@ export async function searchSeeds(from: number, count: number, options: SearchOp
   bar.start(count, 0, { failures: 0 })
   await runPool(numbers(from, count), {
     processes: options.processes,
-    wish: options.wish,
+    overrides: options.overrides,
     ...(options.canary === undefined ? {} : { canary: options.canary }),
     onReport: (report) => {
       done += 1
       totals.add(report.counts)
       if (report.violations.length > 0) failures.push(report)
       bar.update(done, { failures: failures.length })
-      return failures.length < MOST_FAILURES
+      return failures.length < MAX_FAILURES
     },
   })
   bar.stop()
@@ -64,7 +64,8 @@ function tell(report: Report, options: SearchOptions): void {
   const canary = options.canary === undefined ? '' : ` --canary ${options.canary}`
   console.log(`  replay: npm run sim -- --seed ${report.seed}${canary}   (commit ${gitCommit()})`)
   const first = report.violations[0]
-  if (options.keep && first !== undefined) keepSeed(keptAsPlayed(report.seed, options.wish, first.sentence))
+  if (options.keep && first !== undefined)
+    keepSeed(keptAsPlayed(report.seed, options.overrides, first.sentence))
 }
 
 /** For each canary the first seed that catches it by the right invariant; 1 when one gets away. */
@@ -92,7 +93,7 @@ async function searchCanary(
   await runPool(numbers(1, CANARY_SEEDS), {
     processes,
     canary: canary.name,
-    wish: canary.rare === true ? (canary.focus ?? {}) : {},
+    overrides: canary.rare === true ? (canary.focus ?? {}) : {},
     onReport: ({ seed, violations }) => {
       const hit = violations.find(({ invariant }) => canary.breaks.includes(invariant as Invariant))
       if (hit !== undefined && (caught === undefined || seed < caught.seed))

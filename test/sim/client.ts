@@ -7,7 +7,7 @@ import { fingerprintBytes, readContext } from '../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../src/node/requests.js'
 import { Caller, type ClientWorld } from './caller.js'
 import type { AskedRead } from './check/answer-check.js'
-import { coverSwept } from './check/history-check.js'
+import { coverReplaced } from './check/history-check.js'
 import type { SimHost } from './host.js'
 import { KNOWS_NOTHING, type Knowledge, operationOf, valueBytesOf, type WriteEntry } from './ledger.js'
 import { type ReadObject, readClock, readObject } from './object-reader.js'
@@ -31,32 +31,32 @@ interface Way {
   readonly insists?: boolean
 }
 
-const MOST_REPEATS = 3
+const MAX_REPEATS = 3
 /** Beyond it the client is taken for gone. */
-const MOST_INSISTENCE = 20
+const MAX_RETRIES = 20
 
 /** Of a context with as many names of operations as there may be: 24 of eight bytes, behind two. */
-const MOST_NAMES_BYTES = 2 + 24 * 8
+const MAX_NAMES_BYTES = 2 + 24 * 8
 
 export class Client {
   readonly name: string
-  readonly #parts: ClientWorld
+  readonly #deps: ClientWorld
   readonly #prng: Prng
   /** What seeds in which it is off need no chance for. */
-  readonly #whims: Prng
+  readonly #extraPrng: Prng
   readonly #caller: Caller
   readonly #contexts = new Map<string, HeldContext[]>()
   readonly #home: SimHost
   readonly #mayWrite: () => boolean
   #stopped = false
 
-  constructor(name: string, parts: ClientWorld, prng: Prng, mayWrite: () => boolean) {
+  constructor(name: string, deps: ClientWorld, prng: Prng, mayWrite: () => boolean) {
     this.name = name
-    this.#parts = parts
+    this.#deps = deps
     this.#prng = prng
-    this.#caller = new Caller(parts, prng.split('ways'))
-    this.#whims = prng.split('whims')
-    this.#home = prng.pick(parts.world.hosts)
+    this.#caller = new Caller(deps, prng.split('ways'))
+    this.#extraPrng = prng.split('whims')
+    this.#home = prng.pick(deps.world.hosts)
     this.#mayWrite = mayWrite
   }
 
@@ -69,14 +69,14 @@ export class Client {
   }
 
   #think(): void {
-    const thinkMs = this.#prng.exponential(this.#parts.world.config.thinkMs)
-    this.#parts.world.timeline.after(thinkMs, `${this.name} thinks`, () => {
+    const thinkMs = this.#prng.exponential(this.#deps.world.config.thinkMs)
+    this.#deps.world.timeline.after(thinkMs, `${this.name} thinks`, () => {
       if (!this.#stopped) this.#act()
     })
   }
 
   #act(): void {
-    const { config } = this.#parts.world
+    const { config } = this.#deps.world
     const key = this.#key()
     const host = this.#host()
     if (host.state !== 'up') return this.#think()
@@ -87,22 +87,22 @@ export class Client {
 
   /** Key 0 is the hot one. */
   #key(): string {
-    const { keys } = this.#parts.world.config
+    const { keys } = this.#deps.world.config
     return `k${this.#prng.chance(0.4) ? 0 : this.#prng.below(keys)}`
   }
 
   #host(): SimHost {
-    const { hosts } = this.#parts.world
+    const { hosts } = this.#deps.world
     const host = this.#prng.chance(0.6) ? this.#home : this.#prng.pick(hosts)
     return host.state === 'up' ? host : this.#prng.pick(hosts)
   }
 
   #read(key: string, host: SimHost): void {
-    const { ledger, counters } = this.#parts
+    const { ledger, counters } = this.#deps
     const r = this.#quorum(true)
     const sloppy = this.#isSloppy()
-    const begunAtMs = this.#parts.world.timeline.nowMs
-    const mayBeOld = this.#parts.world.mayShowOld(r)
+    const begunAtMs = this.#deps.world.timeline.nowMs
+    const mayBeOld = this.#deps.world.mayShowOld(r)
     const asked = { begunAt: ledger.step(), begunAtMs, r, strict: !sloppy && !mayBeOld }
     counters.count('reads')
     if (mayBeOld) counters.count('reads that may be shown what is old')
@@ -124,7 +124,7 @@ export class Client {
   }
 
   #learned(key: string, host: SimHost, found: Found, asked: AskedRead): void {
-    const { ledger, check, counters, world } = this.#parts
+    const { ledger, check, counters, world } = this.#deps
     const bytes = found.object === undefined ? undefined : Uint8Array.from(found.object)
     const object = bytes === undefined ? undefined : readObject(bytes)
     const seen = check.read(key, object, asked, `the read by ${this.name} at ${host.name} (r=${asked.r})`)
@@ -140,40 +140,38 @@ export class Client {
   }
 
   #put(key: string, host: SimHost): void {
-    const { ledger, world } = this.#parts
+    const { ledger, world } = this.#deps
     const context = this.#context(key)
     const valueBytes = this.#valueBytes()
     const w = this.#quorum(false)
     const sloppy = this.#isSloppy()
     // What they remove weakens what can be asked of their key, as with deletes, so they keep to one.
-    const sweeping = context === undefined && key === 'k1' && this.#whims.chance(world.config.replaces)
-    if (sweeping) this.#parts.counters.count('puts that replace')
-    const fields = { kind: 'put', sweeping, w, valueBytes, sloppy } as const
+    const replacesAll = context === undefined && key === 'k1' && this.#extraPrng.chance(world.config.replaces)
+    if (replacesAll) this.#deps.counters.count('puts that replace')
+    const fields = { kind: 'put', replacesAll, w, valueBytes, sloppy } as const
     const entry = ledger.begin(key, fields, context ?? KNOWS_NOTHING)
-    if (context !== undefined && fingerprintBytes(context.bytes) >= MOST_NAMES_BYTES)
-      ledger.namesNotAll(entry)
+    if (context !== undefined && fingerprintBytes(context.bytes) >= MAX_NAMES_BYTES) ledger.namesNotAll(entry)
     world.timeline.trace.detail(
       world.timeline.nowMs,
       () =>
-        `${this.name} puts ${entry.id} on ${key} at ${host.name} w=${w}, ${sweeping ? 'in the place of what is there' : `having seen [${[...entry.covers]}]`}`,
+        `${this.name} puts ${entry.id} on ${key} at ${host.name} w=${w}, ${replacesAll ? 'in the place of what is there' : `having seen [${[...entry.covers]}]`}`,
     )
-    const insists = !sweeping && world.config.insists > 0 && this.#whims.chance(world.config.insists)
+    const insists = !replacesAll && world.config.insists > 0 && this.#extraPrng.chance(world.config.insists)
     const withOperation = this.#prng.chance(0.5) || insists
     this.#attempt(entry, host, { context, attempt: 1, withOperation, repeats: 0, insists })
   }
 
   #delete(key: string, host: SimHost): void {
-    const { ledger, counters, world } = this.#parts
+    const { ledger, counters, world } = this.#deps
     const context = this.#context(key)
-    const sweeping = context === undefined
+    const replacesAll = context === undefined
     // Sweeping deletes weaken what can be asked of their key, so they keep to one.
-    if (sweeping && key !== 'k1') return this.#read(key, host)
-    if (sweeping) counters.count('deletes without context')
+    if (replacesAll && key !== 'k1') return this.#read(key, host)
+    if (replacesAll) counters.count('deletes without context')
     const w = this.#quorum(false)
-    const fields = { kind: 'delete', sweeping, w, valueBytes: 0, sloppy: this.#isSloppy() } as const
+    const fields = { kind: 'delete', replacesAll, w, valueBytes: 0, sloppy: this.#isSloppy() } as const
     const entry = ledger.begin(key, fields, context ?? KNOWS_NOTHING)
-    if (context !== undefined && fingerprintBytes(context.bytes) >= MOST_NAMES_BYTES)
-      ledger.namesNotAll(entry)
+    if (context !== undefined && fingerprintBytes(context.bytes) >= MAX_NAMES_BYTES) ledger.namesNotAll(entry)
     world.timeline.trace.detail(
       world.timeline.nowMs,
       () =>
@@ -183,7 +181,7 @@ export class Client {
   }
 
   #attempt(entry: WriteEntry, host: SimHost, way: Way): void {
-    const { world, counters, ledger } = this.#parts
+    const { world, counters, ledger } = this.#deps
     const { context, attempt, withOperation } = way
     counters.count(entry.kind === 'put' ? 'puts' : 'deletes')
     const begunAtMs = world.timeline.nowMs
@@ -193,7 +191,7 @@ export class Client {
       key: entry.key,
       tombstone,
       context: context?.bytes,
-      replaces: entry.kind === 'put' && entry.sweeping,
+      replaces: entry.kind === 'put' && entry.replacesAll,
       value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, attempt, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,
@@ -219,7 +217,7 @@ export class Client {
     begunAt: number,
     way: Way,
   ): void {
-    const { ledger, check, counters, world } = this.#parts
+    const { ledger, check, counters, world } = this.#deps
     const told =
       outcome === undefined
         ? 'no answer'
@@ -231,7 +229,7 @@ export class Client {
       () => `${entry.kind} ${entry.id} of ${entry.key}: ${told}`,
     )
     if (outcome?.status === 'ok') {
-      if (entry.sweeping) coverSwept(ledger, entry, begunAt, world.n)
+      if (entry.replacesAll) coverReplaced(ledger, entry, begunAt, world.n)
       ledger.end(entry, 'acked')
       counters.count('acknowledged')
       check.acknowledged(entry, begunAtMs)
@@ -247,10 +245,10 @@ export class Client {
 
   #keepContext(entry: WriteEntry, written: Written, way: Way): void {
     const { context: given } = way
-    const { check, book, ledger } = this.#parts
+    const { check, book, ledger } = this.#deps
     const bytes = Uint8Array.from(written.context)
     const clock = readClock(bytes)
-    const { timeline } = this.#parts.world
+    const { timeline } = this.#deps.world
     timeline.trace.detail(
       timeline.nowMs,
       () => `its context is [${clock}], its dots ${[...book.dotsOf(entry.id)].join(' ')}`,
@@ -271,10 +269,10 @@ export class Client {
   }
 
   #returned(entry: WriteEntry, object: ReadObject, { context, withOperation }: Way): void {
-    const { book, check } = this.#parts
+    const { book, check } = this.#deps
     book.saw(entry.key, object, `the answer to ${entry.kind} ${entry.id}`)
     // One that replaces what is there carries a context once it has looked. A sloppy look may miss the first attempt, and so may any while that is under way.
-    const mayMiss = entry.sweeping && (entry.sloppy || entry.lingers)
+    const mayMiss = entry.replacesAll && (entry.sloppy || entry.lingers)
     const isBlind = context === undefined && !mayMiss
     if (entry.kind === 'put' && isBlind && !withOperation) check.tookItsPlace(entry, object)
   }
@@ -285,7 +283,7 @@ export class Client {
     way: Way,
     outcome: Written | Failure | undefined,
   ): void {
-    const { world, ledger, counters } = this.#parts
+    const { world, ledger, counters } = this.#deps
     const { attempt, withOperation } = way
     if (way.insists === true) return outcome?.status === 'ok' ? this.#think() : this.#insist(entry, way)
     if (entry.kind === 'put' && !withOperation && this.#repeats(entry, way)) return
@@ -294,7 +292,7 @@ export class Client {
       withOperation &&
       attempt < 4 &&
       !this.#stopped &&
-      (entry.kind === 'put' || !entry.sweeping) &&
+      (entry.kind === 'put' || !entry.replacesAll) &&
       this.#prng.chance(world.config.retries * ended)
     const next = this.#prng.chance(0.5) ? host : this.#host()
     if (!again || next.state !== 'up') return this.#think()
@@ -309,7 +307,7 @@ export class Client {
     const forgets =
       next !== host ||
       world.everMembers > world.n ||
-      next === world.frailHost ||
+      next === world.lossyHost ||
       passesOn ||
       copies.length > 0
     // One that was killed before it had written the first attempt may have passed it on and not know of it any more.
@@ -323,11 +321,11 @@ export class Client {
 
   /** Through any node, and with the context that it had. */
   #insist(entry: WriteEntry, way: Way): void {
-    const { world, ledger, counters } = this.#parts
-    const thinkMs = this.#whims.exponential(world.config.thinkMs)
+    const { world, ledger, counters } = this.#deps
+    const thinkMs = this.#extraPrng.exponential(world.config.thinkMs)
     world.timeline.after(thinkMs, `${this.name} insists`, () => {
-      if (this.#stopped || way.repeats >= MOST_INSISTENCE) return this.#think()
-      const next = this.#whims.pick(world.hosts)
+      if (this.#stopped || way.repeats >= MAX_RETRIES) return this.#think()
+      const next = this.#extraPrng.pick(world.hosts)
       const again = { ...way, repeats: way.repeats + 1 }
       if (next.state !== 'up') return this.#insist(entry, again)
       counters.count('insistent repeats')
@@ -342,9 +340,9 @@ export class Client {
 
   /** Software on the way takes the answer for lost, whatever it was, and sends the same put again through any node; nobody asked it to. */
   #repeats(entry: WriteEntry, way: Way): boolean {
-    const { world, ledger, counters } = this.#parts
-    const again = way.repeats < MOST_REPEATS && !this.#stopped && this.#whims.chance(world.config.repeats)
-    const next = this.#whims.pick(world.hosts)
+    const { world, ledger, counters } = this.#deps
+    const again = way.repeats < MAX_REPEATS && !this.#stopped && this.#extraPrng.chance(world.config.repeats)
+    const next = this.#extraPrng.pick(world.hosts)
     if (!again || next.state !== 'up') return false
     counters.count('unasked repeats')
     world.timeline.trace.detail(
@@ -358,7 +356,7 @@ export class Client {
 
   #context(key: string): HeldContext | undefined {
     const held = this.#contexts.get(key)
-    if (held === undefined || this.#prng.chance(this.#parts.world.config.blindness)) return undefined
+    if (held === undefined || this.#prng.chance(this.#deps.world.config.blindness)) return undefined
     return this.#prng.chance(0.75) ? held[held.length - 1] : this.#prng.pick(held)
   }
 
@@ -370,19 +368,19 @@ export class Client {
   }
 
   #quorum(read: boolean): number {
-    const { config, n } = this.#parts.world
+    const { config, n } = this.#deps.world
     const quorum = Math.floor(n / 2) + 1
     if (!this.#prng.chance(config.oddQuorums)) return quorum
     const drawn = read || config.weakWrites ? this.#prng.whole(1, n) : this.#prng.whole(quorum, n)
-    return this.#parts.world.several.drawn(drawn)
+    return this.#deps.world.replicationFactors.drawn(drawn)
   }
 
   #isSloppy(): boolean {
-    return this.#prng.chance(this.#parts.world.config.sloppiness)
+    return this.#prng.chance(this.#deps.world.config.sloppiness)
   }
 
   #valueBytes(): number {
-    const { largeValues } = this.#parts.world.config
+    const { largeValues } = this.#deps.world.config
     if (largeValues && this.#prng.chance(0.15)) return this.#prng.whole(30_000, 90_000)
     return this.#prng.chance(0.1) ? this.#prng.whole(200, 3_000) : this.#prng.whole(8, 60)
   }

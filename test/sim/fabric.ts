@@ -5,13 +5,13 @@
  * swallow what is sent until somebody's patience ends or the host is back and answers "I know no such connection".
  */
 import { Connection, type End } from './connection.js'
-import { Link, type LinkManners } from './link.js'
+import { Link, type LinkProfile } from './link.js'
 import type { SimNetwork } from './network.js'
 import type { Prng } from './prng.js'
 import type { Timeline } from './timeline.js'
 
 export interface FabricSizes {
-  readonly manners: LinkManners
+  readonly linkProfile: LinkProfile
   /** A connection over a cut way, or to a silent host, breaks after about this long. */
   readonly patienceMs: number
   readonly dataWindowBytes: number
@@ -41,7 +41,7 @@ export class Fabric {
     const name = `${from}>${to}`
     let link = this.#links.get(name)
     if (link === undefined) {
-      link = new Link(this.prng.split(name), this.sizes.manners)
+      link = new Link(this.prng.split(name), this.sizes.linkProfile)
       this.#links.set(name, link)
     }
     return link
@@ -106,9 +106,9 @@ export class Fabric {
 
   /** Frames are no longer lost, repeated or reordered from now on. */
   calm(): void {
-    const { minMs, meanMs } = this.sizes.manners
+    const { minMs, meanMs } = this.sizes.linkProfile
     for (const link of this.#links.values())
-      link.manners = { minMs, meanMs, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
+      link.linkProfile = { minMs, meanMs, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
   }
 
   /** These two very processes have a sound connection, or one of them is just being told of it. */

@@ -6,19 +6,19 @@ import type { Prng } from './prng.js'
 import { readFully } from './read-fully.js'
 
 export class FinalDeletes {
-  readonly #parts: ClientWorld
+  readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #caller: Caller
 
-  constructor(parts: ClientWorld, prng: Prng, caller: Caller) {
-    this.#parts = parts
+  constructor(deps: ClientWorld, prng: Prng, caller: Caller) {
+    this.#deps = deps
     this.#prng = prng
     this.#caller = caller
   }
 
   /** Until it has worked; then `done`. Reads the key at r=all, and deletes what was seen. */
   begin(key: string, done: () => void): void {
-    const reader = { parts: this.#parts, prng: this.#prng, caller: this.#caller }
+    const reader = { deps: this.#deps, prng: this.#prng, caller: this.#caller }
     const read = { key, event: 'final delete', what: 'the read before a final delete' }
     readFully(reader, read, (object, seen, again) => {
       if (object === undefined) done()
@@ -33,7 +33,7 @@ export class FinalDeletes {
     done: () => void,
     again: () => void,
   ): void {
-    const { world, ledger, check } = this.#parts
+    const { world, ledger, check } = this.#deps
     const knowledge = ledger.key(key).closure(
       seen.map((entry) => entry.id),
       (id) => ledger.find(id),
@@ -41,7 +41,7 @@ export class FinalDeletes {
     const w = Math.floor(world.n / 2) + 1
     const entry = ledger.begin(
       key,
-      { kind: 'delete', sweeping: false, w, valueBytes: 0, sloppy: false },
+      { kind: 'delete', replacesAll: false, w, valueBytes: 0, sloppy: false },
       knowledge,
     )
     const begunAtMs = world.timeline.nowMs

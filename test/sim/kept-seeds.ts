@@ -1,10 +1,10 @@
 /** Seeds that once found something, and the seed that catches each canary: lists in the repository, replayed by tests. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { AS_RECORDED, configure, type Wish } from './swarm.js'
+import { AS_RECORDED, type ConfigOverrides, configure } from './swarm.js'
 
 /** With what is asked for in place of what the seed draws. */
-export interface KeptSeed extends Wish {
+export interface KeptSeed extends ConfigOverrides {
   readonly seed: number
   /** What it found, in a sentence. */
   readonly why: string
@@ -20,16 +20,16 @@ export function keptSeeds(): readonly KeptSeed[] {
 }
 
 /** What it is played with, by its test and by whoever replays it. */
-export function wishOf({ seed: _seed, why: _why, ...wish }: KeptSeed): Wish {
-  return { ...AS_RECORDED, ...wish }
+export function overridesOf({ seed: _seed, why: _why, ...overrides }: KeptSeed): ConfigOverrides {
+  return { ...AS_RECORDED, ...overrides }
 }
 
 /** As it was played with this wish, also in what kept seeds do without unless they say so. */
-export function keptAsPlayed(seed: number, wish: Wish, why: string): KeptSeed {
-  const played = Object.entries(configure(seed, wish)).filter(
-    ([name, value]) => name in AS_RECORDED && value !== AS_RECORDED[name as keyof Wish],
+export function keptAsPlayed(seed: number, overrides: ConfigOverrides, why: string): KeptSeed {
+  const played = Object.entries(configure(seed, overrides)).filter(
+    ([name, value]) => name in AS_RECORDED && value !== AS_RECORDED[name as keyof ConfigOverrides],
   )
-  return { seed, ...wish, ...Object.fromEntries(played), why }
+  return { seed, ...overrides, ...Object.fromEntries(played), why }
 }
 
 export function keepSeed(kept: KeptSeed): void {

@@ -40,7 +40,7 @@ export interface WriteEntry {
   readonly key: string
   readonly kind: 'put' | 'delete'
   /** It was given no context, and removes what its coordinator sees. */
-  readonly sweeping: boolean
+  readonly replacesAll: boolean
   /** Writes that it supersedes, closed under itself, without its own id. */
   readonly covers: Set<number>
   readonly besides: ReadonlySet<number>
@@ -51,7 +51,7 @@ export interface WriteEntry {
   /** Those nodes were all owners: reads at a quorum of owners must show it at once. */
   strict: boolean
   /**
-   * The host whose process ended since it was begun, where rows are acknowledged from memory; `several`: more than one. One replica that has forgotten does not
+   * The host whose process ended since it was begun, where rows are acknowledged from memory; `replicationFactors`: more than one. One replica that has forgotten does not
    * count before it has asked a majority of the others, of whom one has the write; with two that is no promise any more, until all are alike.
    */
   forgottenBy: string | undefined
@@ -77,15 +77,15 @@ const OPERATIONS_REMEMBERED = 10
 export class KeyLedger {
   readonly key: string
   readonly writes: WriteEntry[] = []
-  hasBeenReaped = false
+  hasBeenCollected = false
 
   constructor(key: string) {
     this.key = key
   }
 
   /** A row of the key was let go of, and with it what it remembered of operations. `forgets`: which of the writes it knew and may meet again. */
-  reaped(forgets: (entry: WriteEntry) => boolean): void {
-    this.hasBeenReaped = true
+  collected(forgets: (entry: WriteEntry) => boolean): void {
+    this.hasBeenCollected = true
     for (const entry of this.writes) if (forgets(entry)) entry.mayComeBack = true
   }
 
@@ -117,7 +117,7 @@ export class KeyLedger {
 
   #mayReplace(other: WriteEntry, entry: WriteEntry): boolean {
     if (other.outcome === 'refused') return false
-    return other.covers.has(entry.id) || (other.sweeping && entry.begunAt < other.endedAt)
+    return other.covers.has(entry.id) || (other.replacesAll && entry.begunAt < other.endedAt)
   }
 }
 
@@ -169,7 +169,7 @@ export class Ledger {
 
   begin(
     key: string,
-    fields: Pick<WriteEntry, 'kind' | 'sweeping' | 'w' | 'valueBytes' | 'sloppy'>,
+    fields: Pick<WriteEntry, 'kind' | 'replacesAll' | 'w' | 'valueBytes' | 'sloppy'>,
     knowledge: Knowledge,
   ): WriteEntry {
     const entry: WriteEntry = {
@@ -223,9 +223,9 @@ export class Ledger {
 
   /** Asked again when the retry is sent: others may have been written meanwhile, and who was asked first may have started anew. */
   mayBeForgotten(entry: WriteEntry, elsewhere: boolean): void {
-    const { writes, hasBeenReaped } = this.key(entry.key)
+    const { writes, hasBeenCollected } = this.key(entry.key)
     const since = writes.filter((other) => other.begunAt > entry.begunAt).length
-    if (elsewhere || hasBeenReaped || since > OPERATIONS_REMEMBERED) entry.mayComeBack = true
+    if (elsewhere || hasBeenCollected || since > OPERATIONS_REMEMBERED) entry.mayComeBack = true
   }
 
   /** One attempt ended. What happened once is not undone by what a later attempt hears. */

@@ -1,7 +1,7 @@
 /** One direction between two hosts: how long a frame takes, and what is wrong with the way just now. */
 import type { Prng } from './prng.js'
 
-export interface LinkManners {
+export interface LinkProfile {
   readonly minMs: number
   readonly meanMs: number
   /** Above TCP's promises: single frames vanish, come twice, overtake each other. The protocol must bear even that. */
@@ -12,7 +12,7 @@ export interface LinkManners {
 
 export class Link {
   readonly prng: Prng
-  manners: LinkManners
+  linkProfile: LinkProfile
   /** Nothing gets through; what was sent waits, as TCP would keep trying. */
   cut = false
   /** Extra delay of a clogged way. */
@@ -20,15 +20,15 @@ export class Link {
   /** So many frames have a bit flipped on their way. */
   damageChance = 0
 
-  constructor(prng: Prng, manners: LinkManners) {
+  constructor(prng: Prng, linkProfile: LinkProfile) {
     this.prng = prng
-    this.manners = manners
+    this.linkProfile = linkProfile
   }
 
   /** Bytes cost time too: a large frame takes longer, and small ones of other connections pass it. */
   delayMs(bytes: number): number {
     const wireMs = bytes / 12_500
-    return this.manners.minMs + this.prng.exponential(this.manners.meanMs) + this.clogMs + wireMs
+    return this.linkProfile.minMs + this.prng.exponential(this.linkProfile.meanMs) + this.clogMs + wireMs
   }
 
   damages(): boolean {
@@ -36,14 +36,14 @@ export class Link {
   }
 
   drops(): boolean {
-    return this.manners.dropChance > 0 && this.prng.chance(this.manners.dropChance)
+    return this.linkProfile.dropChance > 0 && this.prng.chance(this.linkProfile.dropChance)
   }
 
   repeats(): boolean {
-    return this.manners.repeatChance > 0 && this.prng.chance(this.manners.repeatChance)
+    return this.linkProfile.repeatChance > 0 && this.prng.chance(this.linkProfile.repeatChance)
   }
 
   overtakes(): boolean {
-    return this.manners.overtakeChance > 0 && this.prng.chance(this.manners.overtakeChance)
+    return this.linkProfile.overtakeChance > 0 && this.prng.chance(this.linkProfile.overtakeChance)
   }
 }

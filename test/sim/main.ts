@@ -1,7 +1,7 @@
 /**
  * The simulator's command line.
  *
- *   npm run sim -- --seed 7              one seed, with its story
+ *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
  *   npm run sim -- --canaries            looks for a seed that catches each known bug, and records it
  */
@@ -9,12 +9,12 @@ import { parseArgs } from 'node:util'
 import { CANARIES, canaryNamed } from './canaries/index.js'
 import { replay } from './cli-replay.js'
 import { searchCanaries, searchSeeds } from './cli-search.js'
-import { FAULTS, type Fault, type Wish } from './swarm.js'
+import { type ConfigOverrides, FAULTS, type Fault } from './swarm.js'
 
 const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice]
        npm run sim -- --seeds COUNT [--from N] [--keep] [--canary NAME] [--processes N]
        npm run sim -- --canaries [--only NAME]
-  --full      the story with every read, write and log line
+  --full      the transcript with every read, write and log line
   --twice     runs the seed twice and compares the trace hashes
   --keep      writes failing seeds into test/sim/kept-seeds.json
   --without   faults to leave out, comma separated: ${FAULTS.join(', ')}
@@ -51,7 +51,7 @@ function whole(name: string, text: string): number {
   return value
 }
 
-interface WishFlags {
+interface OverrideFlags {
   readonly without: string
   readonly nodes?: string
   readonly n?: string
@@ -60,7 +60,7 @@ interface WishFlags {
   readonly kind?: string
 }
 
-function wishOf(values: WishFlags): Wish {
+function overridesOf(values: OverrideFlags): ConfigOverrides {
   const without: Fault[] = []
   for (const name of values.without.split(',').filter((part) => part !== '')) {
     const fault = FAULTS.find((known) => known === name)
@@ -83,17 +83,17 @@ async function main(): Promise<number> {
   const { values } = parseArgs({ options: OPTIONS })
   const processes = whole('processes', values.processes)
   if (values.canaries) return searchCanaries(values.only, processes)
-  const wish = wishOf(values)
+  const overrides = overridesOf(values)
   if (values.seed !== undefined) {
     const { full, twice, canary } = values
-    return replay(whole('seed', values.seed), { full, twice, canary, wish })
+    return replay(whole('seed', values.seed), { full, twice, canary, overrides })
   }
   if (values.seeds === undefined || values.help) throw new UsageError(USAGE)
   const { keep, canary } = values
   return searchSeeds(whole('from', values.from), whole('seeds', values.seeds), {
     keep,
     canary,
-    wish,
+    overrides,
     processes,
   })
 }

@@ -4,12 +4,12 @@
  */
 
 import type { Counters } from './counters.js'
-import type { Crowd } from './crowd.js'
 import type { DiskImage } from './disk.js'
 import type { SimHost } from './host.js'
 import { loseFiles } from './lost-files.js'
 import { type Side, sides } from './partitions.js'
 import type { Prng } from './prng.js'
+import type { RequestBurst } from './request-burst.js'
 import { DISASTERS, FAULTS, type Fault } from './swarm.js'
 import type { World } from './world.js'
 
@@ -18,7 +18,7 @@ const WATERMARK_MS = 2_500
 const LOOK_MS = 200
 const LATE_MS = 40
 /** Crowds of one seed: each is a thousand reads. */
-const MOST_RUSHES = 3
+const MAX_BURSTS = 3
 /** So often in a row must the cluster look whole before an old copy is restored: gossip has gone round by then. */
 const QUIET_LOOKS = 12
 
@@ -27,8 +27,8 @@ export class Nemesis {
   readonly #prng: Prng
   readonly #counters: Counters
   readonly #faults: readonly Fault[]
-  readonly #crowd: Crowd | undefined
-  #rushes = MOST_RUSHES
+  readonly #burst: RequestBurst | undefined
+  #bursts = MAX_BURSTS
   #stopped = false
 
   /** `spared`: faults that the seed allows and this nemesis leaves out; `crowd`: where there is anything to read. */
@@ -37,10 +37,10 @@ export class Nemesis {
     prng: Prng,
     counters: Counters,
     spared: readonly Fault[] = [],
-    crowd: Crowd | undefined = undefined,
+    crowd: RequestBurst | undefined = undefined,
   ) {
     this.#world = world
-    this.#crowd = crowd
+    this.#burst = crowd
     this.#prng = prng
     this.#counters = counters
     const allowed = (fault: Fault): boolean => world.config.faults.has(fault) && !spared.includes(fault)
@@ -51,7 +51,7 @@ export class Nemesis {
     if (this.#faults.length === 0) return
     this.#world.timeline.after(this.#prng.exponential(this.#world.config.calmMs), 'nemesis', () => {
       if (this.#stopped) return
-      this.#strike(this.#prng.pick(this.#faults))
+      this.#injectFault(this.#prng.pick(this.#faults))
       this.start()
     })
   }
@@ -60,22 +60,22 @@ export class Nemesis {
     this.#stopped = true
   }
 
-  #strike(fault: Fault): void {
-    if (DISASTERS.includes(fault) && this.#world.fates.hasDied(this.#world.frailHost)) return
+  #injectFault(fault: Fault): void {
+    if (DISASTERS.includes(fault) && this.#world.deadHosts.hasDied(this.#world.lossyHost)) return
     this.#counters.count(`fault ${fault}`)
     switch (fault) {
       case 'kill':
-        return this.#crash(this.#someone(), false)
+        return this.#crash(this.#randomHost(), false)
       case 'power-cut':
-        return this.#crash(this.#someone(), true)
+        return this.#crash(this.#randomHost(), true)
       case 'blackout':
         return this.#blackout()
       case 'clean-restart':
-        return this.#restart(this.#someone())
+        return this.#restart(this.#randomHost())
       case 'pause':
-        return this.#pause(this.#someone(), [50, 700, 4_000, 15_000])
+        return this.#pause(this.#randomHost(), [50, 700, 4_000, 15_000])
       case 'long-pause':
-        return this.#pause(this.#someone(), [60_000])
+        return this.#pause(this.#randomHost(), [60_000])
       case 'partition-halves':
       case 'partition-single':
       case 'partition-ring':
@@ -91,42 +91,42 @@ export class Nemesis {
       case 'harsh-network':
         return
       case 'clock-jump':
-        return this.#jump(this.#someone())
+        return this.#jump(this.#randomHost())
       case 'clock-drift':
-        return this.#drift(this.#someone())
+        return this.#drift(this.#randomHost())
       case 'slow-disk':
-        return this.#slowDisk(this.#someone())
+        return this.#slowDisk(this.#randomHost())
       case 'slow-sync':
-        return this.#slowSyncs(this.#someone())
+        return this.#slowSyncs(this.#randomHost())
       case 'late-reads':
-        return this.#lateReads(this.#someone())
+        return this.#lateReads(this.#randomHost())
       case 'damaged-frames':
         return this.#damageFrames(this.#pair())
       case 'crowd':
-        return this.#rush(this.#someone())
+        return this.#startBurst(this.#randomHost())
       case 'full-disk':
-        return this.#fillDisk(this.#someone())
+        return this.#fillDisk(this.#randomHost())
       case 'io-error':
-        return this.#failDisk(this.#someone())
+        return this.#failDisk(this.#randomHost())
       case 'damaged-row':
-        return this.#damageRow(this.#frail())
+        return this.#damageRow(this.#lossyHost())
       case 'lost-tail':
       case 'wipe':
       case 'old-copy':
-        return this.#ruin(fault, this.#frail())
+        return this.#loseData(fault, this.#lossyHost())
       case 'lost-files':
-        return loseFiles(this.#world, this.#frail(), this.#prng)
+        return loseFiles(this.#world, this.#lossyHost(), this.#prng)
       default:
         fault satisfies never
     }
   }
 
-  #someone(): SimHost {
+  #randomHost(): SimHost {
     return this.#prng.pick(this.#world.hosts)
   }
 
-  #frail(): SimHost {
-    return this.#world.config.unbudgeted ? this.#someone() : this.#world.frailHost
+  #lossyHost(): SimHost {
+    return this.#world.config.unbudgeted ? this.#randomHost() : this.#world.lossyHost
   }
 
   #pair(): readonly [SimHost, SimHost] {
@@ -180,7 +180,7 @@ export class Nemesis {
 
   #partition(fault: Fault): void {
     const side = sides(fault, this.#world.hosts, this.#prng)
-    this.#act(`partition (${fault.slice('partition-'.length)}): ${side.story}`)
+    this.#act(`partition (${fault.slice('partition-'.length)}): ${side.description}`)
     this.#cut(side, true)
     this.#later(this.#prng.pick([200, 1_500, 6_000, 15_000]), () => {
       this.#act('the partition is healed')
@@ -201,9 +201,9 @@ export class Nemesis {
       [left, right],
       [right, left],
     ]
-    this.#cut({ ways, story: '' }, true)
+    this.#cut({ ways, description: '' }, true)
     this.#later(this.#prng.between(20, 400), () => {
-      this.#cut({ ways, story: '' }, false)
+      this.#cut({ ways, description: '' }, false)
       if (this.#prng.chance(0.5)) this.#reset([left, right])
       this.#later(this.#prng.between(20, 600), () => this.#flap([left, right], times - 1))
     })
@@ -232,12 +232,12 @@ export class Nemesis {
   }
 
   /** Its loop is late, and too many clients come at once, several times. */
-  #rush(host: SimHost): void {
-    if (this.#crowd === undefined || this.#rushes === 0 || host.state !== 'up') return
-    this.#rushes -= 1
+  #startBurst(host: SimHost): void {
+    if (this.#burst === undefined || this.#bursts === 0 || host.state !== 'up') return
+    this.#bursts -= 1
     this.#act(`a crowd comes to ${host.name}, whose loop is 40 ms late`)
     host.clock.lateMs = LATE_MS
-    for (const delayMs of [0, 300, 400]) this.#later(delayMs, () => this.#crowd?.rush(host))
+    for (const delayMs of [0, 300, 400]) this.#later(delayMs, () => this.#burst?.fire(host))
     this.#later(1_000, () => {
       host.clock.lateMs = 0
     })
@@ -311,7 +311,7 @@ export class Nemesis {
   }
 
   /** Something happens to the directory while no process has it open. */
-  #ruin(fault: 'lost-tail' | 'wipe' | 'old-copy', host: SimHost): void {
+  #loseData(fault: 'lost-tail' | 'wipe' | 'old-copy', host: SimHost): void {
     if (host.state === 'off') return
     if (fault === 'old-copy') return this.#restoreLater(host)
     host.crash(false)
@@ -321,7 +321,7 @@ export class Nemesis {
       this.#act(`${host.name} is killed and its directory wiped`)
       host.disk.wipe()
     } else {
-      this.#world.reaping.diskWentBack()
+      this.#world.gcCheck.diskWentBack()
       const lost = host.disk.loseTail(this.#prng, nowMs - WATERMARK_MS)
       this.#act(`${host.name} is killed, and ${lost} synced batches vanish from its log`)
     }
@@ -339,7 +339,7 @@ export class Nemesis {
     this.#act(`somebody copies ${host.name}'s directory`)
     let quietLooks = 0
     const look = (): void => {
-      if (this.#stopped || this.#world.fates.hasDied(host)) return
+      if (this.#stopped || this.#world.deadHosts.hasDied(host)) return
       const quiet =
         host.ups > ups && this.#world.up().length === this.#world.hosts.length && this.#world.fabric.isWhole
       quietLooks = quiet ? quietLooks + 1 : 0
@@ -356,7 +356,7 @@ export class Nemesis {
     host.crash(false)
     this.#act(`${host.name} is killed, and the older copy of its directory restored`)
     host.restore(image)
-    this.#world.reaping.diskWentBack()
+    this.#world.gcCheck.diskWentBack()
     this.#world.startLater(host, this.#prng.pick([300, 3_000]))
   }
 }

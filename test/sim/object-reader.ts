@@ -174,11 +174,11 @@ export function spareActors({ clock, siblings }: ReadObject): readonly string[] 
 
 /** What `newer` has shed of what `older` had seen; undefined where it lacks anything but spare entries. It may have been written since, in the same batch,
  * with a context that names some of the same dots. */
-export function shedClock(older: ReadObject, newer: ReadObject): ReadClock | undefined {
+export function prunedClock(older: ReadObject, newer: ReadObject): ReadClock | undefined {
   const lacks = (actor: string): boolean => !newer.clock.covers(older.clock.only((other) => other === actor))
   const spare = new Set(spareActors(older).filter(lacks))
-  const isShed = newer.clock.covers(older.clock.only((actor) => !spare.has(actor)))
-  return isShed ? older.clock.only((actor) => spare.has(actor)) : undefined
+  const isPruned = newer.clock.covers(older.clock.only((actor) => !spare.has(actor)))
+  return isPruned ? older.clock.only((actor) => spare.has(actor)) : undefined
 }
 
 /** The clock of a context, without the fingerprints that may stand before it; no bytes are the empty one. */

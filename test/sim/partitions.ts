@@ -5,7 +5,7 @@ import type { Fault } from './swarm.js'
 
 export interface Side {
   readonly ways: readonly (readonly [from: SimHost, to: SimHost])[]
-  readonly story: string
+  readonly description: string
 }
 
 export function sides(fault: Fault, hosts: readonly SimHost[], prng: Prng): Side {
@@ -28,7 +28,10 @@ export function sides(fault: Fault, hosts: readonly SimHost[], prng: Prng): Side
 }
 
 function apart(left: readonly SimHost[], right: readonly SimHost[]): Side {
-  return { ways: [...ways(left, right), ...ways(right, left)], story: `${names(left)} | ${names(right)}` }
+  return {
+    ways: [...ways(left, right), ...ways(right, left)],
+    description: `${names(left)} | ${names(right)}`,
+  }
 }
 
 /** Everybody sees a majority, no two see the same one. */
@@ -42,20 +45,20 @@ function ring(hosts: readonly SimHost[]): Side {
   const cut = hosts.flatMap((host, index) =>
     hosts.filter((_, other) => distance(index, other) > reach).map((other) => [host, other] as const),
   )
-  return { ways: cut, story: `everybody on ${names(hosts)} hears only neighbours` }
+  return { ways: cut, description: `everybody on ${names(hosts)} hears only neighbours` }
 }
 
 /** Two halves that cannot hear each other, and one host that hears both. */
 function bridge(hosts: readonly SimHost[]): Side {
   const [middle, ...rest] = hosts
   const side = apart(rest.slice(0, Math.ceil(rest.length / 2)), rest.slice(Math.ceil(rest.length / 2)))
-  return { ways: side.ways, story: `${side.story}, and ${middle?.name ?? 'nobody'} hears both` }
+  return { ways: side.ways, description: `${side.description}, and ${middle?.name ?? 'nobody'} hears both` }
 }
 
 function oneWay(hosts: readonly SimHost[]): Side {
   const [deaf, ...rest] = hosts
-  if (deaf === undefined) return { ways: [], story: '' }
-  return { ways: ways(rest, [deaf]), story: `${deaf.name} is heard and hears nobody` }
+  if (deaf === undefined) return { ways: [], description: '' }
+  return { ways: ways(rest, [deaf]), description: `${deaf.name} is heard and hears nobody` }
 }
 
 function ways(from: readonly SimHost[], to: readonly SimHost[]): (readonly [SimHost, SimHost])[] {

@@ -1,7 +1,7 @@
 /** Seeds over several processes. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { AS_RECORDED, type Wish } from './swarm.js'
+import { AS_RECORDED, type ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
 /** Almost all that a simulation makes is soon forgotten: with room for it, little of it is ever copied. */
@@ -10,7 +10,7 @@ const YOUNG = ['--max-semi-space-size=32']
 export interface PoolOptions {
   readonly processes: number
   readonly canary?: string
-  readonly wish: Wish
+  readonly overrides: ConfigOverrides
   /** Return false to stop: seeds under way are finished, no more are begun. */
   onReport(report: Report): boolean
 }
@@ -21,7 +21,8 @@ export function runPool(seeds: readonly number[], options: PoolOptions): Promise
   const worker = fileURLToPath(new URL('./worker.js', import.meta.url))
   const run = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const wish = options.canary === undefined ? options.wish : { ...AS_RECORDED, ...options.wish }
+      const overrides =
+        options.canary === undefined ? options.overrides : { ...AS_RECORDED, ...options.overrides }
       const planted = options.canary === undefined ? [] : [options.canary]
       const child = fork(worker, planted, { stdio: 'inherit', execArgv: [...process.execArgv, ...YOUNG] })
       let current: number | undefined
@@ -29,7 +30,7 @@ export function runPool(seeds: readonly number[], options: PoolOptions): Promise
         if (message !== 'ready' && !options.onReport(message)) queue.length = 0
         current = queue.shift()
         if (current === undefined) finish(child, resolve)
-        else child.send({ seed: current, wish } satisfies Job)
+        else child.send({ seed: current, overrides } satisfies Job)
       })
       child.on('error', reject)
       child.on('exit', (code) => {

@@ -7,7 +7,7 @@ const AGAIN_MS = 300
 const TIMEOUT_MS = 5_000
 
 export interface FullReader {
-  readonly parts: ClientWorld
+  readonly deps: ClientWorld
   readonly prng: Prng
   readonly caller: Caller
 }
@@ -28,7 +28,7 @@ export function readFully(
   read: FullRead,
   shown: (object: ReadObject | undefined, seen: readonly WriteEntry[], again: () => void) => void,
 ): void {
-  const { world, ledger, check } = reader.parts
+  const { world, ledger, check } = reader.deps
   const { key, event, what } = read
   const host = reader.prng.pick(world.hosts)
   const asked = { begunAt: ledger.step(), begunAtMs: world.timeline.nowMs, r: world.n, strict: true }

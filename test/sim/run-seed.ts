@@ -2,10 +2,10 @@
 import { ban } from './bans.js'
 import { makeNode } from './node-maker.js'
 import { Simulation, type Verdict } from './simulation.js'
-import { configure, type Wish } from './swarm.js'
+import { type ConfigOverrides, configure } from './swarm.js'
 
-export function runSeed(seed: number, wish: Wish = {}, keepStory = false): Verdict {
-  const config = configure(seed, wish)
+export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepStory = false): Verdict {
+  const config = configure(seed, overrides)
   const lift = ban()
   try {
     return new Simulation(config, makeNode(config), keepStory).run()

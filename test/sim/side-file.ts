@@ -8,7 +8,7 @@ import type { SimProcess } from './process.js'
 
 const SLOT_BYTES = 512
 const SLOT_MS = 0.8
-const ROOM_BYTES = 64 * 1024 * 1024 * 1024
+const CAPACITY_BYTES = 64 * 1024 * 1024 * 1024
 
 export class SimSideFile implements SideFile {
   readonly #process: SimProcess
@@ -83,7 +83,7 @@ export class SimSpace implements Space {
   }
 
   measure(done: Completion<number>): void {
-    this.#later('space', () => done(undefined, this.#disk.full ? this.#prng.whole(0, 4096) : ROOM_BYTES))
+    this.#later('space', () => done(undefined, this.#disk.full ? this.#prng.whole(0, 4096) : CAPACITY_BYTES))
   }
 
   holdReserve(done: Completion<void>): void {

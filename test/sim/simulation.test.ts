@@ -4,15 +4,15 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { CANARIES, type Canary } from './canaries/index.js'
-import { canarySeeds, keptAsPlayed, keptSeeds, wishOf } from './kept-seeds.js'
+import { canarySeeds, keptAsPlayed, keptSeeds, overridesOf } from './kept-seeds.js'
 import { runPool } from './pool.js'
 import { runSeed } from './run-seed.js'
-import { configure, type Wish } from './swarm.js'
+import { type ConfigOverrides, configure } from './swarm.js'
 
 const SEEDS = 60
 
-function promisesKept(seed: number, wish: Wish): string[] {
-  return runSeed(seed, wish).violations.map(
+function promisesKept(seed: number, overrides: ConfigOverrides): string[] {
+  return runSeed(seed, overrides).violations.map(
     ({ invariant, sentence }) => `seed ${seed} broke ${invariant}: ${sentence}`,
   )
 }
@@ -22,7 +22,7 @@ test(`seeds 1 to ${SEEDS} keep all promises`, async (t) => {
   const seeds = Array.from({ length: SEEDS }, (_, index) => index + 1)
   await runPool(seeds, {
     processes: 2,
-    wish: {},
+    overrides: {},
     onReport: ({ seed, violations }) => {
       for (const { invariant, sentence } of violations)
         broken.push(`seed ${seed} broke ${invariant}: ${sentence}`)
@@ -34,7 +34,7 @@ test(`seeds 1 to ${SEEDS} keep all promises`, async (t) => {
 
 for (const kept of keptSeeds()) {
   test(`kept seed ${kept.seed}: ${kept.why}`, (t) => {
-    t.deepEqual(promisesKept(kept.seed, wishOf(kept)), [])
+    t.deepEqual(promisesKept(kept.seed, overridesOf(kept)), [])
   })
 }
 
@@ -47,15 +47,15 @@ test('the command line plays a kept seed as its test does, each time that it is 
   const traces = [...stdout.matchAll(/^trace (.+)$/gm)].map(([, trace]) => trace)
   t.deepEqual(
     traces,
-    kept.map((one) => runSeed(seed, wishOf(one)).traceHash),
+    kept.map((one) => runSeed(seed, overridesOf(one)).traceHash),
   )
 })
 
 test('a failing seed is kept as it was played', (t) => {
   for (const seed of [7, 8, 9]) {
-    const wish = { nodes: 3, n: 3, without: ['kill'] } as const
-    const kept = keptAsPlayed(seed, wish, 'it failed')
-    t.deepEqual(configure(seed, wishOf(kept)), configure(seed, wish))
+    const overrides = { nodes: 3, n: 3, without: ['kill'] } as const
+    const kept = keptAsPlayed(seed, overrides, 'it failed')
+    t.deepEqual(configure(seed, overridesOf(kept)), configure(seed, overrides))
   }
 })
 
@@ -69,7 +69,7 @@ test('the same seed gives the same trace in another process', async (t) => {
   let there = ''
   await runPool([21], {
     processes: 1,
-    wish: {},
+    overrides: {},
     onReport: (report) => {
       there = report.traceHash
       return true
@@ -97,12 +97,16 @@ for (const canary of CANARIES) {
 }
 
 /** Whether one of the seeds breaks what this canary breaks; stops at the first. */
-async function catches(canary: Canary, seeds: readonly number[], wish: Wish): Promise<boolean> {
+async function catches(
+  canary: Canary,
+  seeds: readonly number[],
+  overrides: ConfigOverrides,
+): Promise<boolean> {
   let caught = false
   await runPool(seeds, {
     processes: 1,
     canary: canary.name,
-    wish,
+    overrides,
     onReport: ({ violations }) => {
       caught ||= violations.some(({ invariant }) => canary.breaks.some((expected) => expected === invariant))
       return !caught

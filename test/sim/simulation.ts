@@ -8,35 +8,35 @@
  *   judge     what is left is held against the ledger
  */
 
-import { Archivist } from './archivist.js'
 import type { ClientWorld } from './caller.js'
 import { AnswerCheck } from './check/answer-check.js'
 import { BoundsCheck } from './check/bounds-check.js'
-import { checkMachines } from './check/machine-check.js'
-import { ReapHistoryCheck } from './check/reap-history-check.js'
+import { checkDistinctHosts } from './check/distinct-hosts-check.js'
+import { GcHistoryCheck } from './check/gc-history-check.js'
 import { RowBook, rowNameOf } from './check/row-book.js'
 import { type Violation, Violations, WITHOUT_BUDGET } from './check/violation.js'
 import { Client } from './client.js'
-import { Copier } from './copier.js'
 import { Counters } from './counters.js'
-import { Crowd } from './crowd.js'
-import { Divider } from './divider.js'
-import { Ending } from './ending.js'
 import { readFallback, rowKeyOfFallback } from './fallback-reader.js'
+import { FinalPhase } from './final-phase.js'
 import type { NodeMaker, SimHost } from './host.js'
 import { Ledger, type WriteEntry } from './ledger.js'
 import { MemoryLosses } from './memory-losses.js'
-import { Mover } from './mover.js'
 import { Nemesis } from './nemesis.js'
-import { Operator } from './operator.js'
 import { Prng } from './prng.js'
-import { Reshaper } from './reshaper.js'
-import { Sessions } from './sessions.js'
-import { Splitter } from './splitter.js'
+import { RequestBurst } from './request-burst.js'
+import { AddressChangeScenario } from './scenarios/address-change.js'
+import { BackupScenario } from './scenarios/backups.js'
+import { CoresScenario } from './scenarios/cores.js'
+import { DeadNodeScenario } from './scenarios/dead-node.js'
+import { ExpiryScenario } from './scenarios/expiry.js'
+import { JoinLeaveScenario } from './scenarios/join-leave.js'
+import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
+import { ReweightScenario } from './scenarios/reweight.js'
+import { RingSplitScenario } from './scenarios/ring-split.js'
 import { type Config, DISASTERS } from './swarm.js'
 import { Timeline } from './timeline.js'
 import { Trace } from './trace.js'
-import { Undertaker } from './undertaker.js'
 import { World } from './world.js'
 
 export interface Verdict {
@@ -47,11 +47,11 @@ export interface Verdict {
   readonly events: number
   readonly virtualMs: number
   readonly writes: number
-  readonly story: readonly string[]
+  readonly transcript: readonly string[]
 }
 
 /** A seed that runs on beyond this is stuck in a storm of its own making. */
-const MOST_EVENTS = 1_500_000
+const MAX_EVENTS = 1_500_000
 const FORM_MS = 120_000
 const ROUGH_MS = 8_000
 const SAFETY_MS = 120_000
@@ -65,11 +65,11 @@ export class Simulation {
   readonly #counters = new Counters()
   readonly #ledger = new Ledger()
   readonly #world: World
-  readonly #parts: ClientWorld
+  readonly #deps: ClientWorld
   readonly #bounds: BoundsCheck
-  readonly #archivist: Archivist
+  readonly #backupScenario: BackupScenario
   readonly #prng: Prng
-  readonly #sessions: Sessions | undefined
+  readonly #sessions: ExpiryScenario | undefined
 
   constructor(config: Config, make: NodeMaker, keepStory = false) {
     this.#config = config
@@ -84,7 +84,7 @@ export class Simulation {
     const durableCopies = config.durability === 'buffered' && config.nodes > 1 ? 1 : 0
     const replicas = {
       durableRows: (key: string) => this.#durableRows(key),
-      promised: (w: number) => this.#world.several.promised(w),
+      promised: (w: number) => this.#world.replicationFactors.promised(w),
       rowsFor: (w: number) => this.#world.rowsFor(w),
       ...(isBuffered ? { durableCopies } : {}),
     }
@@ -96,11 +96,11 @@ export class Simulation {
         this.#ledger.memoryLost(host.name)
         if (config.durability === 'memory') losses.ended(host.name)
       }
-    const histories = new ReapHistoryCheck(this.#world, book, this.#violations)
-    const archivist = this.#prng.split('archivist')
-    this.#archivist = new Archivist(this.#world, archivist, this.#counters, histories)
+    const histories = new GcHistoryCheck(this.#world, book, this.#violations)
+    const backupScenario = this.#prng.split('archivist')
+    this.#backupScenario = new BackupScenario(this.#world, backupScenario, this.#counters, histories)
     this.#bounds = new BoundsCheck(this.#world, book, this.#violations)
-    this.#parts = {
+    this.#deps = {
       world: this.#world,
       ledger: this.#ledger,
       book,
@@ -108,17 +108,19 @@ export class Simulation {
       violations: this.#violations,
       counters: this.#counters,
     }
-    this.#sessions = config.sessions ? new Sessions(this.#parts, this.#prng.split('sessions')) : undefined
+    this.#sessions = config.sessions
+      ? new ExpiryScenario(this.#deps, this.#prng.split('sessions'))
+      : undefined
   }
 
   run(): Verdict {
     this.#timeline.trace.act(0, describe(this.#config))
     if (this.#form() && this.#safety())
-      new Ending(this.#parts, this.#prng.split('ending'), this.#archivist, (untilMs, done) =>
+      new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
       ).run(this.#sessions)
     if (!this.#violations.any) this.#bounds.atRest()
-    checkMachines(this.#world.hosts, this.#violations)
+    checkDistinctHosts(this.#world.hosts, this.#violations)
     return this.#verdict()
   }
 
@@ -134,7 +136,7 @@ export class Simulation {
       return true
     }
     if (!this.#violations.any)
-      this.#violations.add('A4', `the cluster did not form: ${this.#world.complaint()}`)
+      this.#violations.add('A4', `the cluster did not form: ${this.#world.whyNotHealthy()}`)
     return false
   }
 
@@ -154,18 +156,18 @@ export class Simulation {
     const mayWrite = (): boolean => this.#ledger.size < this.#config.writes
     const clients: Client[] = []
     for (let number = 1; number <= this.#config.clients; number += 1) {
-      clients.push(new Client(`c${number}`, this.#parts, prng.split(`client ${number}`), mayWrite))
+      clients.push(new Client(`c${number}`, this.#deps, prng.split(`client ${number}`), mayWrite))
     }
-    const crowd = new Crowd(this.#parts, prng.split('crowd'))
+    const crowd = new RequestBurst(this.#deps, prng.split('crowd'))
     const nemesis = new Nemesis(this.#world, this.#prng.split('nemesis'), this.#counters, [], crowd)
-    const operator = new Operator(this.#world, this.#prng.split('operator'), this.#counters)
-    const undertaker = new Undertaker(this.#world, this.#prng.split('undertaker'), this.#counters)
-    const reshaper = new Reshaper(this.#world, this.#prng.split('reshaper'), this.#counters)
-    const splitter = new Splitter(this.#world, this.#prng.split('splitter'), this.#counters)
-    const copier = new Copier(this.#world, this.#prng.split('copier'), this.#counters)
+    const operator = new JoinLeaveScenario(this.#world, this.#prng.split('operator'), this.#counters)
+    const undertaker = new DeadNodeScenario(this.#world, this.#prng.split('undertaker'), this.#counters)
+    const reshaper = new ReweightScenario(this.#world, this.#prng.split('reshaper'), this.#counters)
+    const splitter = new RingSplitScenario(this.#world, this.#prng.split('splitter'), this.#counters)
+    const copier = new ReplicationFactorScenario(this.#world, this.#prng.split('copier'), this.#counters)
     for (const client of clients) client.start()
-    const mover = new Mover(this.#world, this.#prng.split('mover'), this.#counters)
-    const divider = new Divider(this.#world, this.#prng.split('divider'), this.#counters)
+    const mover = new AddressChangeScenario(this.#world, this.#prng.split('mover'), this.#counters)
+    const divider = new CoresScenario(this.#world, this.#prng.split('divider'), this.#counters)
     const others = [
       nemesis,
       operator,
@@ -175,7 +177,7 @@ export class Simulation {
       copier,
       mover,
       divider,
-      this.#archivist,
+      this.#backupScenario,
       ...(sessions === undefined ? [] : [sessions]),
     ]
     for (const other of others) other.start()
@@ -192,8 +194,8 @@ export class Simulation {
     let looked = -1
     this.#timeline.runUntil(untilMs, () => {
       this.#bounds.afterEvent()
-      if (this.#timeline.ran > MOST_EVENTS && !this.#violations.any)
-        this.#violations.add('A11', `more than ${MOST_EVENTS} events: the cluster talks to itself`)
+      if (this.#timeline.ran > MAX_EVENTS && !this.#violations.any)
+        this.#violations.add('A11', `more than ${MAX_EVENTS} events: the cluster talks to itself`)
       if (this.#violations.any) return true
       // The condition may be costly; a look every few events will do.
       if (held || this.#timeline.ran - looked < 8) return held
@@ -205,7 +207,7 @@ export class Simulation {
   }
 
   #durableRows(key: string): DurableRow[] {
-    return this.#world.machines.map((host) => this.#durableRow(host, key))
+    return this.#world.allHosts.map((host) => this.#durableRow(host, key))
   }
 
   #durableRow(host: SimHost, key: string): DurableRow {
@@ -226,8 +228,8 @@ export class Simulation {
   #verdict(): Verdict {
     const { trace, ran, nowMs } = this.#timeline
     this.#world.measure()
-    this.#counters.count('unacknowledged writes shown once and not again', this.#parts.check.wentBack)
-    const { asked, values } = this.#archivist.histories
+    this.#counters.count('unacknowledged writes shown once and not again', this.#deps.check.wentBack)
+    const { asked, values } = this.#backupScenario.histories
     if (values > 0) this.#counters.count('values of backups let go of', values)
     if (asked > 0) this.#counters.count('histories held against what went', asked)
     this.#counters.count('virtual seconds', Math.round(nowMs / 1000))
@@ -241,7 +243,7 @@ export class Simulation {
       events: ran,
       virtualMs: nowMs,
       writes: this.#ledger.size,
-      story: trace.story(),
+      transcript: trace.transcript(),
     }
   }
 }
@@ -289,10 +291,10 @@ function describe(config: Config): string {
   const moves = changes === 0 ? '' : `, ${changes} join or leave`
   const fate = mistaken ? ', one is taken for dead' : ', one dies for ever'
   const further = `${death ? fate : ''}${islands ? ', all move and come up as two islands' : ''}${reshapes === 0 ? '' : `, ${reshapes} get other weights or zones`}`
-  const several = copies.length === 0 ? '' : `, then ${copies.join(', then ')}`
+  const replicationFactors = copies.length === 0 ? '' : `, then ${copies.join(', then ')}`
   const q = `Q=${partitions}${splits === 0 ? '' : `, split ${splits === 1 ? 'once' : 'twice'}`}${splitApart ? ', split apart' : ''}`
   const divided = cores === 0 ? '' : `, ${cores} come to use several cores`
   const taken = `${divided}${backups === 0 ? '' : `, ${backups} backups`}`
   const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart` : ''
-  return `${nodes} nodes${moves}${further}, N=${n}${several}, ${q}, ${durability}, ${trees}${taken}${sessions}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${sessions}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

@@ -136,7 +136,7 @@ export interface Config {
 const PATIENT_MS = 600
 
 /** More entries than any clock has. */
-const NEVER_SHED = 1_000_000
+const NEVER_PRUNE = 1_000_000
 
 /** Faults that destroy what was durable. */
 export const DISASTERS: readonly Fault[] = ['damaged-row', 'lost-tail', 'wipe', 'old-copy', 'lost-files']
@@ -148,13 +148,13 @@ const RARE: readonly Fault[] = ['crowd', 'long-pause']
 const ENDS: readonly Fault[] = ['kill', 'power-cut', 'blackout', 'clean-restart']
 
 /** What is asked for instead of what the seed draws; the rest stays as it was drawn. */
-export type Wish = Partial<Omit<Config, 'seed' | 'faults'>> & {
+export type ConfigOverrides = Partial<Omit<Config, 'seed' | 'faults'>> & {
   readonly without?: readonly Fault[]
   /** Exactly these faults. */
   readonly only?: readonly Fault[]
 }
 
-export function configure(seed: number, wish: Wish = {}): Config {
+export function configure(seed: number, overrides: ConfigOverrides = {}): Config {
   const prng = new Prng(`seed ${seed}`).split('swarm')
   const nodes = prng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7, 9])
   const n = prng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5])
@@ -205,11 +205,11 @@ export function configure(seed: number, wish: Wish = {}): Config {
     clogsAll: clogsAllOf(seed),
     ...sessionsOf(seed, drawn),
   }
-  return apply(config, wish)
+  return apply(config, overrides)
 }
 
 /** For known bugs and for seeds that once found something: they are about something else, and stay what they were when they were recorded. */
-export const AS_RECORDED: Wish = {
+export const AS_RECORDED: ConfigOverrides = {
   mixed: false,
   crowdedBytes: limits.peerCrowdedBytes,
   repeats: 0,
@@ -385,8 +385,8 @@ function unsyncedOf(seed: number): boolean {
   return new Prng(`seed ${seed}`).split('no disk waited for').chance(0.4)
 }
 
-function apply(config: Config, wish: Wish): Config {
-  const { without, only, ...fields } = wish
+function apply(config: Config, overrides: ConfigOverrides): Config {
+  const { without, only, ...fields } = overrides
   const drawn = only ?? [...config.faults]
   const faults = new Set(drawn.filter((fault) => without?.includes(fault) !== true))
   // A window holds at least one of the largest frames, as the real one does.
@@ -394,7 +394,7 @@ function apply(config: Config, wish: Wish): Config {
   // Reaping rests on the order of what is sent, as TCP keeps it; this network does not.
   const reapEveryMs = faults.has('harsh-network') ? 0 : config.reapEveryMs
   // A disk that goes back behind what it has vouched for may bring back what others have shed: that is known (docs/correctness.md).
-  const spareEntries = faults.has('lost-tail') ? NEVER_SHED : config.spareEntries
+  const spareEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.spareEntries
   const thinkMs = faults.has('long-pause') ? PATIENT_MS : config.thinkMs
   const all = { ...config, faults, dataWindowBytes, reapEveryMs, spareEntries, thinkMs, ...fields }
   // The promises are told with one N; a smaller cluster that grows has several.

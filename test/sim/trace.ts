@@ -4,13 +4,13 @@
  */
 
 /** Enough to hold the last virtual seconds of a busy cluster; a longer story helps nobody. */
-const STORY_LINES = 4_000
+const TRANSCRIPT_LINES = 4_000
 
 export class Trace {
   #low = 0x811c9dc5
   #high = 0x01000193
-  readonly #story: string[] = []
-  #storyStart = 0
+  readonly #transcript: string[] = []
+  #transcriptStart = 0
   readonly #keep: boolean
 
   /** `keep` also keeps the story's detail lines; the acts (faults, phases, verdicts) are always kept. */
@@ -70,16 +70,16 @@ export class Trace {
     return this.#keep
   }
 
-  story(): readonly string[] {
-    return this.#story.slice(this.#storyStart)
+  transcript(): readonly string[] {
+    return this.#transcript.slice(this.#transcriptStart)
   }
 
   #append(timeMs: number, line: string): void {
-    this.#story.push(`${(timeMs / 1000).toFixed(6).padStart(11)} s  ${line}`)
-    if (this.#story.length - this.#storyStart > STORY_LINES) this.#storyStart += 1
-    if (this.#storyStart > STORY_LINES) {
-      this.#story.splice(0, this.#storyStart)
-      this.#storyStart = 0
+    this.#transcript.push(`${(timeMs / 1000).toFixed(6).padStart(11)} s  ${line}`)
+    if (this.#transcript.length - this.#transcriptStart > TRANSCRIPT_LINES) this.#transcriptStart += 1
+    if (this.#transcriptStart > TRANSCRIPT_LINES) {
+      this.#transcript.splice(0, this.#transcriptStart)
+      this.#transcriptStart = 0
     }
   }
 

@@ -1,11 +1,11 @@
 /** A process that runs the seeds it is sent, one at a time. Started by the pool, with a canary planted before anything is loaded. */
 import { canaryNamed } from './canaries/index.js'
 import { plant } from './canary-hooks.js'
-import type { Wish } from './swarm.js'
+import type { ConfigOverrides } from './swarm.js'
 
 export interface Job {
   readonly seed: number
-  readonly wish: Wish
+  readonly overrides: ConfigOverrides
 }
 
 export interface Report {
@@ -22,7 +22,7 @@ if (canary !== undefined) plant(canaryNamed(canary).patches)
 const { runSeed } = await import('./run-seed.js')
 
 process.on('message', (job: Job) => {
-  const verdict = runSeed(job.seed, job.wish)
+  const verdict = runSeed(job.seed, job.overrides)
   const report: Report = {
     seed: job.seed,
     violations: verdict.violations.map(({ invariant, sentence }) => ({ invariant, sentence })),

@@ -3,18 +3,18 @@
 import type { StartFailure } from '../../src/node/options.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
-import { ownersRead, ReapCheck, type ReapDisk } from './check/reap-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
+import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
 import type { Counters } from './counters.js'
+import { DeadHosts } from './dead-hosts.js'
 import type { SimDisk } from './disk.js'
 import type { DiskWatcher } from './engine.js'
 import { Fabric, type FabricSizes } from './fabric.js'
-import { Fates } from './fates.js'
 import { type HostWatcher, type NodeMaker, SimHost } from './host.js'
 import type { LogLine } from './node-ports.js'
 import type { Prng } from './prng.js'
-import { SeveralN } from './several-n.js'
+import { ReplicationFactors } from './replication-factors.js'
 import type { Config } from './swarm.js'
 import type { Timeline } from './timeline.js'
 
@@ -36,24 +36,24 @@ export class World {
   /** Of machines whose members come to be made of several processes: where the further ones run. */
   readonly cores: ReadonlyMap<SimHost, readonly SimHost[]>
   /** All there are and ever were. */
-  readonly machines: readonly SimHost[]
+  readonly allHosts: readonly SimHost[]
   /** Those that are on their way out, as far as anybody was told. */
   readonly leaving = new Set<SimHost>()
-  readonly fates: Fates
+  readonly deadHosts: DeadHosts
   /** Of newcomers that ask for somebody's place: whose. */
   readonly places = new Map<SimHost, string>()
   /** Of machines that are not told the addresses of all others: whose they are told. */
   readonly seeds = new Map<SimHost, readonly SimHost[]>()
   /** The one host whose disk may lose what was durable; others may not, or A1 could not be asked for. */
-  readonly frailHost: SimHost
+  readonly lossyHost: SimHost
   /** Each N that the cluster has in its time. */
-  readonly several: SeveralN
+  readonly replicationFactors: ReplicationFactors
   /** Those that were recorded while clients worked. */
   readonly copiesRecorded: number[] = []
   /** Those of which nobody was told whether they were. */
   readonly copiesInDoubt: number[] = []
   readonly logLines: LogLine[] = []
-  readonly reaping: ReapCheck
+  readonly gcCheck: TombstoneGcCheck
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
   /** Told of what is written for keys with ends. The other checkers do not see those. */
@@ -79,17 +79,17 @@ export class World {
   ) {
     this.config = config
     const mostNodes = (n: number): number => Math.min(n, config.nodes)
-    this.several = new SeveralN([config.n, ...config.copies].map(mostNodes))
+    this.replicationFactors = new ReplicationFactors([config.n, ...config.copies].map(mostNodes))
     this.timeline = timeline
     this.#violations = violations
     this.#counters = counters
-    this.reaping = new ReapCheck(
+    this.gcCheck = new TombstoneGcCheck(
       book,
       violations,
-      () => this.machines.map((host) => this.#reapDisk(host)),
+      () => this.allHosts.map((host) => this.#gcDisk(host)),
       () => timeline.nowMs,
     )
-    book.onShed = (node, engineKey, key, gone) => this.reaping.shed(node, engineKey, key, gone)
+    book.onPruned = (node, engineKey, key, gone) => this.gcCheck.pruned(node, engineKey, key, gone)
     this.fabric = new Fabric(timeline, prng.split('network'), fabricSizes(config))
     const watcher = this.#watcher(book)
     const hosts: SimHost[] = []
@@ -100,28 +100,28 @@ export class World {
     }
     this.hosts = hosts.slice(0, config.nodes)
     this.reserve = hosts.slice(config.nodes)
-    this.fates = new Fates(
+    this.deadHosts = new DeadHosts(
       () => this.hosts,
       () => timeline.nowMs,
     )
-    this.frailHost = prng.split('frail').pick(this.hosts)
-    const divided = this.hosts.filter((host) => host !== this.frailHost).slice(0, config.cores)
+    this.lossyHost = prng.split('frail').pick(this.hosts)
+    const divided = this.hosts.filter((host) => host !== this.lossyHost).slice(0, config.cores)
     const coreOf = ({ name }: SimHost, number: number) => {
       const where = `${name}-core${number}`
       const identity = { name: `${name}/${number}`, address: `${where}:7400`, peerAddress: `${where}:7500` }
       return new SimHost(identity, this.fabric, prng.split(`host ${identity.name}`), watcher, make)
     }
     this.cores = new Map(divided.map((host) => [host, [coreOf(host, 2), coreOf(host, 3)]]))
-    this.machines = [...hosts, ...[...this.cores.values()].flat()]
+    this.allHosts = [...hosts, ...[...this.cores.values()].flat()]
   }
 
   /** Starts a host as its operator would: the first one founds the cluster, the others join through any of the rest. */
   start(host: SimHost): void {
-    if (host.state !== 'off' || this.fates.isDead(host)) return
+    if (host.state !== 'off' || this.deadHosts.isDead(host)) return
     // A founder that died before it was up may have founded nothing; if it did, it comes back as itself.
     const founds = host === this.hosts[0] && !this.#founded
     const isNewcomer = this.isNewcomer(host)
-    if (isNewcomer) this.fates.beginsAnew(host)
+    if (isNewcomer) this.deadHosts.beginsAnew(host)
     const told = isNewcomer ? undefined : this.seeds.get(host)
     const seeds = told ?? this.hosts.filter((other) => other !== host)
     const others = seeds.map((other) => other.identity.peerAddress)
@@ -130,12 +130,12 @@ export class World {
 
   /** A node that is started there joins; it does not come back. */
   isNewcomer(host: SimHost): boolean {
-    return isNobodys(host.disk)
+    return hasNoIdentity(host.disk)
   }
 
   /** It is no member any more, and nobody waits for it. */
-  bury(host: SimHost): void {
-    this.fates.buried(host)
+  markRemoved(host: SimHost): void {
+    this.deadHosts.removed(host)
     if (this.hosts.includes(host)) this.hosts.splice(this.hosts.indexOf(host), 1)
   }
 
@@ -146,7 +146,7 @@ export class World {
   }
 
   /** Not a further process of another member. */
-  isMachine({ name }: SimHost): boolean {
+  isMainProcess({ name }: SimHost): boolean {
     return !name.includes('/')
   }
 
@@ -173,13 +173,13 @@ export class World {
       if (node === undefined || !node.health().ready) return false
       const { members, transfers } = node.cluster()
       const present = members.filter((member) => member.status !== 'removed')
-      const isSettled = transfers === 0 && present.every((member) => member.status === 'member')
-      return isSettled && present.length === this.hosts.length && present.every((one) => !one.incomplete)
+      const isStable = transfers === 0 && present.every((member) => member.status === 'member')
+      return isStable && present.length === this.hosts.length && present.every((one) => !one.incomplete)
     })
   }
 
   /** Why it is not whole, in words. */
-  complaint(): string {
+  whyNotHealthy(): string {
     const complaints = this.hosts.flatMap((host) => {
       const node = host.state === 'up' ? host.node : undefined
       if (node === undefined) return [`${host.name} is ${host.state}`]
@@ -188,9 +188,9 @@ export class World {
       const { transfers, toHandOver } = node.cluster()
       if (transfers > 0) return [`${host.name} sees ${transfers} transfers, ${toHandOver} its own`]
       const members = node.cluster().members.filter((member) => member.status !== 'removed')
-      const unsettled = members.filter((member) => member.status !== 'member')
-      if (unsettled.length > 0)
-        return [`${host.name} sees ${unsettled.map(({ name, status }) => `${name} ${status}`).join(', ')}`]
+      const changing = members.filter((member) => member.status !== 'member')
+      if (changing.length > 0)
+        return [`${host.name} sees ${changing.map(({ name, status }) => `${name} ${status}`).join(', ')}`]
       if (members.length !== this.hosts.length) return [`${host.name} sees ${members.length} members`]
       const incomplete = members.filter((member) => member.incomplete).map((member) => member.name)
       return incomplete.length === 0 ? [] : [`${host.name} takes ${incomplete.join(', ')} for incomplete`]
@@ -205,7 +205,7 @@ export class World {
 
   /** The largest, where there are several. */
   get n(): number {
-    return this.several.most
+    return this.replicationFactors.most
   }
 
   /**
@@ -213,18 +213,18 @@ export class World {
    * them only the nodes know: of all members so many have the write that of any N at least `w` do.
    */
   rowsFor(w: number): number {
-    return this.#hasChanged ? this.several.rowsFor(w, this.everMembers) : w
+    return this.#hasChanged ? this.replicationFactors.rowsFor(w, this.everMembers) : w
   }
 
   /** How many machines are members, were, or are to be. */
   get everMembers(): number {
-    return this.machines.length - this.reserve.length
+    return this.allHosts.length - this.reserve.length
   }
 
   /** Adds up what the nodes have counted in their present lives. */
   measure(): void {
     this.#counters.count('damaged frames', this.fabric.damagedFrames)
-    for (const host of this.machines) {
+    for (const host of this.allHosts) {
       for (const [name, count] of host.node?.measurements() ?? []) {
         if (name.includes('_total')) this.#counters.count(name, count)
       }
@@ -236,13 +236,13 @@ export class World {
    * it so; or one was removed while it lives, has not heard of it, and less than a quorum is asked.
    */
   mayShowOld(r: number): boolean {
-    if (2 * r <= this.n && this.fates.someoneMayNotKnow) return true
-    return this.machines.some((host) => host.state !== 'off' && host.mayShowOldCopy)
+    if (2 * r <= this.n && this.deadHosts.hasLiveRemovedNode) return true
+    return this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
   }
 
   /** Those are cut off from all other machines, both ways, or are not any more. */
   cutOff(apart: readonly SimHost[], isCut: boolean): void {
-    for (const host of this.machines) {
+    for (const host of this.allHosts) {
       if (apart.includes(host)) continue
       for (const one of apart) {
         this.fabric.setCut(host.identity.peerAddress, one.identity.peerAddress, isCut)
@@ -278,8 +278,14 @@ export class World {
   }
 
   #watcher(book: RowBook): HostWatcher {
-    const disks = (): HintDisk[] => this.machines.map((host) => this.#hintDisk(host))
-    const hints = new HintCheck(book, this.#violations, disks, this.several.least, () => this.timeline.nowMs)
+    const disks = (): HintDisk[] => this.allHosts.map((host) => this.#hintDisk(host))
+    const hints = new HintCheck(
+      book,
+      this.#violations,
+      disks,
+      this.replicationFactors.least,
+      () => this.timeline.nowMs,
+    )
     return {
       log: (line) => this.#log(line),
       ended: (host, failure) => this.#ended(host, failure),
@@ -289,14 +295,14 @@ export class World {
     }
   }
 
-  #reapDisk(host: SimHost): ReapDisk {
+  #gcDisk(host: SimHost): GcDisk {
     const { name, disk, lostSomethingAtMs } = host
     const hasLost = lostSomethingAtMs > Number.NEGATIVE_INFINITY
     return {
       name,
-      copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.several.least),
+      copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.replicationFactors.least),
       lostSomething: hasLost,
-      goneSinceMs: this.fates.goneSinceMs(host),
+      goneSinceMs: this.deadHosts.goneSinceMs(host),
       mayHaveLost: (engineKey) => disk.damaged.has(engineKey) || (hasLost && this.#hasChanged),
       get: (engineKey) => (disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)),
     }
@@ -319,7 +325,7 @@ export class World {
     )
     this.#counters.count(`log ${line.event}`)
     this.#suspicious(line)
-    const host = this.machines.find(({ name }) => name === line.node)
+    const host = this.allHosts.find(({ name }) => name === line.node)
     if (line.event === 'identity-confirmed') host?.recognised()
     if (line.event === 'storage-buffer-lost' && host !== undefined) this.onMemoryLost(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
@@ -342,7 +348,7 @@ export class World {
       return
     }
     this.timeline.trace.act(this.timeline.nowMs, `${host.name} gave up (${failure.kind}): ${failure.message}`)
-    if (failure.kind === 'removed' && host === this.frailHost) return this.bury(host)
+    if (failure.kind === 'removed' && host === this.lossyHost) return this.markRemoved(host)
     // A disk that is full now is no fault of the node.
     const counts = (this.#sound || !this.#founded) && !host.disk.full
     const starts = (this.#failedStarts.get(host.name) ?? 0) + (counts ? 1 : 0)
@@ -350,7 +356,7 @@ export class World {
     const isFounder = !this.#founded && host === this.hosts[0]
     if (host.disk.isEmpty || isFounder || !this.#isGivenUp(failure, starts))
       this.startLater(host, OPERATOR_MS)
-    else if (host === this.frailHost || !this.#founded || this.config.unbudgeted) this.setAside(host)
+    else if (host === this.lossyHost || !this.#founded || this.config.unbudgeted) this.setAside(host)
     else
       this.#violations.add('crash', `${host.name} does not start on its own sound disk: ${failure.message}`)
   }
@@ -371,7 +377,7 @@ export class World {
 }
 
 /** Another machine's directory, as good as an empty one: a power cut may have taken also who it belonged to. A node that starts there is a newcomer. */
-function isNobodys(disk: SimDisk): boolean {
+function hasNoIdentity(disk: SimDisk): boolean {
   const isKnown = disk.get('sidentity') !== undefined && disk.get('smembership') !== undefined
   return !isKnown && !disk.keys().some((key) => key.startsWith('d'))
 }
@@ -381,7 +387,7 @@ function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
 }
 
 function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World): DiskWatcher {
-  const { reaping } = world
+  const { gcCheck } = world
   return {
     written: (changes, before) => {
       hints.written(host.name, changes, before)
@@ -398,9 +404,9 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         const name = rowNameOf(change.key)
         if (name === undefined) continue
         if (row === undefined && change.value !== undefined)
-          reaping.appeared(host.name, host.ups, change.key, name.key, change.value)
+          gcCheck.appeared(host.name, host.ups, change.key, name.key, change.value)
         else if (row !== undefined && change.value === undefined)
-          reaping.dropped(host.name, host.ups, change.key, name.key, row)
+          gcCheck.dropped(host.name, host.ups, change.key, name.key, row)
       }
     },
   }
@@ -409,7 +415,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
 function fabricSizes(config: Config): FabricSizes {
   const harsh = config.faults.has('harsh-network')
   return {
-    manners: {
+    linkProfile: {
       minMs: config.linkMs / 4,
       meanMs: config.linkMs,
       dropChance: harsh ? 0.03 : 0,

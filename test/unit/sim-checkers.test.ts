@@ -15,7 +15,7 @@ import { ReadClock, type ReadObject, type ReadSibling } from '../sim/object-read
 const ACTOR = 'aa'.repeat(14)
 
 /** A history on one key of three replicas, told step by step; answers are made up of writes by their names. */
-class Story {
+class Scene {
   readonly ledger = new Ledger()
   readonly violations = new Violations(() => 0)
   readonly book = new RowBook(this.ledger, this.violations)
@@ -29,8 +29,8 @@ class Story {
     this.check = new AnswerCheck(this.ledger, this.book, this.violations, everywhere, 3)
   }
 
-  begin(kind: 'put' | 'delete', seen: Knowledge = KNOWS_NOTHING, sweeping = false): WriteEntry {
-    return this.ledger.begin('k', { kind, sweeping, w: 2, valueBytes: 20, sloppy: false }, seen)
+  begin(kind: 'put' | 'delete', seen: Knowledge = KNOWS_NOTHING, replacesAll = false): WriteEntry {
+    return this.ledger.begin('k', { kind, replacesAll, w: 2, valueBytes: 20, sloppy: false }, seen)
   }
 
   acked(kind: 'put' | 'delete', seen?: Knowledge): WriteEntry {
@@ -73,83 +73,83 @@ function siblingOf(entry: WriteEntry): ReadSibling {
 }
 
 test('a read that shows all concurrent writes is right', (t) => {
-  const story = new Story()
-  t.deepEqual(story.read(story.acked('put'), story.acked('put')), [])
+  const scene = new Scene()
+  t.deepEqual(scene.read(scene.acked('put'), scene.acked('put')), [])
 })
 
 test('a read that misses an acknowledged write is caught', (t) => {
-  const story = new Story()
-  const shown = story.acked('put')
-  story.acked('put')
-  t.deepEqual(story.read(shown), ['A1'])
+  const scene = new Scene()
+  const shown = scene.acked('put')
+  scene.acked('put')
+  t.deepEqual(scene.read(shown), ['A1'])
 })
 
 test('a write that was not acknowledged may be missing, and may be there', (t) => {
-  const story = new Story()
-  const shown = story.acked('put')
-  const unsure = story.begin('put')
-  story.ledger.end(unsure, 'unknown')
-  t.deepEqual(story.read(shown), [])
-  t.deepEqual(story.read(shown, unsure), [])
+  const scene = new Scene()
+  const shown = scene.acked('put')
+  const unsure = scene.begin('put')
+  scene.ledger.end(unsure, 'unknown')
+  t.deepEqual(scene.read(shown), [])
+  t.deepEqual(scene.read(shown, unsure), [])
 })
 
 test('a superseded write may be missing, and must be', (t) => {
-  const story = new Story()
-  const old = story.acked('put')
-  const newer = story.acked('put', story.seeing(old))
-  t.deepEqual(story.read(newer), [])
-  t.true(story.read(newer, old).includes('A2'))
+  const scene = new Scene()
+  const old = scene.acked('put')
+  const newer = scene.acked('put', scene.seeing(old))
+  t.deepEqual(scene.read(newer), [])
+  t.true(scene.read(newer, old).includes('A2'))
 })
 
 test('what a context covers goes on through the writes that it covers', (t) => {
-  const story = new Story()
-  const first = story.acked('put')
-  const second = story.acked('put', story.seeing(first))
-  const third = story.acked('put', story.seeing(second))
+  const scene = new Scene()
+  const first = scene.acked('put')
+  const second = scene.acked('put', scene.seeing(first))
+  const third = scene.acked('put', scene.seeing(second))
   t.deepEqual([...third.covers].sort(), [first.id, second.id])
-  t.deepEqual(story.read(third), [])
+  t.deepEqual(scene.read(third), [])
 })
 
 test('a deleted value that is back is caught', (t) => {
-  const story = new Story()
-  const value = story.acked('put')
-  story.acked('delete', story.seeing(value))
-  t.true(story.read(value).includes('A3'))
+  const scene = new Scene()
+  const value = scene.acked('put')
+  scene.acked('delete', scene.seeing(value))
+  t.true(scene.read(value).includes('A3'))
 })
 
 test('two versions of which one had seen the other are caught, acknowledged or not', (t) => {
-  const story = new Story()
-  const old = story.begin('put')
-  const newer = story.begin('put', story.seeing(old))
-  t.deepEqual(story.read(old, newer), ['A2'])
+  const scene = new Scene()
+  const old = scene.begin('put')
+  const newer = scene.begin('put', scene.seeing(old))
+  t.deepEqual(scene.read(old, newer), ['A2'])
 })
 
 test('a dot with two values is caught', (t) => {
-  const story = new Story()
-  const [one, other] = [story.acked('put'), story.acked('put')]
-  story.book.saw('k', objectOf([one]), 'here')
+  const scene = new Scene()
+  const [one, other] = [scene.acked('put'), scene.acked('put')]
+  scene.book.saw('k', objectOf([one]), 'here')
   const stolen = { ...siblingOf(other), dot: siblingOf(one).dot }
-  story.book.saw('k', { ...objectOf([]), siblings: [stolen] }, 'there')
-  t.is(story.violations.found[0]?.invariant, 'A7')
+  scene.book.saw('k', { ...objectOf([]), siblings: [stolen] }, 'there')
+  t.is(scene.violations.found[0]?.invariant, 'A7')
 })
 
 test('one write under two dots is caught, unless it was sent twice', (t) => {
-  const story = new Story()
-  const [once, twice] = [story.acked('put'), story.acked('put')]
-  story.ledger.again(twice, false)
+  const scene = new Scene()
+  const [once, twice] = [scene.acked('put'), scene.acked('put')]
+  scene.ledger.again(twice, false)
   for (const entry of [once, twice]) {
     const again = { ...siblingOf(entry), dot: `${ACTOR}.${entry.id + 50}` }
-    story.book.saw('k', { ...objectOf([entry]), siblings: [siblingOf(entry), again] }, 'here')
+    scene.book.saw('k', { ...objectOf([entry]), siblings: [siblingOf(entry), again] }, 'here')
   }
   t.deepEqual(
-    story.violations.found.map((violation) => violation.invariant),
+    scene.violations.found.map((violation) => violation.invariant),
     ['A7'],
   )
 })
 
 test('bytes that nobody wrote are caught: of no client, of another key, cut short', (t) => {
-  const story = new Story()
-  const entry = story.acked('put')
+  const scene = new Scene()
+  const entry = scene.acked('put')
   const whole = siblingOf(entry)
   const strange = [
     { ...whole, value: Buffer.from('hello') },
@@ -157,53 +157,53 @@ test('bytes that nobody wrote are caught: of no client, of another key, cut shor
     { ...whole, value: valueBytesOf(99, 1, 20) },
   ]
   strange.forEach((sibling, index) => {
-    story.book.saw(
+    scene.book.saw(
       'k',
       { ...objectOf([]), siblings: [{ ...sibling, dot: `${ACTOR}.${index + 60}` }] },
       'here',
     )
   })
   t.deepEqual(
-    story.violations.found.map((violation) => violation.invariant),
+    scene.violations.found.map((violation) => violation.invariant),
     ['A12', 'A12', 'A12'],
   )
 })
 
 test('a write that was refused and is there is caught', (t) => {
-  const story = new Story()
-  const entry = story.begin('put')
-  story.ledger.end(entry, 'refused')
-  story.book.saw('k', objectOf([entry]), 'here')
-  t.is(story.violations.found[0]?.invariant, 'A12')
+  const scene = new Scene()
+  const entry = scene.begin('put')
+  scene.ledger.end(entry, 'refused')
+  scene.book.saw('k', objectOf([entry]), 'here')
+  t.is(scene.violations.found[0]?.invariant, 'A12')
 })
 
 test('an acknowledgement without the copies that it promises is caught', (t) => {
   const nowhere = {
     durableRows: () => [{ node: 'n1', row: undefined, kept: undefined, lostSomethingAt: -1 }],
   }
-  const story = new Story()
-  const check = new AnswerCheck(story.ledger, story.book, story.violations, nowhere, 3)
-  const entry = story.acked('put')
-  story.book.saw('k', objectOf([entry]), 'here')
+  const scene = new Scene()
+  const check = new AnswerCheck(scene.ledger, scene.book, scene.violations, nowhere, 3)
+  const entry = scene.acked('put')
+  scene.book.saw('k', objectOf([entry]), 'here')
   check.acknowledged(entry, 0)
-  t.is(story.violations.found[0]?.invariant, 'A6')
+  t.is(scene.violations.found[0]?.invariant, 'A6')
 })
 
 test('an answer whose context covers a live version that nobody replaced is caught', (t) => {
-  const story = new Story()
-  const [mine, other] = [story.acked('put'), story.acked('put')]
-  story.check.writtenContext(mine, [mine])
-  t.false(story.violations.any)
-  story.check.writtenContext(mine, [mine, other])
-  t.is(story.violations.found[0]?.invariant, 'A2')
+  const scene = new Scene()
+  const [mine, other] = [scene.acked('put'), scene.acked('put')]
+  scene.check.writtenContext(mine, [mine])
+  t.false(scene.violations.any)
+  scene.check.writtenContext(mine, [mine, other])
+  t.is(scene.violations.found[0]?.invariant, 'A2')
 })
 
 test('a delete without a context excuses what it may have removed, and nothing written after it', (t) => {
-  const story = new Story()
-  story.acked('put')
-  const sweep = story.begin('delete', KNOWS_NOTHING, true)
-  story.ledger.end(sweep, 'acked')
-  t.deepEqual(story.read(sweep), [])
-  story.acked('put')
-  t.deepEqual(story.read(sweep), ['A1'])
+  const scene = new Scene()
+  scene.acked('put')
+  const deleteAll = scene.begin('delete', KNOWS_NOTHING, true)
+  scene.ledger.end(deleteAll, 'acked')
+  t.deepEqual(scene.read(deleteAll), [])
+  scene.acked('put')
+  t.deepEqual(scene.read(deleteAll), ['A1'])
 })

@@ -47,11 +47,11 @@ function shedAndJoin(operation: { readonly operation?: string }) {
   const newer = { value: 'new', operation: 'w2', settled, context: readContext(backup) }
   const full = rowObject(putRow(old, 'b', newer))
   const room = Buffer.alloc(full.length)
-  const shed = room.subarray(0, shedObject(full, room))
-  const joined = Buffer.alloc(mergeObjectsBound(shed, backup))
-  const values = valuesOf(joined.subarray(0, mergeObjects(shed, backup, joined)))
+  const pruned = room.subarray(0, shedObject(full, room))
+  const joined = Buffer.alloc(mergeObjectsBound(pruned, backup))
+  const values = valuesOf(joined.subarray(0, mergeObjects(pruned, backup, joined)))
   const value = readObject(backup).siblings[0]!
-  return { values, known: [full, shed].map((object) => hasSeen(readObject(object), value)) }
+  return { values, known: [full, pruned].map((object) => hasSeen(readObject(object), value)) }
 }
 
 test('a replaced value of a backup that a client had named is kept out without its clock entry, and the simulator knows it', (t) => {

@@ -20,7 +20,7 @@ const FORGETFUL = {
 export const BUFFERED_CANARIES: readonly Canary[] = [
   {
     name: 'no-durable-copy',
-    story:
+    description:
       'A write is acknowledged when W nodes hold it in memory; none of them is waited for until its disk has it.',
     breaks: ['A6', 'A1'],
     focus: { ...CROWD, durability: 'buffered', only: ['kill'] },
@@ -34,7 +34,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
   },
   {
     name: 'durable-copy-in-memory',
-    story: 'The node that is asked for the durable copy says that it has it before its disk does.',
+    description: 'The node that is asked for the durable copy says that it has it before its disk does.',
     breaks: ['A6', 'A1'],
     focus: { ...CROWD, durability: 'buffered', only: ['kill'] },
     patches: [
@@ -47,7 +47,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
   },
   {
     name: 'killed-buffered-node-counts',
-    story:
+    description:
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
     breaks: ['A1', 'A2', 'A3'],
     focus: FORGETFUL,
@@ -58,7 +58,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
   },
   {
     name: 'buffer-lost-in-a-fence',
-    story:
+    description:
       'What was acknowledged from memory and waited for a disk that failed is not written when the disk is back.',
     breaks: ['A1', 'A4'],
     focus: { ...CROWD, durability: 'buffered', only: ['io-error', 'full-disk'] },

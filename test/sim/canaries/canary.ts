@@ -1,6 +1,6 @@
 /** What a canary is, and the wishes that several of them share. */
 import type { Invariant } from '../check/violation.js'
-import type { Wish } from '../swarm.js'
+import type { ConfigOverrides } from '../swarm.js'
 
 export interface Patch {
   /** Path below dist/. */
@@ -13,18 +13,18 @@ export interface Patch {
 export interface Canary {
   readonly name: string
   /** What the bug is, and where the like of it was seen. */
-  readonly story: string
+  readonly description: string
   /** Any of these is a catch. */
   readonly breaks: readonly Invariant[]
   readonly patches: readonly Patch[]
   /** For a rare one: the kind of seed in which it shows soon. Only used when its recorded seed does not show it any more. */
-  readonly focus?: Wish
+  readonly focus?: ConfigOverrides
   /** So rare that its recorded seed, too, is one of that kind. */
   readonly rare?: true
 }
 
 /** Three nodes, one hot key, many clients in a hurry. */
-export const CROWD: Wish = {
+export const CROWD: ConfigOverrides = {
   nodes: 3,
   n: 3,
   keys: 1,
@@ -43,7 +43,7 @@ export const CROWD: Wish = {
 }
 
 /** Clients that send their puts again until they are acknowledged, while nodes die and are cut off. */
-export const RETRIES: Wish = {
+export const RETRIES: ConfigOverrides = {
   ...CROWD,
   nodes: 4,
   keys: 3,
@@ -54,4 +54,4 @@ export const RETRIES: Wish = {
 }
 
 /** The same with puts that come again unasked, and puts that replace what is there. */
-export const PUTS: Wish = { ...CROWD, keys: 2, blindness: 0.5, repeats: 0.6, replaces: 0.7 }
+export const PUTS: ConfigOverrides = { ...CROWD, keys: 2, blindness: 0.5, repeats: 0.6, replaces: 0.7 }

@@ -1,9 +1,9 @@
 /** Bugs in expiry and touch. */
-import type { Wish } from '../swarm.js'
+import type { ConfigOverrides } from '../swarm.js'
 import { type Canary, CROWD, type Patch } from './canary.js'
 
 /** Sessions on three nodes that often miss a touch. */
-const SESSIONS: Wish = {
+const SESSIONS: ConfigOverrides = {
   ...CROWD,
   clients: 1,
   writes: 10,
@@ -17,8 +17,20 @@ const SESSIONS: Wish = {
   only: ['partition-single', 'reset'],
 }
 
-function canary(name: string, story: string, patches: readonly Patch[], focus: Wish = {}): Canary {
-  return { name, story, breaks: ['expiry', 'A3'], focus: { ...SESSIONS, ...focus }, rare: true, patches }
+function canary(
+  name: string,
+  description: string,
+  patches: readonly Patch[],
+  focus: ConfigOverrides = {},
+): Canary {
+  return {
+    name,
+    description,
+    breaks: ['expiry', 'A3'],
+    focus: { ...SESSIONS, ...focus },
+    rare: true,
+    patches,
+  }
 }
 
 export const EXPIRY_CANARIES: readonly Canary[] = [

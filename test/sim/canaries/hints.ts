@@ -19,7 +19,8 @@ const AWAY = {
 export const HINT_CANARIES: readonly Canary[] = [
   {
     name: 'hint-dropped-before-its-acknowledgement',
-    story: 'A hint is removed when it has been sent, not when its target has answered that it holds it.',
+    description:
+      'A hint is removed when it has been sent, not when its target has answered that it holds it.',
     breaks: ['A8', 'A1'],
     focus: AWAY,
     patches: [
@@ -33,7 +34,8 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'hint-evicted-for-room',
-    story: 'Where there is no room for a new hint, an old one goes, though a write was acknowledged on it.',
+    description:
+      'Where there is no room for a new hint, an old one goes, though a write was acknowledged on it.',
     breaks: ['A8', 'A1'],
     focus: { ...AWAY, hintBytes: 3_000 },
     patches: [
@@ -52,7 +54,7 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'fallback-counts-twice',
-    story: 'A node that stands in for two owners makes two copies of one.',
+    description: 'A node that stands in for two owners makes two copies of one.',
     breaks: ['A6', 'A1'],
     focus: AWAY,
     patches: [
@@ -65,7 +67,7 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'fallback-acks-early',
-    story: 'A node that stands in says "kept" when it has the object in memory.',
+    description: 'A node that stands in says "kept" when it has the object in memory.',
     breaks: ['A6', 'A1'],
     focus: { ...AWAY, only: ['kill', 'partition-halves', 'slow-disk'] },
     patches: [
@@ -79,14 +81,14 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'release-forgets-the-newer',
-    story: 'The answer to a hint removes it, although something newer was added to it meanwhile.',
+    description: 'The answer to a hint removes it, although something newer was added to it meanwhile.',
     breaks: ['A8', 'A1'],
     focus: AWAY,
     patches: [{ file: LANES, find: 'if (isNamed && record.number !== number) {', replace: 'if (false) {' }],
   },
   {
     name: 'hints-forgotten-at-a-start',
-    story: 'Hints that are found on the disk at a start are never delivered.',
+    description: 'Hints that are found on the disk at a start are never delivered.',
     breaks: ['A8'],
     focus: AWAY,
     patches: [

@@ -21,7 +21,7 @@ const BACKED = {
 export const HISTORY_CANARIES: readonly Canary[] = [
   {
     name: 'vouches-before-it-is-written',
-    story:
+    description:
       'A member gives its word for a round, and writes down later what may go because of it; a crash in between, and it has never been.',
     breaks: ['histories'],
     focus: { ...BACKED, only: ['kill', 'power-cut', 'slow-sync'] },
@@ -36,7 +36,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'history-outlives-lost-rows',
-    story:
+    description:
       'A directory that lost the end of its log goes on with the history that is left of it, under the same name.',
     breaks: ['histories', 'A3'],
     focus: { ...BACKED, clients: 3, thinkMs: 300, calmMs: 3_000, only: ['lost-tail'] },
@@ -51,7 +51,8 @@ export const HISTORY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'newcomer-knows-it-all',
-    story: 'A member that joined later, or lost its rows, says that its history goes back to the foundation.',
+    description:
+      'A member that joined later, or lost its rows, says that its history goes back to the foundation.',
     breaks: ['histories', 'A3'],
     focus: { ...BACKED, nodes: 4, changes: 2, death: false, reshapes: 0, only: ['wipe'] },
     rare: true,
@@ -65,7 +66,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'restores-without-a-look',
-    story:
+    description:
       'A restore joins every row of a backup with what is there, and does not ask whether it may have been deleted since.',
     breaks: ['A3', 'A1', 'A2'],
     focus: { ...BACKED, only: ['slow-disk'] },
@@ -80,7 +81,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'leaves-out-in-silence',
-    story:
+    description:
       'A restore leaves out what may have been deleted since, and says that the cluster had it already: nobody learns that something is missing.',
     breaks: ['histories'],
     focus: { ...BACKED, only: ['slow-disk'] },

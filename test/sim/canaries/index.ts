@@ -3,16 +3,17 @@
  * thousand seeds, by an invariant that it breaks. `patches` are replacements in the compiled code under test (see canary-hooks);
  * one that no longer fits its file is an error, so a canary has to follow the code.
  */
+
+import { ANTI_ENTROPY_CANARIES } from './anti-entropy.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
-import { ENTROPY_CANARIES } from './entropy.js'
 import { EXPIRY_CANARIES } from './expiry.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
-import { MOVING_CANARIES } from './moving.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
-import { REAPING_CANARIES } from './reaping.js'
+import { REBALANCE_CANARIES } from './rebalance.js'
 import { STORAGE_CANARIES } from './storage.js'
+import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 
 export type { Canary, Patch } from './canary.js'
 
@@ -21,9 +22,9 @@ export const CANARIES: readonly Canary[] = [
   ...HINT_CANARIES,
   ...STORAGE_CANARIES,
   ...BUFFERED_CANARIES,
-  ...ENTROPY_CANARIES,
-  ...REAPING_CANARIES,
-  ...MOVING_CANARIES,
+  ...ANTI_ENTROPY_CANARIES,
+  ...TOMBSTONE_GC_CANARIES,
+  ...REBALANCE_CANARIES,
   ...HISTORY_CANARIES,
   ...EXPIRY_CANARIES,
 ]

@@ -10,7 +10,7 @@ const BUGS_IMPORT = `${KERNEL_IMPORT} import { isLater, withoutLastSibling } fro
 export const PROTOCOL_CANARIES: readonly Canary[] = [
   {
     name: 'counts-one-node-twice',
-    story: 'Two answers of one node make a quorum of two.',
+    description: 'Two answers of one node make a quorum of two.',
     breaks: ['A6', 'A1'],
     patches: [
       {
@@ -22,7 +22,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'acks-at-one-less',
-    story: 'The coordinator answers one copy too early.',
+    description: 'The coordinator answers one copy too early.',
     breaks: ['A6'],
     patches: [
       {
@@ -34,7 +34,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'reads-at-one-less',
-    story: 'A read is answered from one replica fewer than it must hear: quorums no longer meet.',
+    description: 'A read is answered from one replica fewer than it must hear: quorums no longer meet.',
     breaks: ['A1', 'A2', 'A3'],
     patches: [
       {
@@ -46,7 +46,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'replica-acks-early',
-    story: 'A replica says "written" when it has the object in memory.',
+    description: 'A replica says "written" when it has the object in memory.',
     breaks: ['A6'],
     patches: [
       {
@@ -59,7 +59,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'shows-pending-rows',
-    story: 'A read shows what is not on the disk yet; the crash after it takes it back.',
+    description: 'A read shows what is not on the disk yet; the crash after it takes it back.',
     breaks: ['A6', 'A12'],
     focus: { ...CROWD, only: ['slow-disk', 'power-cut'] },
     patches: [
@@ -78,7 +78,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'last-writer-wins',
-    story:
+    description:
       'Replicas keep the version with the latest wall clock (Riak with allow_mult off lost 30 to 70 % so).',
     breaks: ['A1', 'A2', 'A12'],
     patches: [
@@ -93,7 +93,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'merge-drops-a-sibling',
-    story: 'The merge of two replicas forgets one of several siblings.',
+    description: 'The merge of two replicas forgets one of several siblings.',
     breaks: ['A1', 'A2'],
     patches: [
       { file: LANES, find: KERNEL_IMPORT, replace: BUGS_IMPORT },
@@ -107,7 +107,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'repair-overwrites',
-    story: 'Read repair puts the object in place of what the replica holds instead of merging it.',
+    description: 'Read repair puts the object in place of what the replica holds instead of merging it.',
     breaks: ['A1', 'A2', 'A12'],
     patches: [
       {
@@ -120,7 +120,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'read-forgets-all-but-the-last',
-    story: 'A read shows the last answer that it heard instead of the merge of all.',
+    description: 'A read shows the last answer that it heard instead of the merge of all.',
     breaks: ['A1', 'A2', 'A3'],
     patches: [
       {
@@ -132,7 +132,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'skeletons-count',
-    story:
+    description:
       'A replica of which only clock and dots are known counts for a read, as if its values were in what is merged.',
     breaks: ['A1', 'A2', 'A3'],
     focus: { ...CROWD, largeValues: true, only: ['partition-single', 'reset'] },
@@ -146,7 +146,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'no-read-repair',
-    story: 'Replicas that are behind stay behind.',
+    description: 'Replicas that are behind stay behind.',
     breaks: ['A4'],
     patches: [
       {
@@ -158,7 +158,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'delete-covers-nothing',
-    story: 'A tombstone that does not say what it deletes.',
+    description: 'A tombstone that does not say what it deletes.',
     breaks: ['A3'],
     patches: [
       {
@@ -170,7 +170,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'delete-trusts-one-tombstone',
-    story:
+    description:
       'Where nothing live is seen, a delete answers at once; but the one tombstone that it saw may die with its node.',
     breaks: ['A3', 'A1', 'A6'],
     focus: { ...CROWD, deletes: 0.3, only: ['partition-halves', 'reset', 'slow-disk'] },
@@ -184,7 +184,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'replacing-puts-replace-nothing',
-    story: 'A put that is to replace what is there reads it, and forgets to say so.',
+    description: 'A put that is to replace what is there reads it, and forgets to say so.',
     breaks: ['A2'],
     focus: PUTS,
     rare: true,
@@ -198,7 +198,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'repeats-pile-up',
-    story:
+    description:
       'A blind put is taken for one that has seen something, so what comes again unasked stands beside itself.',
     breaks: ['A2'],
     focus: PUTS,
@@ -214,7 +214,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'copies-stay',
-    story:
+    description:
       'Versions say nothing of what their writers had seen: the attempt that nobody heard of stands beside what was written after the other one.',
     breaks: ['A2', 'A3'],
     focus: RETRIES,
@@ -229,7 +229,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'context-names-the-unseen',
-    story:
+    description:
       'The answer to a put names all operations that are there, also those that its writer has not seen: the next put takes them along.',
     breaks: ['A1', 'A2'],
     focus: RETRIES,
@@ -250,7 +250,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'context-covers-the-unseen',
-    story:
+    description:
       'The answer to a put covers all that its coordinator holds: with a version vector for a context, as in the paper.',
     breaks: ['A1', 'A2'],
     patches: [
@@ -263,7 +263,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'forwards-twice',
-    story: 'A forwarded write whose connection broke is given to a second coordinator.',
+    description: 'A forwarded write whose connection broke is given to a second coordinator.',
     breaks: ['A7'],
     focus: { ...CROWD, nodes: 7, only: ['reset', 'flapping'] },
     patches: [
@@ -276,7 +276,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'forgets-deadlines',
-    story: 'A request that cannot be finished is never answered.',
+    description: 'A request that cannot be finished is never answered.',
     breaks: ['A5'],
     patches: [
       { file: 'src/node/requests/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
@@ -284,7 +284,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'leaks-timers',
-    story: 'Every tick leaves a timer behind.',
+    description: 'Every tick leaves a timer behind.',
     breaks: ['A11'],
     patches: [
       {
@@ -297,7 +297,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
   },
   {
     name: 'takes-damaged-pieces',
-    story: 'What arrives is taken as it is: the checksum of a piece is not looked at.',
+    description: 'What arrives is taken as it is: the checksum of a piece is not looked at.',
     breaks: ['crash', 'A12', 'A1', 'A2', 'A4', 'A7'],
     focus: { ...CROWD, only: ['damaged-frames'] },
     rare: true,

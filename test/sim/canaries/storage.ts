@@ -6,7 +6,7 @@ const GUARD = 'src/node/storage'
 export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'acks-before-sync',
-    story:
+    description:
       'A write is acknowledged when it is written, not when it is synced (NATS JetStream 2.12, by default).',
     breaks: ['A6'],
     patches: [
@@ -19,7 +19,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'amnesia',
-    story:
+    description:
       'After an unclean start the node goes on under its old incarnation and mints dots that it has forgotten (riak_kv#679).',
     breaks: ['A7'],
     focus: { ...CROWD, calmMs: 400, only: ['power-cut', 'slow-disk'] },
@@ -34,7 +34,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'amnesia-after-a-fence',
-    story:
+    description:
       'After a failed write the node goes on with its actors, though what they had minted may be lost here and known elsewhere.',
     breaks: ['A7'],
     focus: { ...CROWD, only: ['io-error', 'full-disk'] },
@@ -48,7 +48,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'old-copy-goes-on',
-    story: 'A directory restored from an old copy works on, though peers have seen later boots of it.',
+    description: 'A directory restored from an old copy works on, though peers have seen later boots of it.',
     breaks: ['A1', 'A2', 'A3', 'A7'],
     focus: { ...CROWD, thinkMs: 150, only: ['old-copy'] },
     rare: true,
@@ -62,7 +62,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'lost-tail-counts',
-    story:
+    description:
       'A replica whose log lost its tail counts towards R as before; its silence is taken for "missing" (riak_kv#1643).',
     breaks: ['A1', 'A2', 'A3'],
     focus: { ...CROWD, thinkMs: 40, only: ['lost-tail'] },
@@ -77,7 +77,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'wiped-member-counts',
-    story: 'A member that comes back with an empty disk counts towards R at once.',
+    description: 'A member that comes back with an empty disk counts towards R at once.',
     breaks: ['A1', 'A2', 'A3'],
     focus: { ...CROWD, thinkMs: 40, only: ['wipe'] },
     rare: true,
@@ -91,7 +91,8 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'dot-freed-by-a-refusal',
-    story: 'A full disk refuses a write after its dot was minted and sent: the next write gets the same dot.',
+    description:
+      'A full disk refuses a write after its dot was minted and sent: the next write gets the same dot.',
     breaks: ['A7'],
     focus: { ...CROWD, only: ['full-disk'] },
     patches: [
@@ -109,7 +110,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'trusts-bytes',
-    story: 'Rows are served without looking at their checksum.',
+    description: 'Rows are served without looking at their checksum.',
     breaks: ['A12', 'A1', 'A2', 'crash'],
     focus: { ...CROWD, only: ['damaged-row', 'kill'] },
     patches: [
@@ -122,7 +123,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'unreadable-is-missing',
-    story: 'A damaged row reads as no row at all.',
+    description: 'A damaged row reads as no row at all.',
     breaks: ['A1', 'A2', 'A3', 'A7'],
     focus: { ...CROWD, only: ['damaged-row', 'kill'] },
     rare: true,
@@ -136,7 +137,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'goes-on-after-a-failed-write',
-    story:
+    description:
       'After a failed write the engine is used on without a reopen; RocksDB acknowledges and loses what follows.',
     breaks: ['A6', 'A1', 'A12'],
     patches: [
@@ -154,7 +155,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'stays-fenced',
-    story: 'A node that fenced itself never opens its storage again.',
+    description: 'A node that fenced itself never opens its storage again.',
     breaks: ['A4'],
     patches: [
       {
@@ -166,7 +167,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'founder-forgets-its-cluster',
-    story:
+    description:
       'The log of the first node loses its tail back to the time when it was alone; it goes on as a cluster of one (found by seed 181).',
     breaks: ['A1', 'A2', 'A3'],
     focus: {
@@ -192,7 +193,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   },
   {
     name: 'forgets-the-index',
-    story: 'Some rows are written without the index row that listings are made from.',
+    description: 'Some rows are written without the index row that listings are made from.',
     breaks: ['listing'],
     patches: [
       {

@@ -86,7 +86,7 @@ export class AnswerCheck {
       entry.strict = this.#rows(entry) >= (this.#replicas.rowsFor?.(entry.w) ?? entry.w)
     const copies = this.#replicas.durableRows(entry.key)
     const holders = this.#holders(entry, copies, begunAtMs, entry.sloppy)
-    if (holders.length >= needed || this.#book.wasReaped(entry.key, entry.id)) return
+    if (holders.length >= needed || this.#book.wasCollected(entry.key, entry.id)) return
     const held = holders.length === 0 ? 'nobody' : holders.join(', ')
     this.#violations.add(
       'A6',
@@ -96,7 +96,7 @@ export class AnswerCheck {
 
   /** Some disk has the write or something that has seen it, or it was let go of since. */
   isKept(entry: WriteEntry): boolean {
-    if (this.#book.wasReaped(entry.key, entry.id)) return true
+    if (this.#book.wasCollected(entry.key, entry.id)) return true
     const copies = this.#replicas.durableRows(entry.key)
     return this.#holders(entry, copies, Number.POSITIVE_INFINITY, true).length > 0
   }
@@ -166,7 +166,7 @@ export class AnswerCheck {
     const live = new Set(siblings.filter(({ tombstone }) => !tombstone).map(({ dot }) => dot))
     return [...entry.covers].every((id) => {
       const dots = [...this.#book.dotsOf(id)]
-      const forgotten = this.#book.wasReaped(entry.key, id)
+      const forgotten = this.#book.wasCollected(entry.key, id)
       // A delete that found nothing to remove has none. Neither has a put that was acknowledged from memory, and is live there.
       if (dots.length === 0) return this.#ledger.find(id)?.kind === 'delete'
       return dots.some((dot) => !live.has(dot) && (forgotten || clock.has(dot)))
@@ -178,7 +178,7 @@ export class AnswerCheck {
     if (this.#replicas.durableCopies !== undefined || seen.length === 0) return
     const copies = this.#replicas.durableRows(key)
     for (const entry of seen) {
-      const isReaped = entry.kind === 'delete' && this.#book.wasReaped(key, entry.id)
+      const isReaped = entry.kind === 'delete' && this.#book.wasCollected(key, entry.id)
       if (!isReaped && this.#holders(entry, copies, sinceMs, true).length === 0)
         this.#violations.add(
           'A6',

@@ -2,7 +2,7 @@
 import { limits } from '../../../src/limits.js'
 import type { MetricName } from '../../../src/node/metrics.js'
 import type { World } from '../world.js'
-import { checkMachines } from './machine-check.js'
+import { checkDistinctHosts } from './distinct-hosts-check.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
@@ -13,8 +13,8 @@ const ASK_EVERY = 4_096
 /** One record that is larger than all the room is taken all the same. */
 const RECORD_SLACK_BYTES = 256 * 1024
 /** Timers of one node: a few for itself, and a few for each request and peer. */
-const MOST_TIMERS = 2_000
-const MOST_TIMERS_AT_REST = 64
+const MAX_TIMERS = 2_000
+const MAX_IDLE_TIMERS = 64
 /** A client's write is refused beyond the cap; merges of replicas may pass it, but not by much more than there are nodes. */
 const SIBLING_SLACK = 128
 
@@ -36,13 +36,13 @@ export class BoundsCheck {
     if (this.#events % ASK_EVERY === 0) this.#ask()
     if (this.#book.mostSiblings > limits.siblings + SIBLING_SLACK)
       this.#violations.add('A11', `an object has ${this.#book.mostSiblings} siblings`)
-    for (const host of this.#world.hosts) this.#timers(host.name, host.process?.timers ?? 0, MOST_TIMERS)
+    for (const host of this.#world.hosts) this.#timers(host.name, host.process?.timers ?? 0, MAX_TIMERS)
   }
 
   /** What nodes hold for others, for their clients and for their peers. */
   #ask(): void {
     const { hintBytes, cores } = this.#world.config
-    if (cores > 0) checkMachines(this.#world.hosts, this.#violations)
+    if (cores > 0) checkDistinctHosts(this.#world.hosts, this.#violations)
     for (const { name, node } of this.#world.hosts) {
       const counts = node?.measurements()
       const within = (what: MetricName, most: number): void => {
@@ -60,7 +60,7 @@ export class BoundsCheck {
   /** After everything was answered and all is calm, nothing is left over. */
   atRest(): void {
     for (const host of this.#world.hosts) {
-      this.#timers(host.name, host.process?.timers ?? 0, MOST_TIMERS_AT_REST)
+      this.#timers(host.name, host.process?.timers ?? 0, MAX_IDLE_TIMERS)
     }
   }
 

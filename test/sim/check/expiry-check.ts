@@ -167,7 +167,7 @@ export class ExpiryCheck {
   }
 
   #noteGone(engineKey: string, key: string): void {
-    if (this.#world.machines.some((host) => host.disk.get(engineKey) !== undefined)) return
+    if (this.#world.allHosts.some((host) => host.disk.get(engineKey) !== undefined)) return
     for (const value of this.#values.values())
       if (value.hasExpired && value.name.startsWith(`${key}-`)) this.#gone.add(value)
   }

@@ -94,7 +94,7 @@ export class HintCheck {
     if (holders.includes(disk) || holders.length >= this.#n) return
     // Everybody may have let go of it since.
     const key = rowNameOf(`d${rowKey}`)?.key
-    if (key !== undefined && this.#book.allWasReaped(key, kept.clock)) return
+    if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return
     this.#violations.add(
       'A8',
       `${holder} gave up its hint for ${disk.name}, which does not hold durably what was kept for it`,

@@ -134,13 +134,13 @@ export class HistoryCheck {
 export function forgivenByDelete(ledger: KeyLedger, entry: WriteEntry): boolean {
   return ledger.writes.some((gone) => {
     if (gone === entry || gone.outcome === 'refused') return false
-    if (gone.sweeping && entry.begunAt < gone.endedAt) return true
+    if (gone.replacesAll && entry.begunAt < gone.endedAt) return true
     return gone.kind === 'delete' && gone.covers.has(entry.id)
   })
 }
 
 /** An acknowledged write without a context has removed all that a quorum of owners had acknowledged when it began, in ledger steps. */
-export function coverSwept(ledger: Ledger, entry: WriteEntry, begunAt: number, n: number): void {
+export function coverReplaced(ledger: Ledger, entry: WriteEntry, begunAt: number, n: number): void {
   const quorum = Math.floor(n / 2) + 1
   // Such a read may have gone by those who held none of it.
   if (entry.sloppy) return

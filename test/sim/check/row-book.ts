@@ -5,12 +5,12 @@
 import { readFallback, rowKeyOfFallback } from '../fallback-reader.js'
 import { idInOperation, type Ledger, nameInValue, valueBytesOf, type WriteEntry } from '../ledger.js'
 import {
+  prunedClock,
   type ReadClock,
   type ReadObject,
   type ReadRow,
   type ReadSibling,
   readRow,
-  shedClock,
   UnreadableBytes,
 } from '../object-reader.js'
 import type { Violations } from './violation.js'
@@ -37,11 +37,11 @@ export class RowBook {
   readonly #values = new Map<string, { readonly key: string; readonly sibling: ReadSibling }>()
   readonly #dots = new Map<number, Set<string>>()
   readonly #writes = new Map<string, number>()
-  readonly #reaped = new Map<string, ReadClock[]>()
+  readonly #collected = new Map<string, ReadClock[]>()
   readonly #parsed = new WeakMap<Uint8Array, ReadRow>()
   mostSiblings = 0
   /** Told of a row that has shed entries of its clock. */
-  onShed: (node: string, engineKey: string, key: string, gone: ReadClock) => void = () => {}
+  onPruned: (node: string, engineKey: string, key: string, gone: ReadClock) => void = () => {}
   /** Told of every write that a node minted while it could reach no owner. */
   onMintedApart: (entry: WriteEntry) => void = () => {}
   /** Told of every row that is written. */
@@ -59,33 +59,33 @@ export class RowBook {
   }
 
   /** A row of the key was let go of; this is what its clock covered. */
-  reaped(key: string, clock: ReadClock): void {
-    this.shed(key, clock)
+  collected(key: string, clock: ReadClock): void {
+    this.pruned(key, clock)
     this.#ledger
       .key(key)
-      .reaped((entry) => entry.attempts > 1 && [...this.dotsOf(entry.id)].some((dot) => clock.has(dot)))
+      .collected((entry) => entry.attempts > 1 && [...this.dotsOf(entry.id)].some((dot) => clock.has(dot)))
   }
 
   /** Nobody remembers these dots any more. */
-  shed(key: string, clock: ReadClock): void {
-    const clocks = this.#reaped.get(key) ?? []
+  pruned(key: string, clock: ReadClock): void {
+    const clocks = this.#collected.get(key) ?? []
     if (!clocks.some((known) => known.covers(clock))) clocks.push(clock)
-    this.#reaped.set(key, clocks)
+    this.#collected.set(key, clocks)
   }
 
   diskWentBack(): void {
-    for (const key of this.#reaped.keys()) this.#ledger.key(key).diskWentBack()
+    for (const key of this.#collected.keys()) this.#ledger.key(key).diskWentBack()
   }
 
   /** Something of what rows that were let go of had seen: a write that is no longer to be found anywhere. */
-  wasReaped(key: string, id: number): boolean {
-    const clocks = this.#reaped.get(key) ?? []
+  wasCollected(key: string, id: number): boolean {
+    const clocks = this.#collected.get(key) ?? []
     return [...this.dotsOf(id)].some((dot) => clocks.some((clock) => clock.has(dot)))
   }
 
   /** Rows that were let go of had seen all of it. */
-  allWasReaped(key: string, clock: ReadClock): boolean {
-    return (this.#reaped.get(key) ?? []).some((known) => known.covers(clock))
+  allWasCollected(key: string, clock: ReadClock): boolean {
+    return (this.#collected.get(key) ?? []).some((known) => known.covers(clock))
   }
 
   /** The write that a dot is. */
@@ -217,8 +217,8 @@ export class RowBook {
   }
 
   #rises(node: string, engineKey: string, name: RowName, older: ReadObject, newer: ReadObject): void {
-    const gone = newer.clock.covers(older.clock) ? undefined : shedClock(older, newer)
-    if (gone !== undefined) this.onShed(node, engineKey, name.key, gone)
+    const gone = newer.clock.covers(older.clock) ? undefined : prunedClock(older, newer)
+    if (gone !== undefined) this.onPruned(node, engineKey, name.key, gone)
     else if (!newer.clock.covers(older.clock)) {
       const clocks = `[${older.clock}] became [${newer.clock}]`
       this.#violations.add('A12', `${node}'s replica of ${name.key} went back: its clock ${clocks}`)

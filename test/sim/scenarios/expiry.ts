@@ -1,10 +1,10 @@
 /** Clients that write values with ends, touch, read and delete them, on clocks that are far apart and are set back. */
-import type { Found, WriteRequest, Written } from '../../src/node/requests.js'
-import { Caller, type ClientWorld } from './caller.js'
-import { CACHE, ExpiryCheck, SESSIONS, Session } from './check/expiry-check.js'
-import type { RunUntil } from './ending.js'
-import type { SimHost } from './host.js'
-import type { Prng } from './prng.js'
+import type { Found, WriteRequest, Written } from '../../../src/node/requests.js'
+import { Caller, type ClientWorld } from '../caller.js'
+import { CACHE, ExpiryCheck, SESSIONS, Session } from '../check/expiry-check.js'
+import type { RunUntil } from '../final-phase.js'
+import type { SimHost } from '../host.js'
+import type { Prng } from '../prng.js'
 
 const HOUR_MS = 3_600_000
 const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
@@ -21,20 +21,20 @@ interface Turn {
   readonly next: () => void
 }
 
-export class Sessions {
-  readonly #parts: ClientWorld
+export class ExpiryScenario {
+  readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #caller: Caller
   readonly #check: ExpiryCheck
   readonly #sessions: Session[] = []
   #left = REQUESTS
 
-  constructor(parts: ClientWorld, prng: Prng) {
-    this.#parts = parts
+  constructor(deps: ClientWorld, prng: Prng) {
+    this.#deps = deps
     this.#prng = prng
-    this.#caller = new Caller(parts, prng.split('ways'))
-    this.#check = new ExpiryCheck(parts.world, parts.violations)
-    parts.world.onExpiringRow = (...change) => this.#check.written(...change)
+    this.#caller = new Caller(deps, prng.split('ways'))
+    this.#check = new ExpiryCheck(deps.world, deps.violations)
+    deps.world.onExpiringRow = (...change) => this.#check.written(...change)
   }
 
   get isDone(): boolean {
@@ -43,7 +43,7 @@ export class Sessions {
 
   /** Sets the clocks, and `resolve: newest` on every member. */
   prepare(runUntil: RunUntil): void {
-    const { world, violations } = this.#parts
+    const { world, violations } = this.#deps
     this.#setClocks(0, world.config.clocksApartMs)
     const bucket = Buffer.from(CACHE)
     const isSet = () => world.hosts.every(({ node }) => node?.bucket(bucket)?.newest === true)
@@ -72,7 +72,7 @@ export class Sessions {
   }
 
   #awaitNone(runUntil: RunUntil, what: string, find: () => string[]): boolean {
-    const { world, violations } = this.#parts
+    const { world, violations } = this.#deps
     for (let waitedMs = 0; waitedMs < PATIENCE_MS && !violations.any; waitedMs += 1_000) {
       if (find().length === 0) return true
       runUntil(world.timeline.nowMs + 1_000, () => false)
@@ -82,13 +82,13 @@ export class Sessions {
   }
 
   #setClocks(aheadMs: number, apartMs: number): void {
-    const clocks = this.#parts.world.machines.map(({ clock }) => clock)
+    const clocks = this.#deps.world.allHosts.map(({ clock }) => clock)
     const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
     for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
   }
 
   #goOn(): void {
-    const { world, counters } = this.#parts
+    const { world, counters } = this.#deps
     const prng = this.#prng
     world.timeline.after(prng.exponential(120), 'session', () => {
       if (this.#left-- <= 0) return
@@ -144,7 +144,7 @@ export class Sessions {
 
   #touch(turn: Turn): void {
     const { host, session, sloppy } = turn
-    const { counters, violations } = this.#parts
+    const { counters, violations } = this.#deps
     const expiryMs = host.clock.wallMs() + this.#prng.pick(TTLS_MS)
     const judge = this.#check.reading(session, !sloppy)
     session.touchEnds.add(expiryMs)
@@ -181,7 +181,7 @@ export class Sessions {
     fields: Partial<WriteRequest>,
     acknowledged: (written: Written, wallMs: number, clockMs: number) => void,
   ): void {
-    const { timeline } = this.#parts.world
+    const { timeline } = this.#deps.world
     const kind = fields.touches ? 'touch' : fields.tombstone ? 'delete' : 'put'
     const what = `${sloppy ? 'sloppy ' : ''}${kind} of ${session.key} at ${host.name}`
     let [wallMs, clockMs] = [0, 0]

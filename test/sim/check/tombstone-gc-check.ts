@@ -8,7 +8,7 @@ import type { ReadClock, ReadObject } from '../object-reader.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
-export interface ReapDisk {
+export interface GcDisk {
   readonly name: string
   /** Owners of this key, as its node goes by: fewer than N where there are fewer members. */
   copies(engineKey: string): number
@@ -35,21 +35,21 @@ const NOT_BACK_MS = 20_000
 /** What a machine had said to hold, it may have said so shortly before it died for ever. */
 const SAID_MS = 10_000
 
-interface Grave {
+interface CollectedRow {
   readonly bytes: Uint8Array
   readonly life: number
   readonly timeMs: number
 }
 
-export class ReapCheck {
+export class TombstoneGcCheck {
   readonly #book: RowBook
   readonly #violations: Violations
-  readonly #disks: () => readonly ReapDisk[]
+  readonly #disks: () => readonly GcDisk[]
   readonly #nowMs: () => number
   /** What each node has let go of last, by node and database key. */
-  readonly #graves = new Map<string, Grave>()
-  reaped = 0
-  shedClocks = 0
+  readonly #collectedRows = new Map<string, CollectedRow>()
+  collected = 0
+  prunedClocks = 0
   /** Rows that went to other owners. */
   passedOn = 0
   /** Told of all that a disk lets go of, or sheds. */
@@ -57,7 +57,7 @@ export class ReapCheck {
   /** A backup that is brought back may bring a tombstone along, which goes again. */
   isBackedUp: (key: string, object: Uint8Array) => boolean = () => false
 
-  constructor(book: RowBook, violations: Violations, disks: () => readonly ReapDisk[], nowMs: () => number) {
+  constructor(book: RowBook, violations: Violations, disks: () => readonly GcDisk[], nowMs: () => number) {
     this.#book = book
     this.#violations = violations
     this.#disks = disks
@@ -71,10 +71,15 @@ export class ReapCheck {
 
   /** A row became visible on the disk of `holder` where there was none. `life`: of its process. */
   appeared(holder: string, life: number, engineKey: string, key: string, row: Uint8Array): void {
-    const grave = this.#graves.get(`${holder} ${engineKey}`)
-    if (grave === undefined || grave.life !== life || this.#nowMs() - grave.timeMs > NOT_BACK_MS) return
+    const collectedRow = this.#collectedRows.get(`${holder} ${engineKey}`)
+    if (
+      collectedRow === undefined ||
+      collectedRow.life !== life ||
+      this.#nowMs() - collectedRow.timeMs > NOT_BACK_MS
+    )
+      return
     const { objectBytes } = this.#book.parse(row)
-    if (Buffer.compare(objectBytes, grave.bytes) === 0 && !this.isBackedUp(key, objectBytes))
+    if (Buffer.compare(objectBytes, collectedRow.bytes) === 0 && !this.isBackedUp(key, objectBytes))
       this.#violations.add('reaping', `${holder} took back the tombstone of ${key} that it had let go of`)
   }
 
@@ -85,12 +90,12 @@ export class ReapCheck {
       this.passedOn += 1
       return
     }
-    this.#graves.set(`${holder} ${engineKey}`, { bytes: objectBytes, life, timeMs: this.#nowMs() })
-    this.reaped += 1
+    this.#collectedRows.set(`${holder} ${engineKey}`, { bytes: objectBytes, life, timeMs: this.#nowMs() })
+    this.collected += 1
     const live = object.siblings.find((sibling) => !sibling.tombstone)
     if (live !== undefined)
       this.#violations.add('A1', `${holder} let go of its row of ${key}, which held ${this.#named(live.dot)}`)
-    this.#book.reaped(key, object.clock)
+    this.#book.collected(key, object.clock)
     this.#lookEverywhere(engineKey, object.clock, `${holder} let go of its tombstone of ${key}`)
     this.onGone(holder, key, object.clock)
   }
@@ -113,9 +118,9 @@ export class ReapCheck {
   }
 
   /** The row of `holder` has shed entries of its clock: these dots. */
-  shed(holder: string, engineKey: string, key: string, gone: ReadClock): void {
-    this.shedClocks += 1
-    this.#book.shed(key, gone)
+  pruned(holder: string, engineKey: string, key: string, gone: ReadClock): void {
+    this.prunedClocks += 1
+    this.#book.pruned(key, gone)
     this.#lookEverywhere(engineKey, gone, `${holder} shed entries of its clock of ${key}`)
     this.onGone(holder, key, gone)
   }

@@ -3,7 +3,7 @@
  * to be so by every history that is asked about it, from the instant at which the first disk lets go of it, whatever has happened to the member since: each may be the one
  * through which the backup is brought back. And nothing that has gone comes back on any disk.
  */
-import type { Archive, BackedRow } from '../archive.js'
+import type { Backup, BackupRow } from '../backup.js'
 import { HISTORY_KEY, type ReadHistory, readHistory } from '../history-reader.js'
 import type { SimHost } from '../host.js'
 import { hasSeen, type ReadClock, type ReadObject, UnreadableBytes } from '../object-reader.js'
@@ -19,18 +19,18 @@ interface Gone {
 
 /** A value of a backup that went after that was begun. */
 interface Fact {
-  readonly archive: Archive
+  readonly backup: Backup
   readonly rowKey: Uint8Array
   readonly key: string
   readonly dot: string
 }
 
-export class ReapHistoryCheck {
+export class GcHistoryCheck {
   readonly #world: World
   readonly #book: RowBook
   readonly #violations: Violations
   readonly #gone = new Map<string, Gone[]>()
-  readonly #archives: Archive[] = []
+  readonly #backups: Backup[] = []
   readonly #facts: Fact[] = []
   /** Answers of histories that were held against what had gone. */
   asked = 0
@@ -43,15 +43,15 @@ export class ReapHistoryCheck {
 
   /** From now on it is told of every row. */
   watch(): void {
-    this.#world.reaping.onGone = (holder, key, clock) => this.#wentAt(holder, key, clock)
-    this.#world.reaping.isBackedUp = (key, object) => this.#isBackedUp(key, object)
+    this.#world.gcCheck.onGone = (holder, key, clock) => this.#wentAt(holder, key, clock)
+    this.#world.gcCheck.isBackedUp = (key, object) => this.#isBackedUp(key, object)
     this.#book.onWritten = (node, key, object, before) => this.#written(node, key, object, before)
   }
 
   /** It is whole: what of it has gone meanwhile counts, too. */
-  taken(archive: Archive): void {
-    this.#archives.push(archive)
-    for (const [key, all] of this.#gone) for (const gone of all) this.#find(archive, key, gone)
+  taken(backup: Backup): void {
+    this.#backups.push(backup)
+    for (const [key, all] of this.#gone) for (const gone of all) this.#find(backup, key, gone)
   }
 
   get values(): number {
@@ -59,12 +59,12 @@ export class ReapHistoryCheck {
   }
 
   /** Does this row of the backup hold a value that has gone since? */
-  holdsGone(archive: Archive, rowKey: Uint8Array): boolean {
-    return this.#facts.some((fact) => fact.archive === archive && fact.rowKey === rowKey)
+  holdsGone(backup: Backup, rowKey: Uint8Array): boolean {
+    return this.#facts.some((fact) => fact.backup === backup && fact.rowKey === rowKey)
   }
 
   /** Has anything of the key gone since, or does some disk hold what has seen all these values? Then there is nothing to count in the row of a backup that holds them. */
-  isSettled(key: string, { rowKey, live }: BackedRow, sinceMs: number): boolean {
+  isAccountedFor(key: string, { rowKey, live }: BackupRow, sinceMs: number): boolean {
     if ((this.#gone.get(key) ?? []).some(({ timeMs }) => timeMs >= sinceMs)) return true
     const engineKey = `d${Buffer.from(rowKey).toString('latin1')}`
     return this.#world.hosts.some(({ disk }) => {
@@ -76,8 +76,8 @@ export class ReapHistoryCheck {
   }
 
   #isBackedUp(key: string, object: Uint8Array): boolean {
-    const isSame = (row: BackedRow): boolean => row.key === key && Buffer.compare(row.object, object) === 0
-    return this.#archives.some(({ rows }) => rows.some(isSame))
+    const isSame = (row: BackupRow): boolean => row.key === key && Buffer.compare(row.object, object) === 0
+    return this.#backups.some(({ rows }) => rows.some(isSame))
   }
 
   #wentAt(holder: string, key: string, clock: ReadClock): void {
@@ -85,30 +85,28 @@ export class ReapHistoryCheck {
     const gone = { clock, timeMs: this.#world.timeline.nowMs }
     all.push(gone)
     this.#gone.set(key, all)
-    for (const archive of this.#archives) this.#find(archive, key, gone)
-    const of = this.#world.machines.find(({ name }) => name === holder)
+    for (const backup of this.#backups) this.#find(backup, key, gone)
+    const of = this.#world.allHosts.find(({ name }) => name === holder)
     for (const host of this.#membersFor(of)) this.judge(host)
   }
 
-  #find(archive: Archive, key: string, { clock, timeMs }: Gone): void {
-    if (timeMs < archive.begunMs) return
-    for (const row of archive.rows) {
+  #find(backup: Backup, key: string, { clock, timeMs }: Gone): void {
+    if (timeMs < backup.begunMs) return
+    for (const row of backup.rows) {
       if (row.key !== key) continue
       for (const { dot } of row.live) {
-        if (!clock.has(dot) || this.#wentBefore(archive, key, dot)) continue
+        if (!clock.has(dot) || this.#wentBefore(backup, key, dot)) continue
         const { rowKey } = row
-        if (
-          !this.#facts.some((fact) => fact.archive === archive && fact.dot === dot && fact.rowKey === rowKey)
-        )
-          this.#facts.push({ archive, rowKey, key, dot })
+        if (!this.#facts.some((fact) => fact.backup === backup && fact.dot === dot && fact.rowKey === rowKey))
+          this.#facts.push({ backup, rowKey, key, dot })
       }
     }
   }
 
   /** A disk that had lost something showed it to the backup after it had gone everywhere else. */
-  #wentBefore(archive: Archive, key: string, dot: string): boolean {
+  #wentBefore(backup: Backup, key: string, dot: string): boolean {
     const all = this.#gone.get(key) ?? []
-    return all.some(({ clock, timeMs }) => timeMs < archive.begunMs && clock.has(dot))
+    return all.some(({ clock, timeMs }) => timeMs < backup.begunMs && clock.has(dot))
   }
 
   /** Whoever is a member, as this node sees it, and up. */
@@ -123,8 +121,8 @@ export class ReapHistoryCheck {
     const history = this.#historyOf(host)
     if (history === undefined) return
     const self = host.node?.cluster().self ?? ''
-    for (const { archive, rowKey, key, dot } of this.#facts) {
-      const mark = archive.marks.get(self)
+    for (const { backup, rowKey, key, dot } of this.#facts) {
+      const mark = backup.marks.get(self)
       const known = mark?.history === history.name ? mark.rounds : undefined
       const since = known ?? (history.fromFoundation ? 0 : undefined)
       // It says that it cannot tell.
@@ -133,7 +131,7 @@ export class ReapHistoryCheck {
       if (history.lastRoundOf(rowKey) > since) continue
       this.#violations.add(
         'histories',
-        `${host.name} has no round for ${key} after ${since}, and ${this.#named(dot)}, which is in backup ${archive.number}, has been let go of`,
+        `${host.name} has no round for ${key} after ${since}, and ${this.#named(dot)}, which is in backup ${backup.number}, has been let go of`,
       )
     }
   }
@@ -142,7 +140,7 @@ export class ReapHistoryCheck {
   #historyOf(host: SimHost): ReadHistory | undefined {
     const world = this.#world
     const { node, disk } = host
-    if (host.state !== 'up' || host.mayShowOldCopy || world.fates.goneSinceMs(host) !== undefined)
+    if (host.state !== 'up' || host.mayShowOldCopy || world.deadHosts.goneSinceMs(host) !== undefined)
       return undefined
     const own = node?.cluster().reapHistory
     const record = disk.damaged.has(HISTORY_KEY) ? undefined : world.durable(host, HISTORY_KEY)

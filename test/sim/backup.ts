@@ -8,7 +8,7 @@ export interface Mark {
   readonly rounds: number
 }
 
-export interface BackedRow {
+export interface BackupRow {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array
   readonly key: string
@@ -16,23 +16,23 @@ export interface BackedRow {
   readonly live: readonly ReadSibling[]
 }
 
-export interface Archive {
+export interface Backup {
   readonly number: number
   /** When it was begun: what is let go of later may be in it. */
   readonly begunMs: number
   /** By the member's id. */
   readonly marks: ReadonlyMap<string, Mark>
-  readonly rows: readonly BackedRow[]
+  readonly rows: readonly BackupRow[]
 }
 
-export function backedRow(rowKey: Uint8Array, object: Uint8Array): BackedRow {
+export function backupRow(rowKey: Uint8Array, object: Uint8Array): BackupRow {
   const name = rowNameOf(`d${Buffer.from(rowKey).toString('latin1')}`)
   const live = readObject(object).siblings.filter(({ tombstone }) => !tombstone)
   return { rowKey, object, key: name?.key ?? '', live }
 }
 
 /** The same row, shown by several owners, is one. */
-export function distinct(rows: readonly BackedRow[]): readonly BackedRow[] {
+export function distinct(rows: readonly BackupRow[]): readonly BackupRow[] {
   const seen = new Set<string>()
   return rows.filter(({ key, object }) => {
     const text = `${key} ${Buffer.from(object).toString('latin1')}`

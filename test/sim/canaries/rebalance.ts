@@ -112,10 +112,10 @@ const LATE = {
   only: ['clog', 'slow-disk'],
 } as const
 
-export const MOVING_CANARIES: readonly Canary[] = [
+export const REBALANCE_CANARIES: readonly Canary[] = [
   {
     name: 'cores-count-as-machines',
-    story: 'The second copy of a key goes to another process of the machine that has the first.',
+    description: 'The second copy of a key goes to another process of the machine that has the first.',
     patches: [
       {
         file: 'src/protocol/membership/table.js',
@@ -129,7 +129,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'reads-new-owners-at-once',
-    story: 'A new owner counts for reads as soon as the table says so, before it has the rows.',
+    description: 'A new owner counts for reads as soon as the table says so, before it has the rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: MOVES,
     rare: true,
@@ -143,7 +143,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'hands-over-unseen',
-    story: 'An old owner records that its rows are with the new ones, and has not looked.',
+    description: 'An old owner records that its rows are with the new ones, and has not looked.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: MOVES,
     rare: true,
@@ -157,7 +157,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'drops-before-others-have-it',
-    story: 'A former owner drops a row when one of the present owners has it.',
+    description: 'A former owner drops a row when one of the present owners has it.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: MOVES,
     rare: true,
@@ -181,7 +181,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'replacement-is-read-at-once',
-    story:
+    description:
       'Where a member was removed or replaced, whoever owns its partitions now counts for reads before it has the rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: DEATHS,
@@ -196,7 +196,8 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'replaced-node-goes-on',
-    story: 'A node that was removed or replaced comes back, hears of it, and goes on as if it were a member.',
+    description:
+      'A node that was removed or replaced comes back, hears of it, and goes on as if it were a member.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: RETURNS,
     rare: true,
@@ -210,7 +211,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'tallies-one-list',
-    story: 'While a key moves, a write counts among those who are read, and need not be anywhere else.',
+    description: 'While a key moves, a write counts among those who are read, and need not be anywhere else.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: BREAKS,
     rare: true,
@@ -224,7 +225,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'splits-forget-what-is-in-trees',
-    story: 'A tree that is split leaves out the rows of its second part, and is taken for right.',
+    description: 'A tree that is split leaves out the rows of its second part, and is taken for right.',
     breaks: ['A4', 'A14'],
     focus: { ...SPLITS, exchangeEveryMs: 500 },
     rare: true,
@@ -238,7 +239,8 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'tallies-new-owners-only',
-    story: 'While a key moves, a write counts among its new owners, and those who are read need not have it.',
+    description:
+      'While a key moves, a write counts among its new owners, and those who are read need not have it.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: LATE,
     rare: true,
@@ -253,7 +255,8 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'tallies-all-holders-once',
-    story: 'While a key moves, a write is acknowledged when W nodes hold it, whichever lists those are in.',
+    description:
+      'While a key moves, a write is acknowledged when W nodes hold it, whichever lists those are in.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: LATE,
     rare: true,
@@ -267,7 +270,8 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'tallies-by-one-n',
-    story: 'While N becomes another one, W is the quorum of the list that is read in all other lists too.',
+    description:
+      'While N becomes another one, W is the quorum of the list that is read in all other lists too.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: LARGER_N,
     rare: true,
@@ -281,7 +285,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'death-excuses-everybody',
-    story: 'Where one of the old owners was removed or replaced, the others need not hand over either.',
+    description: 'Where one of the old owners was removed or replaced, the others need not hand over either.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: DEATHS_BEHIND,
     rare: true,
@@ -295,7 +299,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'children-do-not-inherit',
-    story:
+    description:
       'After a split the parts of partitions are settled with owners of other partitions, who do not have their rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: SPLITS_WIDE,
@@ -311,7 +315,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'handed-over-by-old-numbers',
-    story:
+    description:
       'What was handed over of a partition is said, after a split, of the partition that has its number now.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: SPLITS_APART,
@@ -326,7 +330,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'forwards-a-number',
-    story:
+    description:
       'A quorum is forwarded as the number that it is under the shortest list in force, and counted as that in the longer ones.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: { ...ANOTHER_N, n: 5, copies: [3] },
@@ -342,7 +346,7 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'islands-stay-apart',
-    story: 'A member that misses others does not dial the addresses that it was started with.',
+    description: 'A member that misses others does not dial the addresses that it was started with.',
     breaks: ['A4'],
     focus: ISLANDS,
     rare: true,
@@ -356,7 +360,8 @@ export const MOVING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'answers-by-any-list',
-    story: 'A node answers requests also of those who count in other lists of owners than those in force.',
+    description:
+      'A node answers requests also of those who count in other lists of owners than those in force.',
     breaks: ['A1', 'A2', 'A3', 'A4', 'reaping'],
     focus: UNHEARD,
     rare: true,

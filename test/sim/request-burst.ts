@@ -9,21 +9,21 @@ const AT_ONCE = 320
 const TIMEOUT_MS = 1_000
 const HOT = 'k0'
 
-export class Crowd {
-  readonly #parts: ClientWorld
+export class RequestBurst {
+  readonly #deps: ClientWorld
   readonly #caller: Caller
 
-  constructor(parts: ClientWorld, prng: Prng) {
-    this.#parts = parts
-    this.#caller = new Caller(parts, prng.split('ways'))
+  constructor(deps: ClientWorld, prng: Prng) {
+    this.#deps = deps
+    this.#caller = new Caller(deps, prng.split('ways'))
   }
 
-  rush(host: SimHost): void {
+  fire(host: SimHost): void {
     for (let client = 0; client < AT_ONCE; client += 1) this.#read(host)
   }
 
   #read(host: SimHost): void {
-    const { ledger, check, counters, world } = this.#parts
+    const { ledger, check, counters, world } = this.#deps
     const r = Math.floor(world.n / 2) + 1
     const asked = {
       begunAt: ledger.step(),

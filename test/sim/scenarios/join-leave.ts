@@ -1,12 +1,12 @@
 /** Whoever lets machines join and leave while clients work, as the seed says. */
-import type { ErrorCode } from '../../src/errors.js'
-import type { ChangeRequest, ClusterChangeRequest } from '../../src/node/administration.js'
-import type { MemberView } from '../../src/node/cluster-view.js'
-import type { Counters } from './counters.js'
-import { Errands } from './errands.js'
-import type { SimHost } from './host.js'
-import type { Prng } from './prng.js'
-import type { World } from './world.js'
+import type { ErrorCode } from '../../../src/errors.js'
+import type { ChangeRequest, ClusterChangeRequest } from '../../../src/node/administration.js'
+import type { MemberView } from '../../../src/node/cluster-view.js'
+import type { Counters } from '../counters.js'
+import type { SimHost } from '../host.js'
+import type { Prng } from '../prng.js'
+import type { World } from '../world.js'
+import { ScenarioScheduler } from './scheduler.js'
 
 /** Between an act that was refused, or not answered, and the next try. */
 const AGAIN_MS = 400
@@ -55,43 +55,43 @@ export function removeNamesakes(world: World): void {
 }
 
 /** A member, and no further process of one. */
-export function isMachineThere({ name, status }: MemberView): boolean {
+export function isHostPresent({ name, status }: MemberView): boolean {
   return status === 'member' && !name.includes('/')
 }
 
-export class Operator {
+export class JoinLeaveScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
   /** Those that were told to leave, whether anybody has recorded it or not. */
   readonly #asked = new Set<SimHost>()
-  readonly #errands: Errands
+  readonly #scheduler: ScenarioScheduler
 
   constructor(world: World, prng: Prng, counters: Counters) {
     this.#world = world
     this.#prng = prng
     this.#counters = counters
-    this.#errands = new Errands(world.timeline, 'operator')
+    this.#scheduler = new ScenarioScheduler(world.timeline, 'operator')
   }
 
   start(): void {
     const { changes, calmMs } = this.#world.config
     for (let number = 0; number < changes; number += 1)
-      this.#errands.later(this.#prng.exponential(2 * calmMs), () => this.#act())
+      this.#scheduler.later(this.#prng.exponential(2 * calmMs), () => this.#act())
   }
 
   stop(): void {
-    this.#errands.stop()
+    this.#scheduler.stop()
   }
 
   #act(): void {
     const world = this.#world
     const isStaying = (host: SimHost) =>
-      world.isMachine(host) &&
+      world.isMainProcess(host) &&
       !world.cores.has(host) &&
       !world.leaving.has(host) &&
       !this.#asked.has(host) &&
-      !world.fates.isCondemned(host)
+      !world.deadHosts.isBeingRemoved(host)
     const staying = world.hosts.filter(isStaying)
     const newcomer = world.reserve.at(0)
     const mayLeave = staying.length > world.n
@@ -101,7 +101,7 @@ export class Operator {
 
   #join(host: SimHost): void {
     this.#counters.count('change join')
-    this.#errands.tell(`${host.name} is to join`)
+    this.#scheduler.tell(`${host.name} is to join`)
     this.#world.enlist(host)
     this.#world.start(host)
   }
@@ -110,15 +110,15 @@ export class Operator {
   #leave(host: SimHost): void {
     const world = this.#world
     this.#asked.add(host)
-    if (this.#errands.isOver || world.leaving.has(host) || !world.hosts.includes(host)) return
-    if (world.fates.isCondemned(host)) return
+    if (this.#scheduler.isOver || world.leaving.has(host) || !world.hosts.includes(host)) return
+    if (world.deadHosts.isBeingRemoved(host)) return
     const asked = this.#prng.pick(world.hosts)
-    const again = (): void => this.#errands.later(AGAIN_MS, () => this.#leave(host))
+    const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#leave(host))
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
     // A newcomer may not be in yet, and N is to stay what it is.
-    const members = asked.node.cluster().members.filter(isMachineThere)
+    const members = asked.node.cluster().members.filter(isHostPresent)
     if (members.length <= world.n) return again()
-    this.#errands.tell(`${host.name} is to leave, says ${asked.name}`)
+    this.#scheduler.tell(`${host.name} is to leave, says ${asked.name}`)
     ask(world, asked, { kind: 'leave', member: host.name }, (isRecorded, code) => {
       // Where nobody knows it any more it has left.
       if (!isRecorded && code !== 'NOT_FOUND') return again()

@@ -3,10 +3,10 @@ import { type Canary, CROWD } from './canary.js'
 
 const REPLICA = 'src/node/replica/replica.js'
 
-export const ENTROPY_CANARIES: readonly Canary[] = [
+export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
   {
     name: 'tree-misses-merges',
-    story: 'Trees follow the writes that are coordinated here, and not what other replicas send.',
+    description: 'Trees follow the writes that are coordinated here, and not what other replicas send.',
     breaks: ['A4', 'A14'],
     focus: { ...CROWD, exchangeEveryMs: 500, only: [] },
     patches: [
@@ -20,7 +20,8 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'tree-forgets-what-a-row-was',
-    story: 'Of two flushes of one key that are under way, the second takes out what the first has replaced.',
+    description:
+      'Of two flushes of one key that are under way, the second takes out what the first has replaced.',
     breaks: ['A4', 'A14'],
     focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['slow-disk'] },
     patches: [
@@ -33,14 +34,14 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'trusts-trees-after-a-failure',
-    story: 'Of a batch that failed it is taken for certain that it is not there.',
+    description: 'Of a batch that failed it is taken for certain that it is not there.',
     breaks: ['A4', 'A14'],
     focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['io-error', 'full-disk'] },
     patches: [{ file: REPLICA, find: 'else if (fault.indeterminate)', replace: 'else if (false)' }],
   },
   {
     name: 'trusts-old-trees',
-    story:
+    description:
       'The trees of the last clean stop are taken over, whatever was committed since (a crash between rows and trees).',
     breaks: ['A4', 'A14'],
     focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['clean-restart', 'kill'] },
@@ -54,7 +55,7 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'scan-misses-commits',
-    story:
+    description:
       'A tree is built by a scan, and what is committed behind its back while a page is read is forgotten.',
     breaks: ['A4', 'A14'],
     focus: {
@@ -77,7 +78,7 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'exchange-overwrites',
-    story: 'What an exchange brings is put in the place of the row instead of being joined to it.',
+    description: 'What an exchange brings is put in the place of the row instead of being joined to it.',
     breaks: ['A1', 'A2', 'A12'],
     focus: { ...CROWD, exchangeEveryMs: 500, only: ['partition-halves', 'flapping'] },
     patches: [
@@ -91,7 +92,7 @@ export const ENTROPY_CANARIES: readonly Canary[] = [
   },
   {
     name: 'exchange-takes-and-never-gives',
-    story: 'An exchange fetches what this replica lacks; what the other one lacks it does not send.',
+    description: 'An exchange fetches what this replica lacks; what the other one lacks it does not send.',
     breaks: ['A4'],
     focus: { exchangeEveryMs: 500, sloppiness: 0 },
     patches: [

@@ -2,13 +2,13 @@
 import type { SimHost } from '../host.js'
 import type { Violations } from './violation.js'
 
-export function checkMachines(hosts: readonly SimHost[], violations: Violations): void {
+export function checkDistinctHosts(hosts: readonly SimHost[], violations: Violations): void {
   for (const { name, node, state } of hosts) {
     if (node === undefined || state !== 'up') continue
     const { members, owners } = node.ring()
-    const machines = members.map((member) => member.name.split('/')[0])
+    const hosts = members.map((member) => member.name.split('/')[0])
     for (const [partition, list] of owners.entries()) {
-      const there = list.map((index) => machines[index])
+      const there = list.map((index) => hosts[index])
       if (new Set(there).size < there.length)
         violations.add(
           'A9',

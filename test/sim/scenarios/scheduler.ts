@@ -1,15 +1,15 @@
 /** What one who acts on the cluster while clients work is going to do, until the time for it is over. */
-import type { Timeline } from './timeline.js'
+import type { Timeline } from '../timeline.js'
 
-export class Errands {
+export class ScenarioScheduler {
   readonly #timeline: Timeline
-  readonly #whose: string
+  readonly #label: string
   #isOver = false
 
   /** `whose`: what the trace calls these events. */
   constructor(timeline: Timeline, whose: string) {
     this.#timeline = timeline
-    this.#whose = whose
+    this.#label = whose
   }
 
   get isOver(): boolean {
@@ -17,7 +17,7 @@ export class Errands {
   }
 
   later(ms: number, act: () => void): void {
-    this.#timeline.after(ms, this.#whose, () => {
+    this.#timeline.after(ms, this.#label, () => {
       if (!this.#isOver) act()
     })
   }

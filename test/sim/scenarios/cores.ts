@@ -2,37 +2,37 @@
  * Machines of a seed whose members come to be made of several processes while clients work, and of fewer again, or leave with all of them. Each process is a host of its own here, and may
  * die alone. Never the frail machine: only one disk ever loses anything.
  */
-import type { Counters } from './counters.js'
-import { Errands } from './errands.js'
-import type { SimHost } from './host.js'
-import { ask } from './operator.js'
-import type { Prng } from './prng.js'
-import type { World } from './world.js'
+import type { Counters } from '../counters.js'
+import type { SimHost } from '../host.js'
+import type { Prng } from '../prng.js'
+import type { World } from '../world.js'
+import { ask } from './join-leave.js'
+import { ScenarioScheduler } from './scheduler.js'
 
 const LOOK_MS = 300
 
-export class Divider {
+export class CoresScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
-  readonly #errands: Errands
+  readonly #scheduler: ScenarioScheduler
 
   constructor(world: World, prng: Prng, counters: Counters) {
     this.#world = world
     this.#prng = prng
     this.#counters = counters
-    this.#errands = new Errands(world.timeline, 'divider')
+    this.#scheduler = new ScenarioScheduler(world.timeline, 'divider')
   }
 
   start(): void {
     for (const [host, cores] of this.#world.cores)
-      this.#errands.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
+      this.#scheduler.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
         this.#divide(host, cores),
       )
   }
 
   stop(): void {
-    this.#errands.stop()
+    this.#scheduler.stop()
   }
 
   #divide(host: SimHost, all: readonly SimHost[]): void {
@@ -46,11 +46,11 @@ export class Divider {
       world.startLater(core, this.#prng.between(1, 1_500))
     }
     if (this.#prng.chance(0.6))
-      this.#errands.later(this.#prng.between(500, 8_000), () => this.#next(host, cores))
+      this.#scheduler.later(this.#prng.between(500, 8_000), () => this.#next(host, cores))
   }
 
   #restart(host: SimHost, cores: number): void {
-    this.#errands.tell(`${host.name} is started with ${cores} cores`)
+    this.#scheduler.tell(`${host.name} is started with ${cores} cores`)
     host.useCores(cores)
     if (host.state !== 'off') host.crash(this.#prng.chance(0.3) && this.#world.config.durability === 'fsync')
     this.#world.startLater(host, this.#prng.between(1, 500))
@@ -62,7 +62,7 @@ export class Divider {
     const members = world.up()[0]?.node?.cluster().members ?? []
     const isIn = (one: SimHost) =>
       one.state === 'up' && members.some(({ name, status }) => name === one.name && status === 'member')
-    if (![host, ...cores].every(isIn)) return this.#errands.later(LOOK_MS, () => this.#next(host, cores))
+    if (![host, ...cores].every(isIn)) return this.#scheduler.later(LOOK_MS, () => this.#next(host, cores))
     if (this.#mayLeave(host) && this.#prng.chance(0.5)) return this.#leave(host, cores)
     const kept = this.#prng.whole(0, cores.length - 1)
     for (const core of cores.slice(kept)) world.leaving.add(core)
@@ -72,7 +72,7 @@ export class Divider {
   /** N is to stay what it is. */
   #mayLeave(host: SimHost): boolean {
     const world = this.#world
-    const isStaying = (one: SimHost) => one !== host && world.isMachine(one) && !world.leaving.has(one)
+    const isStaying = (one: SimHost) => one !== host && world.isMainProcess(one) && !world.leaving.has(one)
     const { changes, islands } = world.config
     return changes === 0 && !islands && world.hosts.filter(isStaying).length >= world.n
   }
@@ -80,11 +80,11 @@ export class Divider {
   #leave(host: SimHost, cores: readonly SimHost[]): void {
     const world = this.#world
     if (!this.#mayLeave(host)) return
-    const again = (): void => this.#errands.later(LOOK_MS, () => this.#leave(host, cores))
+    const again = (): void => this.#scheduler.later(LOOK_MS, () => this.#leave(host, cores))
     const up = world.up()
     if (up.length === 0) return again()
     const asked = this.#prng.pick(up)
-    this.#errands.tell(`${host.name} is to leave with all its cores, says ${asked.name}`)
+    this.#scheduler.tell(`${host.name} is to leave with all its cores, says ${asked.name}`)
     ask(world, asked, { kind: 'leave', member: host.name }, (isRecorded, code) => {
       if (!isRecorded && code !== 'NOT_FOUND') return again()
       this.#counters.count('change leave')

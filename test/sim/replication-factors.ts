@@ -5,7 +5,7 @@
  */
 import type { QuorumChoice } from '../../src/node/requests.js'
 
-export class SeveralN {
+export class ReplicationFactors {
   /** Each N that a seed has, without repetition. */
   readonly #all: readonly number[]
   readonly most: number

@@ -1,37 +1,37 @@
 /** Whoever takes backups of the whole cluster while clients work, and now and then brings one back, without leave to bring back what may have been deleted since. */
-import type { CopiedRange, CopyRequest, Restored, RestoreRequest } from '../../src/node/administration.js'
-import type { Failure } from '../../src/node/requests.js'
-import { decodePage } from '../../src/wire/copied-rows.js'
-import { type Archive, type BackedRow, backedRow, distinct, type Mark } from './archive.js'
-import type { ReapHistoryCheck } from './check/reap-history-check.js'
-import type { Counters } from './counters.js'
-import { Errands } from './errands.js'
-import type { SimHost } from './host.js'
-import type { Prng } from './prng.js'
-import type { World } from './world.js'
+import type { CopiedRange, CopyRequest, Restored, RestoreRequest } from '../../../src/node/administration.js'
+import type { Failure } from '../../../src/node/requests.js'
+import { decodePage } from '../../../src/wire/copied-rows.js'
+import { type Backup, type BackupRow, backupRow, distinct, type Mark } from '../backup.js'
+import type { GcHistoryCheck } from '../check/gc-history-check.js'
+import type { Counters } from '../counters.js'
+import type { SimHost } from '../host.js'
+import type { Prng } from '../prng.js'
+import type { World } from '../world.js'
+import { ScenarioScheduler } from './scheduler.js'
 
 const AGAIN_MS = 400
 const PATIENCE_MS = 4_000
 const NOTHING = new Uint8Array(0)
 
 /** What one member has shown; undefined: it could not, or not all. */
-type Shown = readonly BackedRow[] | undefined
+type Shown = readonly BackupRow[] | undefined
 
-export class Archivist {
+export class BackupScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
-  readonly histories: ReapHistoryCheck
-  readonly #errands: Errands
+  readonly histories: GcHistoryCheck
+  readonly #scheduler: ScenarioScheduler
   /** Those that are whole. */
-  readonly archives: Archive[] = []
+  readonly backups: Backup[] = []
 
-  constructor(world: World, prng: Prng, counters: Counters, histories: ReapHistoryCheck) {
+  constructor(world: World, prng: Prng, counters: Counters, histories: GcHistoryCheck) {
     this.#world = world
     this.#prng = prng
     this.#counters = counters
     this.histories = histories
-    this.#errands = new Errands(world.timeline, 'archivist')
+    this.#scheduler = new ScenarioScheduler(world.timeline, 'archivist')
   }
 
   start(): void {
@@ -39,18 +39,18 @@ export class Archivist {
     if (backups === 0) return
     this.histories.watch()
     for (let number = 1; number <= backups; number += 1)
-      this.#errands.later(this.#prng.exponential(1.5 * calmMs), () => this.#take(number))
+      this.#scheduler.later(this.#prng.exponential(1.5 * calmMs), () => this.#take(number))
   }
 
   stop(): void {
-    this.#errands.stop()
+    this.#scheduler.stop()
   }
 
   /** Marks first, and then all rows of all members; as long as not enough of them can be read under one table, again. */
   #take(number: number): void {
     const { timeline } = this.#world
     const begunMs = timeline.nowMs
-    const again = (): void => this.#errands.later(AGAIN_MS, () => this.#take(number))
+    const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#take(number))
     const readable = this.#world.up().filter(({ mayShowOldCopy }) => !mayShowOldCopy)
     const view = this.#prng.pick(this.#world.hosts).node?.cluster()
     const members = (view?.members ?? []).filter(({ status }) => status !== 'removed')
@@ -62,27 +62,27 @@ export class Archivist {
     const marks = new Map(asked.flatMap((host) => markOf(host)))
     this.#readAll(asked, view.ringDigest, (shown) => {
       if (!isEnough(shown.length)) return again()
-      const archive = { number, begunMs, marks, rows: distinct(shown.flat()) }
-      this.archives.push(archive)
-      this.histories.taken(archive)
+      const backup = { number, begunMs, marks, rows: distinct(shown.flat()) }
+      this.backups.push(backup)
+      this.histories.taken(backup)
       this.#counters.count('backups taken')
-      this.#errands.tell(`backup ${number} is whole: ${archive.rows.length} rows of ${shown.length} members`)
-      this.#restoreLater(archive)
+      this.#scheduler.tell(`backup ${number} is whole: ${backup.rows.length} rows of ${shown.length} members`)
+      this.#restoreLater(backup)
     })
   }
 
   #readAll(
     hosts: readonly SimHost[],
     ring: string,
-    done: (shown: readonly (readonly BackedRow[])[]) => void,
+    done: (shown: readonly (readonly BackupRow[])[]) => void,
   ) {
-    const shown: (readonly BackedRow[])[] = []
+    const shown: (readonly BackupRow[])[] = []
     let left = hosts.length
     for (const host of hosts) {
       this.#read(host, ring, (rows) => {
         if (rows !== undefined) shown.push(rows)
         left -= 1
-        if (left === 0 && !this.#errands.isOver) done(shown)
+        if (left === 0 && !this.#scheduler.isOver) done(shown)
       })
     }
   }
@@ -100,7 +100,7 @@ export class Archivist {
     of: CopyRequest['of'],
     ring: string,
     from: Uint8Array,
-    before: readonly BackedRow[],
+    before: readonly BackupRow[],
     done: (rows: Shown) => void,
   ): void {
     copy(this.#world, host, { of, from, to: undefined }, (outcome) => {
@@ -108,7 +108,7 @@ export class Archivist {
       const page = decodePage(outcome.page)
       if (page.incomplete || page.ring !== ring) return done(undefined)
       const own = page.rows.map(({ rowKey, object }) =>
-        backedRow(Uint8Array.from(rowKey), Uint8Array.from(object)),
+        backupRow(Uint8Array.from(rowKey), Uint8Array.from(object)),
       )
       const rows = [...before, ...own]
       if (page.next.length === 0) done(rows)
@@ -116,20 +116,20 @@ export class Archivist {
     })
   }
 
-  #restoreLater(archive: Archive): void {
-    this.#errands.later(this.#prng.exponential(3 * this.#world.config.calmMs), () => {
-      this.#restore(archive)
-      this.#restoreLater(archive)
+  #restoreLater(backup: Backup): void {
+    this.#scheduler.later(this.#prng.exponential(3 * this.#world.config.calmMs), () => {
+      this.#restore(backup)
+      this.#restoreLater(backup)
     })
   }
 
   /** All rows at once, through some member. */
-  #restore(archive: Archive): void {
+  #restore(backup: Backup): void {
     const host = this.#prng.pick(this.#world.hosts)
     if (host.state !== 'up' || host.isStopped) return
     this.histories.judge(host)
-    this.#errands.tell(`backup ${archive.number} is brought back through ${host.name}`)
-    restore(this.#world, host, archive, archive.rows, (outcome) => {
+    this.#scheduler.tell(`backup ${backup.number} is brought back through ${host.name}`)
+    restore(this.#world, host, backup, backup.rows, (outcome) => {
       if (outcome?.status !== 'ok') return
       this.#counters.count('restores')
       countRows(this.#counters, outcome)
@@ -152,8 +152,8 @@ export function countRows(counters: Counters, { written, known, held, failed }: 
 export function restore(
   world: World,
   host: SimHost,
-  { marks }: Archive,
-  rows: readonly BackedRow[],
+  { marks }: Backup,
+  rows: readonly BackupRow[],
   done: (outcome: Restored | Failure | undefined) => void,
 ): void {
   send(world, host, 'restore', done, (asked, member, deadlineMs, answered) => {

@@ -1,13 +1,13 @@
 /** Bugs in how tombstones are let go of. */
 import type { Canary } from './canary.js'
 
-const REAPER = 'src/node/tombstones/reaper.js'
+const TOMBSTONE_GC = 'src/node/tombstones/reaper.js'
 const LANES = 'src/protocol/replica/lanes.js'
 const ANSWERS = 'src/node/tombstones/reap-answers.js'
 const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
 
 /** Much is deleted, keys come to rest now and then, and what is deleted is soon let go of. */
-const GRAVES = {
+const TOMBSTONES = {
   nodes: 3,
   n: 3,
   keys: 8,
@@ -28,14 +28,14 @@ const GRAVES = {
 } as const
 
 /** And some owner is always away. */
-const ABSENT = { ...GRAVES, only: ['kill', 'partition-halves', 'partition-single', 'pause'] } as const
+const ABSENT = { ...TOMBSTONES, only: ['kill', 'partition-halves', 'partition-single', 'pause'] } as const
 
 /** And somebody stands in. */
 const FALLBACKS = { ...ABSENT, nodes: 5, sloppiness: 1, hintBytes: 64 * 1024 * 1024 } as const
 
 /** And what is sent takes its time. */
 const SLOW = {
-  ...GRAVES,
+  ...TOMBSTONES,
   nodes: 5,
   linkMs: 8,
   only: ['clog', 'slow-disk', 'partition-one-way', 'pause'],
@@ -43,7 +43,7 @@ const SLOW = {
 
 /** And what was sent long ago is still on its way, while the key comes to rest. No exchange is under way: those are waited for. */
 const ON_ITS_WAY = {
-  ...GRAVES,
+  ...TOMBSTONES,
   clients: 5,
   thinkMs: 150,
   linkMs: 0.2,
@@ -51,24 +51,24 @@ const ON_ITS_WAY = {
   exchangeEveryMs: 10_000,
 } as const
 
-export const REAPING_CANARIES: readonly Canary[] = [
+export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
     name: 'reaps-with-an-owner-away',
-    story:
+    description:
       'Tombstones go when those who can be asked agree; whoever is away brings back what it holds (a grace period, as in Cassandra).',
     breaks: ['A3', 'A1', 'A2'],
     focus: ABSENT,
     rare: true,
     patches: [
-      { file: REAPER, find: 'this.#stoppedBy = this.#absent();', replace: 'this.#stoppedBy = [];' },
+      { file: TOMBSTONE_GC, find: 'this.#stoppedBy = this.#absent();', replace: 'this.#stoppedBy = [];' },
       {
-        file: REAPER,
+        file: TOMBSTONE_GC,
         find: MEMBERS,
         replace:
           'const members = presentMembers(membership.state).map((member) => member.id).filter((id) => id === membership.self || this.#parts.peers.isUp(id));',
       },
       {
-        file: REAPER,
+        file: TOMBSTONE_GC,
         find: '(id === membership.self ? [] : [id])',
         replace: '(id === membership.self || !this.#parts.peers.isUp(id) ? [] : [id])',
       },
@@ -76,14 +76,14 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'reaps-without-asking-those-who-stand-in',
-    story:
+    description:
       'Only the owners are asked; a hint that another member keeps brings the value back (riak_kv#1094).',
     breaks: ['A3', 'A1', 'A2'],
     focus: FALLBACKS,
     rare: true,
     patches: [
       {
-        file: REAPER,
+        file: TOMBSTONE_GC,
         find: MEMBERS,
         replace: 'const members = [...new Set(keys.flatMap((key) => key.owners))];',
       },
@@ -91,9 +91,9 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'lets-go-without-comparing',
-    story: 'A row is let go of although it was written since it was agreed upon.',
+    description: 'A row is let go of although it was written since it was agreed upon.',
     breaks: ['A1', 'A3', 'A6'],
-    focus: { ...GRAVES, thinkMs: 150, linkMs: 8, changes: 0, only: ['slow-disk'] },
+    focus: { ...TOMBSTONES, thinkMs: 150, linkMs: 8, changes: 0, only: ['slow-disk'] },
     rare: true,
     patches: [
       {
@@ -105,10 +105,10 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'doomstone',
-    story:
+    description:
       'A key that is made anew counts from one again, under an actor that it had before: what covered the old value covers the new one (riak_kv#1094).',
     breaks: ['A7', 'A1', 'A12'],
-    focus: GRAVES,
+    focus: TOMBSTONES,
     rare: true,
     patches: [
       {
@@ -126,7 +126,7 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'repair-gives-it-back',
-    story: 'A replica takes a tombstone that it has just let go of back from one that has not yet.',
+    description: 'A replica takes a tombstone that it has just let go of back from one that has not yet.',
     breaks: ['reaping'],
     focus: { ...SLOW, nodes: 3, sloppiness: 0 },
     rare: true,
@@ -140,7 +140,7 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'vouches-without-a-flush',
-    story: 'A member vouches for a key while what it had sent of it before is still on its way.',
+    description: 'A member vouches for a key while what it had sent of it before is still on its way.',
     breaks: ['A3', 'A1', 'A2'],
     focus: { ...ON_ITS_WAY, only: ['clog'] },
     rare: true,
@@ -154,7 +154,7 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'prunes-clocks',
-    story:
+    description:
       'A coordinator sheds what its clock says of actors of whom it holds nothing, without asking anybody (the paper truncates at ten; riak_core#613).',
     breaks: ['A3', 'A2', 'A1', 'A12'],
     patches: [
@@ -168,7 +168,7 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'never-sheds',
-    story: 'Entries of actors that are gone for ever stay in every clock.',
+    description: 'Entries of actors that are gone for ever stay in every clock.',
     breaks: ['A11'],
     patches: [
       {
@@ -180,10 +180,10 @@ export const REAPING_CANARIES: readonly Canary[] = [
   },
   {
     name: 'sheds-and-counts-on',
-    story:
+    description:
       'A replica that has shed the entry of its own actor begins to count again from one, under the same actor.',
     breaks: ['A7'],
-    focus: { ...GRAVES, deletes: 0.1, spareEntries: 0, only: ['pause', 'partition-single'] },
+    focus: { ...TOMBSTONES, deletes: 0.1, spareEntries: 0, only: ['pause', 'partition-single'] },
     patches: [
       {
         file: LANES,

@@ -1,6 +1,5 @@
 /** The last three acts of a simulation: all faults end, the cluster must serve and converge, and what is left is judged. */
 
-import type { Archivist } from './archivist.js'
 import { BUCKET, Caller, type ClientWorld } from './caller.js'
 import { FinalCheck, type FinalRow, partitionOfKey } from './check/final-check.js'
 import { rowNameOf } from './check/row-book.js'
@@ -11,10 +10,11 @@ import { FinalRestores } from './final-restores.js'
 import type { SimHost } from './host.js'
 import { KNOWS_NOTHING, operationOf, valueBytesOf, type WriteEntry } from './ledger.js'
 import { spareActors } from './object-reader.js'
-import { removeNamesakes } from './operator.js'
 import type { Prng } from './prng.js'
 import { readFully } from './read-fully.js'
-import type { Sessions } from './sessions.js'
+import type { BackupScenario } from './scenarios/backups.js'
+import type { ExpiryScenario } from './scenarios/expiry.js'
+import { removeNamesakes } from './scenarios/join-leave.js'
 
 /** By when, after everything is healed, each step must have come about. */
 const WHOLE_MS = 180_000
@@ -25,53 +25,53 @@ const ROUND_MS = 30_000
 const ROUNDS = 6
 const CONVERGE_MS = 120_000
 const TREES_MS = 60_000
-const REAP_MS = 60_000
+const GC_MS = 60_000
 /** Long enough for every pair to compare again. */
 const QUIET_MS = 25_000
 
 export type RunUntil = (untilMs: number, done: () => boolean) => boolean
 
-export class Ending {
-  readonly #parts: ClientWorld
+export class FinalPhase {
+  readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #runUntil: RunUntil
   readonly #caller: Caller
   readonly #final: FinalCheck
   readonly #deletes: FinalDeletes
-  readonly #archivist: Archivist
+  readonly #backupScenario: BackupScenario
 
-  constructor(parts: ClientWorld, prng: Prng, archivist: Archivist, runUntil: RunUntil) {
-    this.#parts = parts
+  constructor(deps: ClientWorld, prng: Prng, backupScenario: BackupScenario, runUntil: RunUntil) {
+    this.#deps = deps
     this.#prng = prng
-    this.#archivist = archivist
+    this.#backupScenario = backupScenario
     this.#runUntil = runUntil
-    this.#caller = new Caller(parts, prng.split('ways'))
-    this.#deletes = new FinalDeletes(parts, prng.split('deletes'), this.#caller)
-    this.#final = new FinalCheck(parts.ledger, parts.book, parts.violations)
+    this.#caller = new Caller(deps, prng.split('ways'))
+    this.#deletes = new FinalDeletes(deps, prng.split('deletes'), this.#caller)
+    this.#final = new FinalCheck(deps.ledger, deps.book, deps.violations)
   }
 
-  run(sessions: Sessions | undefined): void {
+  run(sessions: ExpiryScenario | undefined): void {
     this.#heal()
     const steps = [
-      () => this.#becomeWhole(),
-      () => this.#comeToRest(),
+      () => this.#awaitHealthy(),
+      () => this.#awaitIdle(),
       () => this.#serve(),
-      () => this.#handOver(),
+      () => this.#awaitHintReplay(),
       () => sessions?.finish(this.#runUntil) ?? true,
-      () => this.#convergeByThemselves(),
-      () => this.#readAlike(),
-      () => this.#letGo(),
+      () => this.#awaitAntiEntropy(),
+      () => this.#readUntilConverged(),
+      () => this.#awaitTombstoneGc(),
       () => this.#restore(),
-      () => this.#shed(),
+      () => this.#awaitPruning(),
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
     ]
-    if (steps.every((step) => step() && !this.#parts.violations.any)) this.#judge()
+    if (steps.every((step) => step() && !this.#deps.violations.any)) this.#judge()
   }
 
   #heal(): void {
-    const { world } = this.#parts
+    const { world } = this.#deps
     world.timeline.trace.act(world.timeline.nowMs, 'all faults end')
     world.fabric.calm()
     world.faultsAreOver()
@@ -80,25 +80,26 @@ export class Ending {
     world.heal(this.#prng)
   }
 
-  #becomeWhole(): boolean {
-    const { world, violations } = this.#parts
+  #awaitHealthy(): boolean {
+    const { world, violations } = this.#deps
     if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any) removeNamesakes(world)
     if (this.#within(WHOLE_MS - UNAIDED_MS, () => world.isWhole())) return true
-    if (!violations.any) violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.complaint()}`)
+    if (!violations.any)
+      violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.whyNotHealthy()}`)
     return false
   }
 
   /** What clients have under way may still be written, and no step from here on reckons with that. */
-  #comeToRest(): boolean {
-    const { world, violations } = this.#parts
+  #awaitIdle(): boolean {
+    const { world, violations } = this.#deps
     this.#within(SERVE_MS, () => world.hosts.every(({ process }) => (process?.requests ?? 0) === 0))
     return !violations.any
   }
 
   /** Every key takes a write at the quorum, through some node. */
   #serve(): boolean {
-    const waiting = new Set(this.#parts.ledger.keys.keys())
+    const waiting = new Set(this.#deps.ledger.keys.keys())
     for (const key of waiting) this.#write(key, waiting, '')
     if (this.#within(SERVE_MS, () => waiting.size === 0)) return true
     this.#notServed(`keys ${[...waiting].join(', ')} take no write`, SERVE_MS)
@@ -106,16 +107,16 @@ export class Ending {
   }
 
   #notServed(what: string, afterMs: number): void {
-    if (!this.#parts.violations.any)
-      this.#parts.violations.add('A5', `${afterMs} ms after the cluster was whole, ${what}`)
+    if (!this.#deps.violations.any)
+      this.#deps.violations.add('A5', `${afterMs} ms after the cluster was whole, ${what}`)
   }
 
   #write(key: string, waiting: Set<string>, _reason: string): void {
-    const { ledger, world, check } = this.#parts
+    const { ledger, world, check } = this.#deps
     const w = Math.floor(world.n / 2) + 1
     const entry: WriteEntry = ledger.begin(
       key,
-      { kind: 'put', sweeping: false, w, valueBytes: 24, sloppy: false },
+      { kind: 'put', replacesAll: false, w, valueBytes: 24, sloppy: false },
       KNOWS_NOTHING,
     )
     const begunAtMs = world.timeline.nowMs
@@ -149,8 +150,8 @@ export class Ending {
   }
 
   /** Every hint finds its way: all targets are there. One whose record has gone bad on the disk cannot. */
-  #handOver(): boolean {
-    const { world, violations } = this.#parts
+  #awaitHintReplay(): boolean {
+    const { world, violations } = this.#deps
     const left = (): string[] =>
       world.hosts.flatMap(({ name, disk }) =>
         disk
@@ -168,8 +169,8 @@ export class Ending {
   }
 
   /** Nobody reads, and all owners come to hold the same bytes: trees find what differs. */
-  #convergeByThemselves(): boolean {
-    const { ledger, violations, world } = this.#parts
+  #awaitAntiEntropy(): boolean {
+    const { ledger, violations, world } = this.#deps
     if (world.config.exchangeEveryMs === 0) return true
     const keys = [...ledger.keys.keys()]
     if (this.#within(CONVERGE_MS, () => this.#differences(keys).next().done === true)) return true
@@ -180,8 +181,8 @@ export class Ending {
   }
 
   /** Reads every key at r=all, each round through other nodes, until all owners hold the same bytes. */
-  #readAlike(): boolean {
-    const { ledger, violations } = this.#parts
+  #readUntilConverged(): boolean {
+    const { ledger, violations } = this.#deps
     const keys = [...ledger.keys.keys()]
     for (let round = 1; round <= ROUNDS; round += 1) {
       const waiting = new Set(keys)
@@ -199,8 +200,8 @@ export class Ending {
   }
 
   /** What is deleted leaves no tombstone for long: every other key goes, and with it its rows. */
-  #letGo(): boolean {
-    const { ledger, violations, world } = this.#parts
+  #awaitTombstoneGc(): boolean {
+    const { ledger, violations, world } = this.#deps
     if (world.config.reapEveryMs === 0) return true
     const keys = [...ledger.keys.keys()].filter((_, index) => index % 2 === 0)
     const waiting = new Set(keys)
@@ -210,36 +211,33 @@ export class Ending {
       return false
     }
     // What has gone bad stops reaping; the deletes still have to reach everybody before trees are looked at.
-    if (world.hosts.some(({ disk }) => disk.damaged.size > 0)) return this.#convergeByThemselves()
+    if (world.hosts.some(({ disk }) => disk.damaged.size > 0)) return this.#awaitAntiEntropy()
     const left = (): string[] =>
       world.hosts.flatMap((host) => {
         const rows = keys.filter((key) => rowOn(host, key) !== undefined)
         const counted = host.node?.measurements().get('tombstones') ?? 0
         return rows.length + counted > 0 ? [`${host.name}: ${rows.join(' ')} (it counts ${counted})`] : []
       })
-    if (this.#within(REAP_MS, () => left().length === 0)) return true
+    if (this.#within(GC_MS, () => left().length === 0)) return true
     if (!violations.any)
-      violations.add(
-        'reaping',
-        `${REAP_MS} ms after their delete tombstones are left on ${left().join('; ')}`,
-      )
+      violations.add('reaping', `${GC_MS} ms after their delete tombstones are left on ${left().join('; ')}`)
     return false
   }
 
   /** Backups come back, and nothing with them that was deleted meanwhile; then all are alike again. */
   #restore(): boolean {
-    const { archives, histories } = this.#archivist
-    if (archives.length === 0) return true
-    const restores = new FinalRestores(this.#parts, this.#prng.split('restores'), histories)
-    restores.begin(archives)
-    if (this.#within(SERVE_MS, () => restores.left === 0)) return this.#readAlike()
+    const { backups, histories } = this.#backupScenario
+    if (backups.length === 0) return true
+    const restores = new FinalRestores(this.#deps, this.#prng.split('restores'), histories)
+    restores.begin(backups)
+    if (this.#within(SERVE_MS, () => restores.left === 0)) return this.#readUntilConverged()
     this.#notServed(`${restores.left} backups cannot be brought back`, SERVE_MS)
     return false
   }
 
   /** Clocks of keys that nobody touches come down to what their siblings need, and the few entries that are left alone (A11). */
-  #shed(): boolean {
-    const { ledger, violations, world, book } = this.#parts
+  #awaitPruning(): boolean {
+    const { ledger, violations, world, book } = this.#deps
     const { spareEntries, reapEveryMs } = world.config
     if (reapEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
     const crowded = (): string[] =>
@@ -249,8 +247,8 @@ export class Ending {
           return spare > spareEntries ? [`${node} keeps ${spare} spare entries of ${key}`] : []
         }),
       )
-    if (this.#within(REAP_MS, () => crowded().length === 0)) return true
-    if (!violations.any) violations.add('A11', `after ${REAP_MS} ms at rest ${crowded().join('; ')}`)
+    if (this.#within(GC_MS, () => crowded().length === 0)) return true
+    if (!violations.any) violations.add('A11', `after ${GC_MS} ms at rest ${crowded().join('; ')}`)
     return false
   }
 
@@ -263,7 +261,7 @@ export class Ending {
 
   /** Every tree is what a scan gives, and comparing them once more repairs nothing (A14). */
   #treesAreRight(): boolean {
-    const { world, violations, book } = this.#parts
+    const { world, violations, book } = this.#deps
     const faults = (): string[] =>
       world.hosts.filter(hasNoDamage).flatMap((host) => treeFault(host, book) ?? [])
     if (!this.#within(TREES_MS, () => faults().length === 0)) {
@@ -287,24 +285,24 @@ export class Ending {
   }
 
   #rings(): string {
-    return this.#parts.world.hosts.map((host) => host.node?.cluster().ringDigest ?? 'none').join(' ')
+    return this.#deps.world.hosts.map((host) => host.node?.cluster().ringDigest ?? 'none').join(' ')
   }
 
   /** For each host, over all labels. */
   #measured(metric: string): Map<SimHost, number> {
     const counts = ({ node }: SimHost) =>
       [...(node?.measurements() ?? [])].flatMap(([name, count]) => (name.startsWith(metric) ? [count] : []))
-    return new Map(this.#parts.world.hosts.map((host) => [host, sumOf(counts(host))]))
+    return new Map(this.#deps.world.hosts.map((host) => [host, sumOf(counts(host))]))
   }
 
   #readAll(key: string, waiting: Set<string>): void {
-    const reader = { parts: this.#parts, prng: this.#prng, caller: this.#caller }
+    const reader = { deps: this.#deps, prng: this.#prng, caller: this.#caller }
     readFully(reader, { key, event: 'final read', what: 'the final read' }, () => waiting.delete(key))
   }
 
   /** All nodes compute the same placement. */
   #agree(): boolean {
-    const { violations } = this.#parts
+    const { violations } = this.#deps
     const same = (): boolean => new Set(this.#rings().split(' ')).size === 1
     if (this.#within(ROUND_MS, same)) return this.#isOfTheRightN()
     violations.add('A4', `the nodes have different rings: ${this.#rings()}`)
@@ -313,7 +311,7 @@ export class Ending {
 
   /** As many owners as were asked for last; where two N were recorded, the second may not have known of the first. */
   #isOfTheRightN(): boolean {
-    const { world, violations } = this.#parts
+    const { world, violations } = this.#deps
     if (world.copiesRecorded.length === 0) return true
     const wanted = [...world.copiesRecorded, ...world.copiesInDoubt]
     const lists = world.hosts[0]?.node?.ring().owners ?? []
@@ -325,7 +323,7 @@ export class Ending {
 
   /** Through any node the listing shows the keys with a live version, page after page. */
   #list(): boolean {
-    const { world, violations, ledger } = this.#parts
+    const { world, violations, ledger } = this.#deps
     const live = [...ledger.keys.keys()].filter((key) => this.#final.isLive(this.#rows(key))).sort()
     const waiting = new Set(this.#prng.shuffled(world.hosts).slice(0, 3))
     for (const host of waiting) {
@@ -348,7 +346,7 @@ export class Ending {
   ): void {
     const limit = this.#prng.whole(1, 4)
     const again = (): void => {
-      this.#parts.world.timeline.after(300, 'final listing', () => this.#page(host, after, listed, done))
+      this.#deps.world.timeline.after(300, 'final listing', () => this.#page(host, after, listed, done))
     }
     this.#caller.list(host, after, limit, {
       timeoutMs: 5_000,
@@ -363,11 +361,11 @@ export class Ending {
   }
 
   #judge(): void {
-    for (const key of this.#parts.ledger.keys.keys()) this.#final.key(key, this.#rows(key))
+    for (const key of this.#deps.ledger.keys.keys()) this.#final.key(key, this.#rows(key))
   }
 
   #rows(key: string): FinalRow[] {
-    const { world } = this.#parts
+    const { world } = this.#deps
     const ring = world.hosts[0]?.node?.ring()
     if (ring === undefined) return []
     const partition = partitionOfKey(BUCKET, key, ring.partitions)
@@ -380,7 +378,7 @@ export class Ending {
   }
 
   #within(ms: number, done: () => boolean): boolean {
-    return this.#runUntil(this.#parts.world.timeline.nowMs + ms, done)
+    return this.#runUntil(this.#deps.world.timeline.nowMs + ms, done)
   }
 }
 

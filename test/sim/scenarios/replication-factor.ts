@@ -1,25 +1,25 @@
 /** Whoever gives the cluster another N while clients work: once, or once and then another one. */
-import { ERRORS } from '../../src/errors.js'
-import type { Counters } from './counters.js'
-import { Errands } from './errands.js'
-import { ask } from './operator.js'
-import type { Prng } from './prng.js'
-import type { World } from './world.js'
+import { ERRORS } from '../../../src/errors.js'
+import type { Counters } from '../counters.js'
+import type { Prng } from '../prng.js'
+import type { World } from '../world.js'
+import { ask } from './join-leave.js'
+import { ScenarioScheduler } from './scheduler.js'
 
 /** Between an act that was refused, or not answered, and the next try. */
 const AGAIN_MS = 400
 
-export class Copier {
+export class ReplicationFactorScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
-  readonly #errands: Errands
+  readonly #scheduler: ScenarioScheduler
 
   constructor(world: World, prng: Prng, counters: Counters) {
     this.#world = world
     this.#prng = prng
     this.#counters = counters
-    this.#errands = new Errands(world.timeline, 'copier')
+    this.#scheduler = new ScenarioScheduler(world.timeline, 'copier')
   }
 
   start(): void {
@@ -27,13 +27,13 @@ export class Copier {
   }
 
   stop(): void {
-    this.#errands.stop()
+    this.#scheduler.stop()
   }
 
   #next(wanted: readonly number[]): void {
     const [copies, ...others] = wanted
     if (copies === undefined) return
-    this.#errands.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
+    this.#scheduler.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
       this.#ask(copies, others),
     )
   }
@@ -41,7 +41,7 @@ export class Copier {
   /** Asked of any node, until one has recorded it. */
   #ask(copies: number, others: readonly number[]): void {
     const host = this.#prng.pick(this.#world.hosts)
-    const again = (): void => this.#errands.later(AGAIN_MS, () => this.#ask(copies, others))
+    const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#ask(copies, others))
     if (host.state !== 'up' || host.isStopped) return again()
     ask(this.#world, host, { kind: 'copies', copies }, (isRecorded, code) => {
       if (!isRecorded && code !== 'BAD_PARAM') {
