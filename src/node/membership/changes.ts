@@ -46,7 +46,7 @@ const WAITING = 64
 /** A vote gets half of its request's time, and at most this much. */
 const LONGEST_VOTE_MS = 10_000
 
-export interface ChangesParts {
+interface ChangesParts {
   readonly membership: Membership
   readonly clock: Clock
   readonly log: Pick<Log, 'info'>
@@ -342,5 +342,5 @@ function splitRefusal(partitions: number, now: number): Failure | undefined {
 }
 
 function refusedAmount(message: string): Failure {
-  return { status: 'error', code: 'BAD_PARAM', message: `${message}; nothing was changed.` }
+  return refused(`${message}; nothing was changed.`)
 }

@@ -30,7 +30,7 @@ const LOOSE_MS = 1000
 /** Members that called here, and are dialled in turn. */
 const MOST_CALLERS = 8
 
-export interface JoinerParts {
+interface JoinerParts {
   readonly network: Network
   readonly random: Random
   readonly log: Log

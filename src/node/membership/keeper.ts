@@ -55,7 +55,7 @@ const PERSIST_AGAIN_MS = 500
 /** Between the last word of a node that leaves and its end, if somebody has heard it; else it waits as long again. */
 const GOODBYE_MS = 1_000
 
-export interface KeeperParts {
+interface KeeperParts {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -97,16 +97,17 @@ export class Keeper implements Service {
     this.#parts = parts
     this.#sponsor = new Sponsor(parts.membership)
     this.takes = { ...this.#gossip(), ...this.#joining() }
-    const { membership, clock, log, peers } = parts
+    const { membership, clock, log, peers, network, guard, fatal } = parts
     const newId = () => Buffer.from(parts.random.bytes(16)).toString('hex')
     const offer = (state: ClusterState) => this.offer(state)
     const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
     const confirm = () => this.#run((out) => membership.confirm(out))
     this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer, send, confirm })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = parts
-    this.#seeds = new Seeds({ ...parts, addresses, afterMs })
+    this.#seeds = new Seeds({ network, membership, peers, addresses, afterMs })
     membership.understandsNews = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_NEWS
-    this.versions = new Versions({ ...parts, speaks, describe: (now) => this.describeSelf({ speaks: now }) })
+    const describe = (now: Speaks) => this.describeSelf({ speaks: now })
+    this.versions = new Versions({ clock, log, guard, membership, peers, speaks, describe, fatal })
     const wireInUse = () => this.versions.inUse.wire
     this.#cores = new OwnCores({
       wanted: parts.cores,
@@ -221,7 +222,7 @@ export class Keeper implements Service {
       },
       joinPrepared: (from, message) => {
         if (message.id !== 0) this.changes.voted(from, message)
-        else this.#run((out) => sponsor.prepared(from, message, this.#view(), nowMs(), out))
+        else this.#run((out) => sponsor.prepared(from, message, this.#view(), out))
       },
       joinAbort: (_, { nodeId }) => this.#run(() => sponsor.aborted(nodeId)),
     }
@@ -418,7 +419,7 @@ export class Company {
  * What answers there and is of another cluster is refused by the handshake.
  */
 
-export interface SeedsParts {
+interface SeedsParts {
   readonly network: Pick<Network, 'dial' | 'undial'>
   readonly membership: Membership
   readonly peers: { isConnected(id: string): boolean }
@@ -465,7 +466,7 @@ export class Seeds {
 
 /** Sees to it that this member is made of as many processes as it was told to be: records that, and keeps a place for each further one, which joins under its name. */
 
-export interface OwnCoresParts {
+interface OwnCoresParts {
   /** Undefined: it leaves the member as it is. */
   readonly wanted: number | undefined
   /** Hears the names of all further processes that the cluster knows, as soon as they are others. */
@@ -478,7 +479,7 @@ export interface OwnCoresParts {
   offer(state: ClusterState): void
 }
 
-export class OwnCores {
+class OwnCores {
   readonly #parts: OwnCoresParts
   #hasWarned = false
   #lookedAt: ClusterState | undefined
@@ -539,7 +540,7 @@ export class OwnCores {
 
 /** The versions in use at this node, and the nodes that it does not talk to because theirs are others, or because they are of another cluster. */
 
-export interface VersionsParts {
+interface VersionsParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Log
   readonly guard: StorageGuard

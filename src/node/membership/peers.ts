@@ -18,7 +18,7 @@ const FAR_TIMES = 2
 const FAR_MS = 5
 
 /** `suspected`: its connection stands, but it does not answer; nothing new waits for it. `down`: there is no connection. */
-export type PeerState = 'up' | 'suspected' | 'down'
+type PeerState = 'up' | 'suspected' | 'down'
 
 interface Peer {
   readonly hello: Hello
@@ -223,7 +223,7 @@ const BACKLOG_MS = 500
 const REST_MS = 1000
 const REST_MS_PER_PEER = 10
 
-export interface WatchParts {
+interface WatchParts {
   readonly random: Random
   readonly log: Log
   readonly peers: Peers

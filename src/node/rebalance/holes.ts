@@ -23,7 +23,7 @@ const ROW_MS = 5_000
 /** After an answer that says nothing for certain; and between two partitions. */
 const AGAIN_MS = 5_000
 
-export interface HolesParts {
+interface HolesParts {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Pick<Log, 'warn'>
   readonly guard: Pick<StorageGuard, 'state' | 'scan'>

@@ -26,7 +26,7 @@ import { Sweep } from './sweep.js'
 /** Facts of so long are recorded together: each record goes to every member. */
 const RECORD_EVERY_MS = 200
 
-export interface TransfersParts {
+interface TransfersParts {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard

@@ -40,7 +40,7 @@ export interface Newcomer {
   readonly births: boolean
 }
 
-export interface BirthParts {
+interface BirthParts {
   readonly self: string
   /** What this node tells others to dial. */
   readonly ownAddress: string
@@ -356,7 +356,7 @@ function titleOf({ name, peerAddress }: Newcomer): string {
  * (`seeks` in src/wire/handshake.ts). This says whether the one that hears its own name then is the one who is wrong.
  */
 
-export interface Surmise {
+interface Surmise {
   readonly state: ClusterState
   readonly self: string
   /** Another member of its own cluster is connected. */

@@ -345,7 +345,7 @@ function newsMessage(news: News): GossipNews {
 /** So many different ones are remembered. */
 const REMEMBERED = 16
 
-export interface Heard {
+interface Heard {
   readonly bytes: Uint8Array
   readonly state: ClusterState
   /** It has been merged into what this node knows, which only grows. */
@@ -354,7 +354,7 @@ export interface Heard {
   lack: { readonly of: ClusterState; readonly theyLack: boolean } | undefined
 }
 
-export class HeardStates {
+class HeardStates {
   readonly #heard: Heard[] = []
 
   /** Throws WireError when the bytes are no state. */
@@ -378,7 +378,7 @@ export class HeardStates {
 
 /** Rumours that were heard lately, by their bytes: a state only grows, so hearing one again says nothing. */
 
-export class Rumours {
+class Rumours {
   readonly #names = new Set<string>()
 
   has(rumour: Uint8Array): boolean {

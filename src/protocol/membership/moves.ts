@@ -289,7 +289,7 @@ interface TableRecords {
 }
 
 /** The same facts, found by table and node. */
-export interface Records {
+interface Records {
   readonly handings: readonly Handing[]
   readonly tables: readonly TableRecords[]
   /** Of which anybody has handed over anything. */

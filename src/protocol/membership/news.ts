@@ -38,7 +38,7 @@ const COMPLETE = 1
 const RING = 2
 
 /** What is said of changes and moves. */
-export interface RingNews {
+interface RingNews {
   /** Of all changes that the teller knew before and knows now. */
   readonly before: Digest64
   readonly after: Digest64
@@ -168,7 +168,7 @@ export type Entry = Change | MemberFacts | BucketRegister
 
 const SLOTS = limits.gossipSlots
 /** Slots of changes, slots of facts and buckets, and one sum for what is recorded of moves. */
-export const SUMMARY_BYTES = (2 * SLOTS + 1) * 8
+const SUMMARY_BYTES = (2 * SLOTS + 1) * 8
 const NOTHING: Digest64 = { high: 0, low: 0 }
 
 /** As it was told: two words for each slot, the moves last. */
@@ -177,7 +177,7 @@ export interface Summary {
   readonly moves: Digest64
 }
 
-export class Sums implements Summary {
+class Sums implements Summary {
   readonly words = new Uint32Array(4 * SLOTS)
   readonly moves: Digest64
   readonly #slots = new Map<Entry, number>()

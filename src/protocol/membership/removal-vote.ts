@@ -17,7 +17,7 @@ const ASK_AGAIN_MS = 250
 const NO_RING = { high: 0, low: 0 }
 
 /** Counts members, not their processes. */
-export interface Turnout {
+interface Turnout {
   readonly got: number
   readonly needed: number
   readonly members: number

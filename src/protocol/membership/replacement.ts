@@ -23,7 +23,7 @@ import {
 import { machineOf, tableOf } from './table.js'
 
 /** Why a place cannot be taken now (`later`), or never. */
-export interface Obstacle {
+interface Obstacle {
   readonly verdict: 'refused' | 'later'
   readonly reason: string
 }

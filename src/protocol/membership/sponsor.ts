@@ -49,6 +49,15 @@ export interface SponsorView {
   speaks(peer: string): Speaks
 }
 
+/** A join request, and the circumstances in which it arrived. */
+interface JoinAttempt {
+  readonly from: string
+  readonly request: JoinRequest
+  readonly present: readonly MemberFacts[]
+  readonly view: SponsorView
+  readonly nowMs: number
+}
+
 interface Round {
   /** `new`: while nobody holds a row. `moving`: rows will have to move. `place`: it takes that of `old`. */
   readonly kind: 'new' | 'moving' | 'return' | 'place'
@@ -94,9 +103,13 @@ export class Sponsor {
     const state = this.#membership.state
     const present = presentMembers(state)
     if (present.some(({ id }) => id === request.nodeId)) {
-      tell(out, from, request, 'accepted', '', request.nodeId, 0, this.#membership.encoded)
+      out.push({
+        kind: 'tell',
+        to: from,
+        message: acceptance(request, request.nodeId, 0, this.#membership.encoded),
+      })
     } else if (departed(state).has(secondId(request.nodeId))) {
-      tell(
+      decline(
         out,
         from,
         request,
@@ -104,38 +117,36 @@ export class Sponsor {
         'This node was removed from the cluster; start it with an empty data directory.',
       )
     } else if (machinesIn(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF_CORES) {
-      tell(out, from, request, 'refused', TOO_OLD)
+      decline(out, from, request, 'refused', TOO_OLD)
     } else if (this.#round !== undefined || this.#granted !== undefined || this.#promise !== undefined) {
-      tell(out, from, request, 'later', 'Another node is joining right now.')
+      decline(out, from, request, 'later', 'Another node is joining right now.')
     } else {
+      const attempt = { from, request, present, view, nowMs }
       const old = bearerOf(request, present, (id) => id === this.#membership.self || view.isUp(id))
       if (old?.incarnation === request.incarnation) {
         // The answer got lost on its way: the same newcomer asks again.
-        tell(out, from, request, 'accepted', '', old.id, old.boot - request.boot, this.#membership.encoded)
-      } else if (old === undefined && request.place !== undefined)
-        this.#replace(from, request, request.place, present, view, nowMs, out)
+        out.push({
+          kind: 'tell',
+          to: from,
+          message: acceptance(request, old.id, old.boot - request.boot, this.#membership.encoded),
+        })
+      } else if (old === undefined && request.place !== undefined) this.#replace(attempt, request.place, out)
       else if (old === undefined && isCoreName(request.name)) this.#noCore(from, request, out)
-      else if (old === undefined) this.#admit(from, request, present, view, nowMs, out)
+      else if (old === undefined) this.#admit(attempt, out)
       else if (request.place !== undefined && !isInPlace(state, old, request.place))
-        tell(out, from, request, 'refused', namesake(request.name))
-      else this.#readmit(from, request, old, present, view, nowMs, out)
+        decline(out, from, request, 'refused', namesake(request.name))
+      else this.#readmit(attempt, old, out)
     }
   }
 
   /** It belongs to a member that has not recorded it yet, or has fewer cores again. */
   #noCore(from: string, request: JoinRequest, out: MembershipEffect[]): void {
     const wasIn = this.#membership.state.facts.some(({ name }) => name === request.name)
-    if (wasIn) tell(out, from, request, 'refused', 'Its member uses fewer cores now.')
-    else tell(out, from, request, 'later', 'The member that it belongs to has not asked for it yet.')
+    if (wasIn) decline(out, from, request, 'refused', 'Its member uses fewer cores now.')
+    else decline(out, from, request, 'later', 'The member that it belongs to has not asked for it yet.')
   }
 
-  prepared(
-    from: string,
-    answer: JoinPrepared,
-    view: SponsorView,
-    nowMs: number,
-    out: MembershipEffect[],
-  ): void {
+  prepared(from: string, answer: JoinPrepared, view: SponsorView, out: MembershipEffect[]): void {
     const round = this.#round
     if (round === undefined || !round.waiting.has(from)) return
     if (answer.verdict === 'stale') this.#membership.learn(from, answer.state, false, out)
@@ -144,7 +155,7 @@ export class Sponsor {
       return
     }
     round.waiting.delete(from)
-    if (round.waiting.size === 0) this.#grant(round, view, nowMs, out)
+    if (round.waiting.size === 0) this.#grant(round, view, out)
   }
 
   /** Another member sponsors a newcomer and asks: may it? For the id of a present member the question is whether that one is heard here. */
@@ -192,7 +203,7 @@ export class Sponsor {
       out.push({ kind: 'tell', to: round.joiner, message: { ...answer, state: encoded } })
     } else if (known !== undefined && isLater(known, facts)) {
       this.#granted = undefined
-      tell(out, round.joiner, round.request, 'later', 'Something newer was heard of this member.')
+      decline(out, round.joiner, round.request, 'later', 'Something newer was heard of this member.')
     }
   }
 
@@ -212,72 +223,55 @@ export class Sponsor {
     return this.#membership.latest.changes.some(({ member }) => member === nodeId)
   }
 
-  #admit(
-    from: string,
-    request: JoinRequest,
-    present: readonly MemberFacts[],
-    view: SponsorView,
-    nowMs: number,
-    out: MembershipEffect[],
-  ): void {
-    if (this.#membership.ring.moving.size > 0) return tell(out, from, request, 'later', MOVING)
-    if (!view.empty) return this.#begin('moving', from, request, undefined, [], view, nowMs, out)
+  #admit(attempt: JoinAttempt, out: MembershipEffect[]): void {
+    const { from, request, present, view } = attempt
+    if (this.#membership.ring.moving.size > 0) return decline(out, from, request, 'later', MOVING)
+    if (!view.empty) return this.#begin('moving', attempt, undefined, [], out)
     const others = present.filter(({ id }) => id !== this.#membership.self)
     const away = others.find(({ id }) => !view.isUp(id))
     if (away !== undefined)
-      return tell(out, from, request, 'later', `Every member must be there; ${away.name} cannot be reached.`)
-    this.#begin('new', from, request, undefined, others, view, nowMs, out)
+      return decline(
+        out,
+        from,
+        request,
+        'later',
+        `Every member must be there; ${away.name} cannot be reached.`,
+      )
+    this.#begin('new', attempt, undefined, others, out)
   }
 
-  #readmit(
-    from: string,
-    request: JoinRequest,
-    old: MemberFacts,
-    present: readonly MemberFacts[],
-    view: SponsorView,
-    nowMs: number,
-    out: MembershipEffect[],
-  ): void {
+  #readmit(attempt: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): void {
+    const { from, request, present, view } = attempt
     if (old.id === this.#membership.self || view.isUp(old.id))
-      return tell(out, from, request, 'refused', taken(request.name))
+      return decline(out, from, request, 'refused', taken(request.name))
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
     // Its last life may have been heard of and not be on this disk yet.
     const latest = factsOf(this.#membership.latest, old.id) ?? old
     // Another member has let this very newcomer in: a second time it would count its starts on from itself, and be taken for an old copy of what it never was.
-    if (latest.incarnation === request.incarnation) return tell(out, from, request, 'later', IN_ALREADY)
-    this.#begin('return', from, request, latest, others, view, nowMs, out)
+    if (latest.incarnation === request.incarnation) return decline(out, from, request, 'later', IN_ALREADY)
+    this.#begin('return', attempt, latest, others, out)
   }
 
   /** A majority must be up (removal-vote.ts), and none of them may hear the old one. */
-  #replace(
-    from: string,
-    request: JoinRequest,
-    place: Place,
-    present: readonly MemberFacts[],
-    view: SponsorView,
-    nowMs: number,
-    out: MembershipEffect[],
-  ): void {
+  #replace(attempt: JoinAttempt, place: Place, out: MembershipEffect[]): void {
+    const { from, request, present, view } = attempt
     const old = vacant(this.#membership, place.of, view.isUp)
-    if ('verdict' in old) return tell(out, from, request, old.verdict, old.reason)
+    if ('verdict' in old) return decline(out, from, request, old.verdict, old.reason)
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
     const { state, self } = this.#membership
     const turnout = turnoutOf(state, [self, ...others.map(({ id }) => id)])
     if (turnout.got < turnout.needed) {
       const reason = noMajorityText(turnout, old.name, `replace ${place.of} ${request.name}`)
-      return tell(out, from, request, 'later', reason)
+      return decline(out, from, request, 'later', reason)
     }
-    this.#begin('place', from, request, old, others, view, nowMs, out)
+    this.#begin('place', attempt, old, others, out)
   }
 
   #begin(
     kind: Round['kind'],
-    joiner: string,
-    request: JoinRequest,
+    { from: joiner, request, view, nowMs }: JoinAttempt,
     old: MemberFacts | undefined,
     others: readonly MemberFacts[],
-    view: SponsorView,
-    nowMs: number,
     out: MembershipEffect[],
   ): void {
     const asked = others.map(({ id }) => id)
@@ -286,7 +280,7 @@ export class Sponsor {
     const nodeId = old?.id ?? this.#newId(kind, request)
     const message = { type: 'joinPrepare', id: 0, nodeId, ring: this.#membership.ring.digest } as const
     for (const to of asked) out.push({ kind: 'tell', to, message })
-    if (asked.length === 0) this.#grant(this.#round, view, nowMs, out)
+    if (asked.length === 0) this.#grant(this.#round, view, out)
   }
 
   /**
@@ -297,7 +291,7 @@ export class Sponsor {
     return kind === 'new' && !departed(this.#membership.state).has(nodeId) ? nodeId : secondId(nodeId)
   }
 
-  #grant(round: Round, view: SponsorView, _nowMs: number, out: MembershipEffect[]): void {
+  #grant(round: Round, view: SponsorView, out: MembershipEffect[]): void {
     this.#round = undefined
     if (round.kind === 'new' && !view.empty) return this.#giveUp(round, 'data', view.wallMs, out)
     const isBack = round.kind === 'place' && view.isUp(round.old!.id)
@@ -310,15 +304,7 @@ export class Sponsor {
     const { request } = round
     const before = round.kind === 'return' ? round.old : undefined
     const nodeId = before?.id ?? this.#newId(round.kind, request)
-    const answer = {
-      type: 'joinAnswer',
-      id: request.id,
-      verdict: 'accepted',
-      reason: '',
-      nodeId,
-      bootBase: before?.boot ?? 0,
-      state: EMPTY,
-    } as const
+    const answer = acceptance(request, nodeId, before?.boot ?? 0, EMPTY)
     const facts = newcomer(nodeId, round, before)
     this.#granted = { round, answer, facts }
     this.#membership.offer(this.#withNewcomer(round, facts, wallMs), out)
@@ -359,7 +345,7 @@ export class Sponsor {
 
   #refuse(round: Round, verdict: 'later' | 'refused', reason: string, out: MembershipEffect[]): void {
     this.#round = undefined
-    tell(out, round.joiner, round.request, verdict, reason)
+    decline(out, round.joiner, round.request, verdict, reason)
     if (round.kind === 'new') this.#abort(round, out)
   }
 
@@ -397,19 +383,20 @@ function secondId(nodeId: string): string {
   return Buffer.from(digest).toString('hex')
 }
 
-function tell(
+function acceptance({ id }: JoinRequest, nodeId: string, bootBase: number, state: Uint8Array): JoinAnswer {
+  return { type: 'joinAnswer', id, verdict: 'accepted', reason: '', nodeId, bootBase, state }
+}
+
+function decline(
   out: MembershipEffect[],
   to: string,
   request: JoinRequest,
-  verdict: JoinAnswer['verdict'],
+  verdict: 'later' | 'refused',
   reason: string,
-  nodeId = '',
-  bootBase = 0,
-  state: Uint8Array = EMPTY,
 ): void {
   out.push({
     kind: 'tell',
     to,
-    message: { type: 'joinAnswer', id: request.id, verdict, reason, nodeId, bootBase, state },
+    message: { type: 'joinAnswer', id: request.id, verdict, reason, nodeId: '', bootBase: 0, state: EMPTY },
   })
 }

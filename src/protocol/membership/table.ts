@@ -218,7 +218,7 @@ export function machineOf({ changes }: Pick<ClusterState, 'changes'>, id: string
 }
 
 /** Which processes of a member take what belongs to it. */
-export class Cores {
+class Cores {
   /** By member; those that are one process are not in it. */
   readonly #cores: ReadonlyMap<string, readonly string[]>
   readonly #machines: ReadonlyMap<string, string>

@@ -36,7 +36,7 @@ interface Comparison extends Chunk {
 }
 
 /** What may be recorded now. */
-export interface Due {
+interface Due {
   readonly handed: ReadonlyMap<number, readonly string[]>
   readonly released: ReadonlySet<number>
 }

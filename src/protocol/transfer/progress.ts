@@ -13,7 +13,7 @@ const LOOKS = 64
 const LEAST_MS = 1_000
 
 /** What somebody has to do before partitions can go on. */
-export type Task =
+type Task =
   /** Send the new owners what they lack. */
   | 'hand-over'
   /** Record that it reads nothing from the old owners any more. */
@@ -21,7 +21,7 @@ export type Task =
   /** Be there, to be sent what it lacks. */
   | 'receive'
 
-export interface WaitsFor {
+interface WaitsFor {
   readonly member: string
   readonly task: Task
   readonly partitions: number
@@ -41,7 +41,7 @@ export function partitionsMoved({ moves }: ClusterState, { table, moving }: Ring
   return moving.size + (settled?.length ?? 0)
 }
 
-export interface BytesMoving {
+interface BytesMoving {
   /** Of partitions that some new owner may still lack rows of, once for each such owner; undefined where that cannot be told. */
   readonly all: number | undefined
   /** Of them, what is at this node already, where it is a new owner. */
