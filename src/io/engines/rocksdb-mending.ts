@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type Mended } from '../../ports/engine.js'
 import { makeDirectory, syncDirectory, syncFile } from '../files.js'
 import type { TableRow } from './rocksdb-block.js'
-import { MendedDatabase } from './rocksdb-mended-database.js'
+import { asked } from './rocksdb-mended-database.js'
 import { type Between, rowsOfTable } from './rocksdb-table.js'
 import type { RocksdbTables } from './rocksdb-tables.js'
 
@@ -173,5 +173,37 @@ async function syncPath(path: string): Promise<void> {
     await syncFile(file)
   } finally {
     await file.close()
+  }
+}
+
+type Calls = Pick<Engine, 'getMany' | 'batch' | 'close'>
+
+/** A database that is open for its mending alone. */
+class MendedDatabase {
+  readonly #engine: Calls
+
+  constructor(engine: Calls) {
+    this.#engine = engine
+  }
+
+  /** One slot for each key: `damaged` where what is in force cannot be read. A look-up for many fails as a whole: then each is asked for alone. */
+  async getMany(keys: readonly Buffer[]): Promise<readonly (Uint8Array | undefined | 'damaged')[]> {
+    try {
+      return await asked((done) => this.#engine.getMany(keys, done))
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.kind !== 'corrupt') throw error
+      if (keys.length === 1) return ['damaged']
+      const found: (Uint8Array | undefined | 'damaged')[] = []
+      for (const key of keys) found.push(...(await this.getMany([key])))
+      return found
+    }
+  }
+
+  batch(operations: readonly BatchOperation[]): Promise<void> {
+    return asked((done) => this.#engine.batch(operations, true, done))
+  }
+
+  close(): Promise<void> {
+    return asked((done) => this.#engine.close(done))
   }
 }

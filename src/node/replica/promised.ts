@@ -5,16 +5,15 @@
 import { CODES } from '../../kernel/index.js'
 import type { HintEffect, HintOperation } from '../../protocol/hints/hint-lanes.js'
 import type { LaneEffect, LaneOperation } from '../../protocol/replica/lanes.js'
-import type { StorageGuard } from '../storage/index.js'
 
 type Operation = LaneOperation | HintOperation
 
-export function promise(guard: StorageGuard, operation: Operation): void {
+export function promise(guard: { promisedBytes: number }, operation: Operation): void {
   guard.promisedBytes += bytesOf(operation)
 }
 
 /** Takes back what was promised to an operation that ends with this effect: a write refused by its row is only applied, never settled. */
-export function keepPromise(guard: StorageGuard, effect: LaneEffect | HintEffect): void {
+export function keepPromise(guard: { promisedBytes: number }, effect: LaneEffect | HintEffect): void {
   const isOver =
     effect.kind === 'settled' ||
     (effect.kind === 'applied' && effect.code <= 0 && effect.code !== CODES.ALREADY)

@@ -3,9 +3,8 @@ import type { Clock } from '../../ports/clock.js'
 import type { BatchOperation, EngineError } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { appendOperations, bytesOf, holdsData, markOperation } from './batch.js'
-import type { GuardStats, StorageFault, WriteOperation } from './face.js'
+import type { GuardStats, StorageFault, Turn, WriteOperation } from './face.js'
 import type { OwnedEngine } from './owned-engine.js'
-import type { Turn } from './turn.js'
 
 /**
  * Group commit. One batch is under way at a time, with one sync; all that is asked meanwhile waits and is the next batch. So

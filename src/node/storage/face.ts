@@ -252,3 +252,8 @@ export interface GuardStats {
   /** As last measured; -1 before the first measurement. */
   freeBytes: number
 }
+
+/** Defers work until after the current turn of the event loop, in call order. */
+export interface Turn {
+  after(run: () => void): void
+}

@@ -3,7 +3,6 @@ import type { RowMemory } from '../../protocol/replica/row-memory.js'
 import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
 import { holdsData } from './batch.js'
-import { closeStorage } from './closing.js'
 import { CommitQueue, type Flight } from './commit-queue.js'
 import type {
   GuardListener,
@@ -27,19 +26,17 @@ import type {
   StorageFaultKind,
   WriteOperation,
 } from './face.js'
-import { mayRead, writeGate } from './gates.js'
 import { rowKeysOf } from './inspection.js'
 import { type RecordSpace, recordKey, systemKey } from './key-space.js'
 import { openStorage } from './opening.js'
-import { countMended, countRefusal, DamageLog, fault, newStats, tellStuck } from './outcomes.js'
+import { countMended, countRefusal, fault, newStats, tellStuck } from './outcomes.js'
 import { OwnedEngine } from './owned-engine.js'
-import { ReadQueue } from './read-queue.js'
-import { RecordReads } from './records.js'
+import { DamageLog, ReadQueue, RecordReads } from './read-queue.js'
 import { MENDING, Recovery, type Standing } from './recovery.js'
 import { Room } from './room.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
-import { Turn } from './turn.js'
+import { TurnQueue } from './turn.js'
 import { type RecordedPosition, WatermarkWriter } from './watermark.js'
 import { WriteBuffer } from './write-buffer.js'
 
@@ -67,7 +64,7 @@ export class StorageGuard {
   promisedBytes = 0
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
-  readonly #turn: Turn
+  readonly #turn: TurnQueue
   readonly #engine: OwnedEngine
   readonly #cache: RowCache
   /** In the modes `buffered` and `memory` only. */
@@ -89,18 +86,22 @@ export class StorageGuard {
     const stats = this.stats
     this.#ports = ports
     this.#listener = listener
-    const turn = new Turn(scheduler)
+    const turn = new TurnQueue(scheduler)
     const slices = new Slices(clock, scheduler)
     const stuck = () => tellStuck(ports.engine, log, listener)
     const engine = new OwnedEngine({ engine: ports.engine, turn, scheduler, stuck })
     const cache = new RowCache(options.cacheBytes)
     const isBuffered = options.durability === 'buffered' || options.durability === 'memory'
     const buffer = isBuffered ? new WriteBuffer(stats) : undefined
-    const mayReadNow = () => mayRead(this.#state, this.#recovery.reading)
+    const mayRead = () => this.#mayRead()
     const mayWrite = () => this.#state === 'open'
     const damage = new DamageLog(clock, log, stats, listener)
     const commits = new CommitQueue({
-      ...{ engine, turn, stats, clock, scheduler },
+      engine,
+      turn,
+      stats,
+      clock,
+      scheduler,
       sync: options.durability !== 'os',
       committed: (flight) => this.#committed(flight),
       failed: (error, flight) => this.#failed(error, flight),
@@ -111,9 +112,9 @@ export class StorageGuard {
     this.#cache = cache
     this.#buffer = buffer
     this.#commits = commits
-    this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead: mayReadNow, damage })
-    this.#scans = new ScanQueue({ engine, turn, slices, commits, mayRead: mayReadNow, mayWrite, damage })
-    this.#records = new RecordReads({ engine, turn, commits, mayRead: mayReadNow })
+    this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead, damage })
+    this.#scans = new ScanQueue({ engine, turn, slices, commits, mayRead, mayWrite, damage })
+    this.#records = new RecordReads({ engine, turn, commits, mayRead })
     this.#watermark = new WatermarkWriter({
       sideFile,
       scheduler,
@@ -122,7 +123,11 @@ export class StorageGuard {
     })
     this.#room = new Room({ space, scheduler, log, stats, floorBytes: options.freeSpaceFloorBytes })
     this.#recovery = new Recovery({
-      ...{ engine, random, scheduler, clock, log },
+      engine,
+      random,
+      scheduler,
+      clock,
+      log,
       watermark: this.#watermark,
       room: this.#room,
       standing: () => this.#standing(),
@@ -160,8 +165,15 @@ export class StorageGuard {
     if (this.#state !== 'closed') throw new Error(`the storage is ${this.#state}`)
     this.#state = 'opening'
     const { sideFile, random } = this.#ports
-    const parts = { engine: this.#engine, sideFile, watermark: this.#watermark, room: this.#room, random }
-    openStorage({ ...parts, buffered: this.isBuffered }, (failure, report) => {
+    const parts = {
+      engine: this.#engine,
+      sideFile,
+      watermark: this.#watermark,
+      room: this.#room,
+      random,
+      buffered: this.isBuffered,
+    }
+    openStorage(parts, (failure, report) => {
       if (report === undefined) this.#notOpened(() => done(failure, undefined))
       else this.#room.start(() => this.#opened(report, done))
     })
@@ -245,7 +257,7 @@ export class StorageGuard {
     done: (fault: StorageFault | undefined) => void,
     admitted = false,
   ): void {
-    const refusal = admitted ? writeGate(this.#state) : this.#refusal(operations.some(holdsData))
+    const refusal = admitted ? this.#writeGate() : this.#refusal(operations.some(holdsData))
     countRefusal(this.stats, refusal)
     if (refusal !== undefined) this.#turn.after(() => done(fault(refusal)))
     else if (this.#buffer?.take(operations) !== true) this.#commits.add(operations, done)
@@ -297,8 +309,20 @@ export class StorageGuard {
     this.#scans.records(space, range, done)
   }
 
+  /** The fault that the current state refuses all writes with, if any. */
+  #writeGate(): StorageFaultKind | undefined {
+    if (this.#state === 'open') return undefined
+    return this.#state === 'fenced' ? 'fenced' : 'closed'
+  }
+
+  /** While fenced, the engine is trusted only if recovery has opened it read-only and found every acknowledged write. */
+  #mayRead(): boolean {
+    if (this.#state === 'fenced') return this.#recovery.reading
+    return this.#state === 'open' || this.#state === 'closing'
+  }
+
   #refusal(holdsRow: boolean): StorageFaultKind | undefined {
-    const gate = writeGate(this.#state)
+    const gate = this.#writeGate()
     if (gate !== undefined) return gate
     if (holdsRow && this.#commits.stalledMs > 0) return 'stalled'
     if (!this.#commits.hasRoom) return 'overloaded'
@@ -402,11 +426,26 @@ export class StorageGuard {
     this.#room.stop()
     if (before === 'closed' || before === 'failed') return this.#turn.after(() => this.#closed(before))
     this.#state = 'closing'
+    if (before === 'fenced') this.#recovery.stop(() => this.#closed('closed'))
+    else this.#drain(this.stats.fences)
+  }
+
+  /** Commits all queued writes, then closes the engine. */
+  #drain(fencesBefore: number): void {
+    const commits = this.#commits
+    if (commits.busy) commits.hurry()
+    if (commits.inFlight) commits.whenSettled(() => this.#drain(fencesBefore))
+    else if (commits.busy) this.#turn.after(() => this.#drain(fencesBefore))
+    else this.#watermark.stop(() => this.#closeEngine(fencesBefore))
+  }
+
+  /** The side file records the clean stop last. A batch that failed while draining counts as a fence and makes the stop unclean. */
+  #closeEngine(fencesBefore: number): void {
     const closed = () => this.#closed('closed')
-    const { stats } = this
-    const [commits, engine, turn, watermark] = [this.#commits, this.#engine, this.#turn, this.#watermark]
-    if (before === 'fenced') this.#recovery.stop(closed)
-    else closeStorage({ commits, engine, turn, stats, watermark, position: () => this.#position() }, closed)
+    this.#engine.close((error) => {
+      if (error !== undefined || this.stats.fences > fencesBefore) closed()
+      else this.#watermark.record(this.#position(), { clean: true }, closed)
+    })
   }
 
   #position(): RecordedPosition {

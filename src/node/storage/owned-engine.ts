@@ -9,7 +9,7 @@ import {
   type ScanResult,
 } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { Turn } from './turn.js'
+import type { Turn } from './face.js'
 
 const LAST_LOOK_MS = 1_000
 

@@ -1,14 +1,15 @@
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
 import type { EngineError } from '../../ports/engine.js'
+import type { Log } from '../../ports/log.js'
 import type { CommitQueue } from './commit-queue.js'
-import type { GuardStats, RowRead } from './face.js'
-import { engineToRowKey, keyText, rowKeyToEngine } from './key-space.js'
-import type { DamageLog } from './outcomes.js'
+import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './face.js'
+import { engineToRowKey, isTreePage, keyText, rowKeyToEngine } from './key-space.js'
 import type { OwnedEngine } from './owned-engine.js'
+import { openPayload } from './records.js'
 import type { RowCache } from './row-cache.js'
 import { hashOf } from './row-index.js'
-import type { Turn } from './turn.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 /**
@@ -224,4 +225,130 @@ function placesOf(misses: readonly Miss[], keys: Uint8Array[]): number[] {
     known.set(hash, keys.length)
     return keys.push(rowKeyToEngine(rowKey)) - 1
   })
+}
+
+const DAMAGE_LOG_MS = 1_000
+
+/** What cannot be trusted any more: counted, logged (one line a second at most: a damaged table has many rows; never a key), and told. */
+export class DamageLog {
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #stats: GuardStats
+  readonly #listener: GuardListener
+  #loggedMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock, log: Log, stats: GuardStats, listener: GuardListener) {
+    this.#clock = clock
+    this.#log = log
+    this.#stats = stats
+    this.#listener = listener
+  }
+
+  /** A row of which the bytes, or the block that they lie in, are not what was written. */
+  row(rowKey: Uint8Array, reason: string): void {
+    this.#found(rowKey, reason)
+    this.#listener.unreadable?.(rowKey)
+  }
+
+  /** An index row, which is written anew. */
+  indexRow(rowKey: Uint8Array): void {
+    this.#found(rowKey, 'its index row')
+  }
+
+  /** A scan, which came out well or not; where a table is damaged none does. */
+  scan(error: EngineError | undefined, from: Uint8Array): void {
+    if (error === undefined) this.#stats.tablesDamaged = 0
+    else if (error.kind === 'corrupt') this.#stats.tablesDamaged = 1
+    if (error !== undefined && error.kind !== 'closed') this.#found(from, error.message)
+  }
+
+  #found(rowKey: Uint8Array, reason: string): void {
+    this.#stats.rowsDamaged++
+    const now = this.#clock.monotonicMs()
+    if (now - this.#loggedMs < DAMAGE_LOG_MS) return
+    this.#loggedMs = now
+    const hashBits = Buffer.from(rowKey.subarray(0, 2)).toString('hex')
+    this.#log.error('storage-row-unreadable', { hashBits, reason, total: this.#stats.rowsDamaged })
+  }
+}
+
+export interface RecordPorts {
+  readonly engine: OwnedEngine
+  readonly commits: CommitQueue
+  readonly turn: Turn
+  mayRead(): boolean
+}
+
+/** `why`: what is known of a record that is `damaged` or `unreadable`. */
+type Answered = (value: RecordRead, why?: string) => void
+
+interface Asked {
+  readonly key: Uint8Array
+  readonly done: Answered
+}
+
+/** Reads of records by their whole key in the engine. All that is asked within a turn is one look-up. */
+export class RecordReads {
+  readonly #ports: RecordPorts
+  #asked: Asked[] = []
+  #waiting = 0
+
+  constructor(ports: RecordPorts) {
+    this.#ports = ports
+  }
+
+  /** `done` never comes within the call. */
+  read(key: Uint8Array, done: Answered): void {
+    if (this.#waiting >= limits.storageQueueReads) {
+      this.#ports.turn.after(() => done('unreadable'))
+      return
+    }
+    this.#waiting++
+    if (this.#asked.push({ key, done }) === 1) this.#ports.turn.after(() => this.#sweep())
+  }
+
+  #sweep(): void {
+    const asked = this.#asked
+    this.#asked = []
+    for (let from = 0; from < asked.length; from += limits.storageSweepRows)
+      this.#look(asked.slice(from, from + limits.storageSweepRows))
+  }
+
+  #look(asked: readonly Asked[]): void {
+    if (!this.#ports.mayRead()) {
+      for (const one of asked) this.#answer(one, 'unreadable')
+      return
+    }
+    this.#ports.engine.getMany(
+      asked.map(({ key }) => key),
+      (error, values) => {
+        if (error !== undefined) this.#refused(asked, error)
+        else for (let index = 0; index < asked.length; index++) this.#show(asked[index]!, values[index])
+      },
+      // All of them at a start: they would fill a good part of a cache that nobody looks into again.
+      asked.every(({ key }) => isTreePage(key)),
+    )
+  }
+
+  /** A damaged block hides only its own records. */
+  #refused(asked: readonly Asked[], error: EngineError): void {
+    if (asked.length > 1 && error.kind !== 'closed') for (const one of asked) this.#look([one])
+    else
+      for (const one of asked)
+        this.#answer(one, error.kind === 'corrupt' ? 'damaged' : 'unreadable', error.message)
+  }
+
+  #show(one: Asked, record: Uint8Array | undefined): void {
+    const payload = record === undefined ? undefined : openPayload(one.key, record)
+    if (payload === undefined) this.#answer(one, undefined)
+    else if (payload === 'damaged') this.#answer(one, 'damaged', 'its checksum is wrong')
+    else if (payload.commit <= this.#ports.commits.lastCommit) this.#answer(one, payload.value)
+    else if (this.#ports.commits.inFlight) this.#ports.commits.whenSettled(() => this.#look([one]))
+    else this.#answer(one, 'unreadable')
+  }
+
+  #answer({ done }: Asked, value: RecordRead, why?: string): void {
+    this.#waiting--
+    done(value, why)
+  }
 }

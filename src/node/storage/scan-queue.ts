@@ -13,6 +13,7 @@ import type {
   RowRange,
   ScannedRow,
   ScanPage,
+  Turn,
 } from './face.js'
 import {
   afterPrefix,
@@ -28,11 +29,10 @@ import {
   rowKeyToEngine,
   successor,
 } from './key-space.js'
-import type { DamageLog } from './outcomes.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { DamageLog } from './read-queue.js'
 import { openPayload } from './records.js'
 import { openRecord } from './small-record.js'
-import type { Turn } from './turn.js'
 
 /**
  * Scans, a page at a time. RocksDB's iterators do not verify what they read: a damaged table gives wrong bytes without a word. So

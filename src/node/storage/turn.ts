@@ -1,7 +1,8 @@
 import type { Scheduler } from '../../ports/scheduler.js'
+import type { Turn } from './face.js'
 
 /** Gathers what is to run after the present turn: one call of the scheduler for all of it, in the order of the asking. */
-export class Turn {
+export class TurnQueue implements Turn {
   readonly #scheduler: Scheduler
   #due: (() => void)[] = []
 
