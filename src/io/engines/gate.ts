@@ -2,13 +2,17 @@ import { type Completion, EngineError } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
 
 /**
- * Lets calls through while the engine is open, counts those under way, and holds a close back until the last has ended. The
- * native engine ends the process when it is called after its close, so every engine stands behind one of these.
+ * Admits calls while an engine is open, and delays its close until they have finished. RocksDB crashes the process when it
+ * is called after close.
+ *
+ * The storage guard does the same for its own calls (`OwnedEngine`), but it does not see them all. RocksDB's compaction and
+ * table repair start inside the engine, and backups open engines without a guard.
  */
 export class Gate {
   #open = false
   #underWay = 0
   #whenIdle: (() => void) | undefined
+  #lastCommit: Promise<EngineError | undefined> = Promise.resolve(undefined)
 
   get isOpen(): boolean {
     return this.#open
@@ -16,6 +20,7 @@ export class Gate {
 
   open(): void {
     this.#open = true
+    this.#lastCommit = Promise.resolve(undefined)
   }
 
   /** True: the call may begin and must end with one `leave`. False: closed. */
@@ -30,6 +35,22 @@ export class Gate {
     const whenIdle = this.#whenIdle
     this.#whenIdle = undefined
     whenIdle()
+  }
+
+  /**
+   * Runs `write`, which must not reject, after all earlier ones. Grouping writes is the job of the guard's `CommitQueue`.
+   * After a failure all commits fail until the next `open`: LMDB could hang, and MySQL may be left inside a transaction.
+   */
+  commit(write: () => Promise<EngineError | undefined>, done: Completion<void>): void {
+    if (!this.enter()) return refuse(done)
+    this.#lastCommit = this.#lastCommit.then(async (earlier) => {
+      const failure = earlier ?? (await write())
+      setImmediate(() => {
+        this.leave()
+        done(failure)
+      })
+      return failure
+    })
   }
 
   /** Lets nothing more in; `whenIdle` runs once, when nothing is under way (at once if nothing is now). */

@@ -11,7 +11,6 @@ import {
 import { performance, setImmediate } from '../../real-timers.js'
 import { settle } from '../files.js'
 import { DiskSpace } from '../space.js'
-import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'
 import { type LmdbDatabase, loadLmdb } from './lmdb-binding.js'
 import { DATA_FILE, holdLmdbDirectory } from './lmdb-directory.js'
@@ -23,7 +22,7 @@ import { mendLength, pagesOf } from './lmdb-pages.js'
  * and syncs on a thread of its own. Every commit is on the disk before it counts, asked for or not: without its syncs LMDB can lose the whole file
  * with the power.
  *
- * After some failures the package never ends the next commit, and holds this thread up when it is closed then: `Commits` lets none come to it.
+ * After some failures the package never ends the next commit, and holds this thread up when it is closed then: `Gate.commit` lets none come to it.
  */
 
 /** A look-up that took longer had to wait for the disk, and everything else in this process with it. */
@@ -46,7 +45,6 @@ export class LmdbEngine implements Engine {
   readonly #space: DiskSpace
   readonly #gate = new Gate()
   #database: LmdbDatabase | undefined
-  readonly #commits = new Commits(this.#gate, (operations) => this.#commit(operations))
   #letGo = () => {}
   #coldUntilMs = 0
 
@@ -84,7 +82,7 @@ export class LmdbEngine implements Engine {
   }
 
   batch(operations: readonly BatchOperation[], _sync: boolean, done: Completion<void>): void {
-    if (this.#enter(done) !== undefined) this.#commits.add(operations, done)
+    this.#gate.commit(() => this.#commit(operations), done)
   }
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
@@ -123,7 +121,6 @@ export class LmdbEngine implements Engine {
       await this.#close()
       throw lmdbError(cause)
     }
-    this.#commits.resume()
     // Nothing of the file is in this process yet.
     this.#coldUntilMs = performance.now() + COLD_MS
     this.#gate.open()

@@ -11,7 +11,6 @@ import type {
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
 import { settle } from '../files.js'
-import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'
 import { holdDirectory } from './held-directory.js'
 import {
@@ -38,7 +37,6 @@ export class LogEngine implements Engine {
   readonly name = 'log'
   readonly #directory: string
   readonly #gate = new Gate()
-  readonly #commits = new Commits(this.#gate, (operations, sync) => this.#commit(operations, sync))
   #log = 0
   #letGo = () => {}
   #trouble: string | null = null
@@ -81,8 +79,7 @@ export class LogEngine implements Engine {
   }
 
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {
-    if (this.#gate.enter()) this.#commits.add(operations, done, sync)
-    else refuse(done)
+    this.#gate.commit(() => this.#commit(operations, sync), done)
   }
 
   scan({ from, to, maxRows, maxBytes }: ScanRange, done: Completion<ScanResult>): void {
@@ -114,7 +111,6 @@ export class LogEngine implements Engine {
     }
     this.#letGo = letGo
     this.#trouble = null
-    this.#commits.resume()
     this.#gate.open()
   }
 

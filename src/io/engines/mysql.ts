@@ -10,7 +10,6 @@ import {
 } from '../../ports/engine.js'
 import { performance, setImmediate } from '../../real-timers.js'
 import { settle } from '../files.js'
-import { Commits } from './commits.js'
 import { Gate, refuse } from './gate.js'
 import type { MysqlRows } from './mysql-binding.js'
 import { mysqlError } from './mysql-errors.js'
@@ -45,7 +44,6 @@ export class MysqlEngine implements Engine, Space {
   readonly #options: MysqlTable
   readonly #table: string
   readonly #gate = new Gate()
-  readonly #commits = new Commits(this.#gate, (operations) => this.#commit(operations))
   #sessions: Sessions | undefined
   #tellBroken: (error: EngineError) => void = () => {}
   /** One scan at a time: each is a transaction. */
@@ -82,8 +80,7 @@ export class MysqlEngine implements Engine, Space {
   }
 
   batch(operations: readonly BatchOperation[], _sync: boolean, done: Completion<void>): void {
-    if (this.#gate.enter()) this.#commits.add(operations, done)
-    else refuse(done)
+    this.#gate.commit(() => this.#commit(operations), done)
   }
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
@@ -123,7 +120,6 @@ export class MysqlEngine implements Engine, Space {
       for (const one of opened) one.end()
       throw mysqlError(cause)
     }
-    this.#commits.resume()
     this.#gate.open()
   }
 
