@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { asked } from '../../src/io/engines/rocksdb-mended-database.js'
+import { asked } from '../../src/io/engines/gate.js'
 import { type Data, Subject } from './subject.js'
 
 const ROWS_AT_ONCE = 1_000

@@ -2,12 +2,12 @@
 import { randomFillSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { asked } from '../../src/io/engines/gate.js'
 import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { MemoryEngine } from '../../src/io/engines/memory.js'
 import { MysqlEngine } from '../../src/io/engines/mysql.js'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
-import { asked } from '../../src/io/engines/rocksdb-mended-database.js'
 import type { BatchOperation, Engine } from '../../src/ports/engine.js'
 import { MysqlServer } from '../../test/mysql-server.js'
 

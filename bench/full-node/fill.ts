@@ -1,10 +1,9 @@
 import { randomFillSync } from 'node:crypto'
+import { asked } from '../../src/io/engines/gate.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
-import { asked } from '../../src/io/engines/rocksdb-mended-database.js'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { appendOperations } from '../../src/node/storage/batch.js'
-import { systemKey } from '../../src/node/storage/key-space.js'
+import { appendOperations, systemKey } from '../../src/node/storage/format.js'
 import type { BatchOperation, Engine } from '../../src/ports/engine.js'
 import { makeRow } from '../../test/unit/storage-world.js'
 

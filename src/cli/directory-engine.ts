@@ -1,8 +1,8 @@
 /** A data directory belongs to one engine: another would find no rows there, and begin anew beside them. */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EngineName } from '../io/engines/names.js'
 import { syncDirectoryNow } from '../io/files.js'
+import type { EngineName } from '../ports/engine.js'
 import { Fault } from './ask.js'
 
 const RECORD = 'engine'

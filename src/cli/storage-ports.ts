@@ -41,10 +41,10 @@ export async function storagePorts(
       return { engine: rocksdb, ...(await onDisk(dataDirectory)), floorBytes }
     }
     case 'lmdb': {
-      const { loadLmdb } = await import('../io/engines/lmdb-binding.js')
+      const { loadLmdb } = await import('../io/engines/lmdb.js')
       await loadLmdb().catch(missing)
       const { LmdbEngine } = await import('../io/engines/lmdb.js')
-      const { LmdbSpace } = await import('../io/engines/lmdb-space.js')
+      const { LmdbSpace } = await import('../io/engines/lmdb.js')
       const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
       const { sideFile, space } = await onDisk(dataDirectory)
       return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), floorBytes }
@@ -58,7 +58,7 @@ export async function storagePorts(
       }
     }
     case 'mysql': {
-      const { loadMysql } = await import('../io/engines/mysql-binding.js')
+      const { loadMysql } = await import('../io/engines/mysql-session.js')
       await loadMysql().catch(missing)
       const { MysqlEngine } = await import('../io/engines/mysql.js')
       const mysql = new MysqlEngine(mysqlTable(config))

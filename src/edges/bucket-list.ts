@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../limits.js'
 import type { BucketsFound, Failure, Listed } from '../node/requests.js'
-import { afterPrefix, successor } from '../node/storage/key-space.js'
+import { afterPrefix, successor } from '../node/storage/format.js'
 import type { Caller } from './access.js'
 import type { Edge } from './edge.js'
 import { afterCursor, cursorAt } from './http/listing.js'

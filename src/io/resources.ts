@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { limits } from '../limits.js'
-import type { EngineName } from './engines/names.js'
+import type { EngineName } from '../ports/engine.js'
 
 /**
  * How a node's memory is divided, so that all that it may hold at a time fits into what its process can have: that is what the machine has or what its container is

@@ -5,7 +5,7 @@ import type { VersionsInUse } from '../protocol/membership/versions.js'
 import type { HistoryMark } from '../protocol/reaping/history.js'
 import type { Speaks } from '../wire/versions.js'
 import type { GuardState } from './storage/face.js'
-import type { Shrinking } from './storage/room-trend.js'
+import type { Shrinking } from './storage/free-space.js'
 
 export type Liveness = 'self' | 'up' | 'suspected' | 'down'
 

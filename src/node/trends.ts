@@ -1,6 +1,6 @@
 /** What only time shows of a node: work that stands still though it should go on by itself (hints, tombstones), room on the disk that shrinks, and a main thread that has no time left. */
 import type { RunningNode } from './running.js'
-import { RoomTrend } from './storage/room-trend.js'
+import { RoomTrend } from './storage/free-space.js'
 
 const LOOK_MS = 1_000
 

@@ -98,3 +98,6 @@ export interface Engine {
   /** One consistent snapshot for each call. */
   scan(range: ScanRange, done: Completion<ScanResult>): void
 }
+
+/** What `--engine` takes, and a data directory remembers. */
+export type EngineName = 'rocksdb' | 'lmdb' | 'log' | 'mysql' | 'memory'

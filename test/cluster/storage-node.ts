@@ -1,10 +1,8 @@
 import { basename, join } from 'node:path'
 import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
-import { LmdbEngine } from '../../src/io/engines/lmdb.js'
-import { LmdbSpace } from '../../src/io/engines/lmdb-space.js'
+import { LmdbEngine, LmdbSpace } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { MysqlEngine } from '../../src/io/engines/mysql.js'
-import type { EngineName } from '../../src/io/engines/names.js'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
 import { systemRandom } from '../../src/io/random.js'
 import { DiskSideFile } from '../../src/io/side-file.js'
@@ -20,6 +18,7 @@ import {
   type StorageFault,
   StorageGuard,
 } from '../../src/node/storage/index.js'
+import type { EngineName } from '../../src/ports/engine.js'
 import { makeRow } from '../unit/storage-world.js'
 
 /** Those that keep rows over a stop. */

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
-import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import {
   endOfRecord,
   LOG_BLOCK_BYTES,
   RECORD_HEAD_BYTES,
   recordsOf,
-} from '../../src/io/engines/rocksdb-record.js'
+} from '../../src/io/engines/rocksdb-log.js'
+import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import { rowsOfTable, verifyTable } from '../../src/io/engines/rocksdb-table.js'
 import type { BatchOperation, Completion, Mended } from '../../src/ports/engine.js'
 

@@ -2,8 +2,8 @@ import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { Admission } from '../../src/node/requests/admission.js'
 import { Answering, type AnsweringParts, Drain } from '../../src/node/requests/answering.js'
+import { newStats } from '../../src/node/storage/guard.js'
 import type { GuardStats } from '../../src/node/storage/index.js'
-import { newStats } from '../../src/node/storage/outcomes.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 
 const LOOK_MS = 25

@@ -1,13 +1,14 @@
 import test from 'ava'
 import { crc32c } from '../../src/kernel/index.js'
-import type { Mark, Watermark } from '../../src/node/storage/boot-record.js'
 import {
   decodeMark,
   decodeWatermark,
   encodeMark,
   encodeWatermark,
-} from '../../src/node/storage/boot-record.js'
-import { judge } from '../../src/node/storage/judgement.js'
+  type Mark,
+  type Watermark,
+} from '../../src/node/storage/format.js'
+import { judge } from '../../src/node/storage/opening.js'
 
 const INCARNATION = '00112233445566ff'
 

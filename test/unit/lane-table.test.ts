@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { Lane, LaneTable } from '../../src/protocol/replica/lane-table.js'
+import { Lane, LaneTable } from '../../src/protocol/replica/lanes.js'
 
 /** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
 function keysOfOneBucket(count: number): Uint8Array[] {

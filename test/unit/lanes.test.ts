@@ -11,10 +11,13 @@ import {
   spareEntries,
 } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { ActorSource } from '../../src/protocol/replica/actor.js'
-import type { LaneEffect, LaneOperation } from '../../src/protocol/replica/lanes.js'
-import { Lanes } from '../../src/protocol/replica/lanes.js'
-import type { RowMemory } from '../../src/protocol/replica/row-memory.js'
+import {
+  ActorSource,
+  type LaneEffect,
+  type LaneOperation,
+  Lanes,
+  type RowMemory,
+} from '../../src/protocol/replica/lanes.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)

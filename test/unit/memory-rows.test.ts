@@ -1,8 +1,7 @@
 /** What the memory engine is made of: rows in segments, and their places in order. */
 import test from 'ava'
 import fc from 'fast-check'
-import { RowArena } from '../../src/io/engines/row-arena.js'
-import { SortedPlaces } from '../../src/io/engines/sorted-places.js'
+import { RowArena, SortedPlaces } from '../../src/io/engines/memory.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB

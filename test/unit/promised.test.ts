@@ -6,7 +6,7 @@ import { limits } from '../../src/limits.js'
 import { Replica, type ReplicaListener } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/actor.js'
+import { ActorSource } from '../../src/protocol/replica/lanes.js'
 import { objectOf } from '../model/objects.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { RoomTrend } from '../../src/node/storage/room-trend.js'
+import { RoomTrend } from '../../src/node/storage/free-space.js'
 
 const MINUTE_MS = 60_000
 

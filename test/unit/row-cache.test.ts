@@ -1,7 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { RowCache } from '../../src/node/storage/row-cache.js'
-import { hashOf, RowIndex } from '../../src/node/storage/row-index.js'
+import { hashOf, RowCache, RowIndex } from '../../src/node/storage/row-cache.js'
 
 const BUDGET_BYTES = 64_000
 

@@ -1,6 +1,5 @@
 import test from 'ava'
-import { readEach } from '../../src/node/replica/read-each.js'
-import type { LocalRow } from '../../src/node/replica/replica.js'
+import { type LocalRow, readEach } from '../../src/node/replica/replica.js'
 import { Slices } from '../../src/node/slices.js'
 
 /** A clock that each item moves on, and turns that are run by hand. */

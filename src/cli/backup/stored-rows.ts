@@ -1,8 +1,8 @@
 /** The database of one process of a stopped node, read without starting the node. */
 import { cp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { asked } from '../../io/engines/gate.js'
 import { RocksdbEngine } from '../../io/engines/rocksdb.js'
-import { asked } from '../../io/engines/rocksdb-mended-database.js'
 import { checkRow, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import { keptObject } from '../../node/backup/copies.js'
@@ -10,12 +10,12 @@ import { decodeIdentity, RECORDS } from '../../node/records.js'
 import {
   afterPrefix,
   engineToRowKey,
+  openPayload,
   recordKey,
   rowKeyToEngine,
   successor,
   systemKey,
-} from '../../node/storage/key-space.js'
-import { openPayload } from '../../node/storage/records.js'
+} from '../../node/storage/format.js'
 import { type Engine, EngineError, type Mended, type ScanResult, type ScanRow } from '../../ports/engine.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { decodeState } from '../../protocol/membership/state-codec.js'

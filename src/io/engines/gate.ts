@@ -65,3 +65,9 @@ export class Gate {
 export function refuse<T>(done: Completion<T>): void {
   setImmediate(() => done(new EngineError('closed', 'the database is not open'), undefined as T))
 }
+
+export function asked<T>(call: (done: Completion<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) => {
+    call((error, result) => (error === undefined ? resolve(result) : reject(error)))
+  })
+}

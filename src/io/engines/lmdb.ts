@@ -1,21 +1,23 @@
+import { closeSync, constants, openSync, writeSync } from 'node:fs'
+import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
+import { getSystemErrorName } from 'node:util'
+import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
   type Completion,
   type Engine,
   EngineError,
+  type EngineErrorKind,
   type ScanRange,
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
 import { performance, setImmediate } from '../../real-timers.js'
-import { settle } from '../files.js'
+import { fileError, settle } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { Gate, refuse } from './gate.js'
-import { type LmdbDatabase, loadLmdb } from './lmdb-binding.js'
-import { DATA_FILE, holdLmdbDirectory } from './lmdb-directory.js'
-import { commitError, lmdbError } from './lmdb-errors.js'
-import { mendLength, pagesOf } from './lmdb-pages.js'
+import { holdDirectory } from './held-directory.js'
 
 /**
  * LMDB through npm `lmdb`: a B+tree in one file that is mapped into memory. Rows are read on this thread, without a hop to another; a commit writes
@@ -212,4 +214,182 @@ function nextTurn(): Promise<void> {
 
 function fullError(cause: EngineError): EngineError {
   return new EngineError('full', 'No space left on device: a write was cut short', { cause })
+}
+
+/** The room on the disk, and in LMDB's file, which never gets smaller: what was deleted there makes room for rows alone. */
+export class LmdbSpace implements Space {
+  readonly #engine: LmdbEngine
+  readonly #disk: Space
+
+  constructor(engine: LmdbEngine, disk: Space) {
+    this.#engine = engine
+    this.#disk = disk
+  }
+
+  measure(done: Completion<number>): void {
+    this.#disk.measure((error, freeBytes) => done(error, freeBytes + this.#engine.freeBytesInside))
+  }
+
+  holdReserve(done: Completion<void>): void {
+    this.#disk.holdReserve(done)
+  }
+
+  releaseReserve(done: Completion<void>): void {
+    this.#disk.releaseReserve(done)
+  }
+}
+
+/** Where LMDB finds the newest state of everything else. */
+const META_PAGES = 2
+
+export interface Pages {
+  readonly pageSize: number
+  readonly all: number
+  /** The others are free for later rows. */
+  readonly used: number
+}
+
+export function pagesOf(database: LmdbDatabase): Pages {
+  const { pageSize, lastPageNumber, free, ...rows } = database.getStats()
+  const [ofRows, ofFree] = [rows, free].map(
+    (tree) => tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages,
+  )
+  return { pageSize, all: lastPageNumber + 1, used: META_PAGES + ofRows! + ofFree! }
+}
+
+/**
+ * Reading a page that the file has lost would end the process. Where pages of rows must be among them, throws `corrupt`; others are given back as a hole, which
+ * reads as damage. (Free pages at the end may never have been written.)
+ */
+export async function mendLength(database: LmdbDatabase, path: string): Promise<void> {
+  const { pageSize, all, used } = pagesOf(database)
+  const { size } = await stat(path)
+  if (size < used * pageSize)
+    throw new EngineError('corrupt', `${path} has been cut off: its rows had ${used * pageSize} bytes`)
+  if (size < all * pageSize) await truncate(path, all * pageSize)
+}
+
+/** The rows, and the file by which LMDB's readers and writers know of each other. */
+export const DATA_FILE = 'data.mdb'
+const READERS_FILE = 'lock.mdb'
+/** More than LMDB wants for its 126 readers. */
+const READERS_BYTES = 16 * 1024
+const LMDB = { name: 'LMDB', files: /^(data|lock)\.mdb$/ }
+
+/** Holds the directory: LMDB itself lets several processes write to one database. Gives what lets go of it. Throws EngineError. */
+export function holdLmdbDirectory(directory: string): () => void {
+  const release = holdDirectory(directory, LMDB)
+  try {
+    fillReaders(join(directory, READERS_FILE))
+  } catch (error) {
+    release()
+    throw fileError(error as NodeJS.ErrnoException)
+  }
+  return release
+}
+
+/** LMDB makes this file as a hole and writes to it through memory, which ends the process where the disk is full. Who holds the directory may begin it anew: no reader is left. */
+function fillReaders(path: string): void {
+  const file = openSync(path, constants.O_CREAT | constants.O_RDWR, 0o600)
+  try {
+    writeSync(file, Buffer.alloc(READERS_BYTES), 0, READERS_BYTES, 0)
+  } finally {
+    closeSync(file)
+  }
+}
+
+/** LMDB's own codes (lmdb.h); all others are the system's. */
+const CODES: Readonly<Record<number, EngineErrorKind>> = {
+  [-30797]: 'corrupt',
+  [-30796]: 'corrupt',
+  /** No file of LMDB's. */
+  [-30793]: 'corrupt',
+  /** Made by another version of LMDB. */
+  [-30794]: 'unavailable',
+}
+
+/** What LMDB has thrown. Never throws. */
+export function lmdbError(cause: unknown): EngineError {
+  if (cause instanceof EngineError) return cause
+  const { code, message = String(cause) } = cause as { code?: unknown; message?: string }
+  if (typeof code !== 'number' || code <= 0)
+    return new EngineError(CODES[Number(code)] ?? 'unknown', message, { cause })
+  return fileError(Object.assign(new Error(message), { code: systemName(code) }))
+}
+
+/** What the promise of a commit was rejected with: the reason comes after it, and would end the process if nobody took it. */
+export async function commitError(cause: unknown): Promise<EngineError> {
+  const { commitError: reason } = cause as { commitError?: Promise<never> }
+  return reason === undefined ? lmdbError(cause) : reason.catch(lmdbError)
+}
+
+function systemName(code: number): string {
+  try {
+    return getSystemErrorName(-code)
+  } catch {
+    return String(code)
+  }
+}
+
+/** The part of npm `lmdb` that we call. Only src/io/engines/lmdb.ts does. */
+
+export interface LmdbOptions {
+  readonly path: string
+  readonly noSubdir: boolean
+  readonly keyEncoding: 'binary'
+  readonly encoding: 'binary'
+  readonly overlappingSync: boolean
+  readonly eventTurnBatching: boolean
+  readonly noReadAhead: boolean
+  readonly permissionsMode: number
+}
+
+export interface LmdbRow {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+interface PageCounts {
+  readonly treeBranchPageCount: number
+  readonly treeLeafPageCount: number
+  readonly overflowPages: number
+}
+
+/** Its own counts are those of the rows, `free` those of the list of free pages. */
+export interface LmdbStats extends PageCounts {
+  readonly pageSize: number
+  readonly lastPageNumber: number
+  readonly free: PageCounts
+}
+
+export interface LmdbDatabase {
+  /** A copy. */
+  get(key: Uint8Array): Uint8Array | undefined
+  put(key: Uint8Array, value: Uint8Array): unknown
+  remove(key: Uint8Array): unknown
+  /** What `write` puts and removes is one transaction. A failure's reason is the rejection of its `commitError`. */
+  batch(write: () => void): Promise<unknown>
+  /** Reads the pages of these keys, of which there must be one, on another thread. */
+  prefetch(keys: readonly Uint8Array[], done: () => void): void
+  /** Of one snapshot, however long the iteration takes. */
+  getRange(range: { start?: Uint8Array; end?: Uint8Array }): Iterable<LmdbRow>
+  getStats(): LmdbStats
+  /** The next read sees the newest state. After a damaged page, all others would fail with it until then. */
+  resetReadTxn(): void
+  close(): Promise<void>
+}
+
+type Package = { readonly open: (options: LmdbOptions) => LmdbDatabase }
+
+/** Throws `unavailable` where the package is not installed, or not for this platform. */
+export async function loadLmdb(): Promise<Package['open']> {
+  try {
+    const { open } = (await import('lmdb')) as unknown as Package
+    return open
+  } catch (cause) {
+    const isMissing = (cause as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND'
+    const why = isMissing ? 'is not installed' : `cannot be loaded (${String(cause)})`
+    const sentence = `the engine lmdb needs the package lmdb, which ${why}; run: npm install lmdb@3`
+    throw new EngineError('unavailable', sentence, { cause })
+  }
 }

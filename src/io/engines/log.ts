@@ -1,29 +1,20 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type {
-  BatchOperation,
-  Completion,
-  Engine,
+import { binding } from '../../kernel/binding.js'
+import {
+  type BatchOperation,
+  type Completion,
+  type Engine,
   EngineError,
-  ScanRange,
-  ScanResult,
-  ScanRow,
+  type EngineErrorKind,
+  type ScanRange,
+  type ScanResult,
+  type ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
 import { settle } from '../files.js'
 import { Gate, refuse } from './gate.js'
 import { holdDirectory } from './held-directory.js'
-import {
-  logClose,
-  logCommit,
-  logError,
-  logExamine,
-  logGet,
-  logGetNow,
-  logOpen,
-  logScan,
-  logTrouble,
-} from './log-binding.js'
 
 /**
  * Rotunda's own engine, for writes that cost little: a batch is one call into the core, one write to the end of a file and one sync. All keys are in memory
@@ -176,4 +167,27 @@ function rowsOf(page: Buffer): ScanRow[] {
     at = end
   }
   return rows
+}
+
+/** The log of the native core (crates/log). Its calls work on other threads; what they are given may change as soon as they have returned. */
+export const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logScan, logTrouble } = binding
+
+const KINDS: readonly string[] = [
+  'full',
+  'io',
+  'corrupt',
+  'unavailable',
+  'closed',
+] satisfies EngineErrorKind[]
+
+/** What a call was rejected with: `full: No space left on device (os error 28)`. */
+export function logError(cause: unknown): EngineError {
+  if (cause instanceof EngineError) return cause
+  const text = cause instanceof Error ? cause.message : String(cause)
+  const [, kind, message] = /^(\w+): (.*)$/s.exec(text) ?? []
+  return new EngineError(
+    kind !== undefined && KINDS.includes(kind) ? (kind as EngineErrorKind) : 'unknown',
+    message ?? text,
+    { cause },
+  )
 }

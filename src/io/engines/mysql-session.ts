@@ -1,8 +1,6 @@
-import { createConnection, isIP } from 'node:net'
-import { EngineError } from '../../ports/engine.js'
+import { createConnection, isIP, type Socket } from 'node:net'
+import { EngineError, type EngineErrorKind } from '../../ports/engine.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
-import { loadMysql, type MysqlConnection, type MysqlOptions, type MysqlRows } from './mysql-binding.js'
-import { mysqlError } from './mysql-errors.js'
 
 /** Where the server is, and as whom it is asked. */
 export interface MysqlServer {
@@ -144,5 +142,76 @@ export class MysqlSession {
     clearInterval(this.#signs)
     this.#connection.destroy()
     for (const refuse of [...this.#pending]) refuse(error)
+  }
+}
+
+/** Numbers of the server's own errors, the same in MySQL and MariaDB. */
+const NUMBERS: Readonly<Record<number, EngineErrorKind>> = {
+  /** Disk full; the table is full. */
+  1021: 'full',
+  1114: 'full',
+  /** Key file damaged; index corrupted; tablespace gone. */
+  1034: 'corrupt',
+  1712: 'corrupt',
+  1812: 'corrupt',
+  /** Access denied, unknown database, no right to do that, too many connections, a server that only reads. */
+  1040: 'unavailable',
+  1044: 'unavailable',
+  1045: 'unavailable',
+  1049: 'unavailable',
+  1142: 'unavailable',
+  1290: 'unavailable',
+  1698: 'unavailable',
+}
+
+/** What the package or the server says. Never throws. What has no number of the server's is about the way to it. */
+export function mysqlError(cause: unknown): EngineError {
+  if (cause instanceof EngineError) return cause
+  const { errno, code, message } = cause as { errno?: unknown; code?: string; message?: string }
+  const isServers = typeof errno === 'number' && errno >= 1000
+  const kind = isServers ? (NUMBERS[errno] ?? 'unknown') : 'io'
+  return new EngineError(kind, `MySQL: ${message || code || String(cause)}`, { cause })
+}
+
+/** The part of npm `mysql2` that we call. Only src/io/engines/mysql-session.ts does. */
+
+export interface MysqlOptions {
+  readonly host?: string
+  readonly port?: number
+  readonly socketPath?: string
+  readonly user: string
+  readonly password: string
+  readonly database: string
+  readonly connectTimeout: number
+  readonly rowsAsArray: true
+  readonly allowPublicKeyRetrieval?: true
+  readonly stream?: Socket
+  readonly ssl?: { readonly ca: Buffer; readonly verifyIdentity: true }
+}
+
+export interface MysqlConnection {
+  /** Prepares the statement, once for each text, and sends the parameters as bytes. */
+  execute(sql: string, parameters: readonly unknown[], done: MysqlAnswer): void
+  query(sql: string, done: MysqlAnswer): void
+  on(event: 'error', listener: (error: Error) => void): void
+  destroy(): void
+}
+
+/** Rows of a SELECT, each with its columns in order. */
+export type MysqlRows = readonly (readonly unknown[])[]
+type MysqlAnswer = (error: Error | null, rows: MysqlRows) => void
+
+type Package = { readonly createConnection: (options: MysqlOptions) => MysqlConnection }
+
+/** Throws `unavailable` where the package is not installed. */
+export async function loadMysql(): Promise<Package['createConnection']> {
+  try {
+    const { default: mysql } = (await import('mysql2')) as unknown as { default: Package }
+    return mysql.createConnection
+  } catch (cause) {
+    const isMissing = (cause as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND'
+    const why = isMissing ? 'is not installed' : `cannot be loaded (${String(cause)})`
+    const sentence = `the engine mysql needs the package mysql2, which ${why}; run: npm install mysql2@3`
+    throw new EngineError('unavailable', sentence, { cause })
   }
 }

@@ -2,9 +2,8 @@ import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type Mended } from '../../ports/engine.js'
 import { makeDirectory, syncDirectory, syncFile } from '../files.js'
-import type { TableRow } from './rocksdb-block.js'
-import { asked } from './rocksdb-mended-database.js'
-import { type Between, rowsOfTable } from './rocksdb-table.js'
+import { asked } from './gate.js'
+import { type Between, rowsOfTable, type TableRow } from './rocksdb-table.js'
 import type { RocksdbTables } from './rocksdb-tables.js'
 
 /**

@@ -1,24 +1,23 @@
+import { readdir } from 'node:fs'
 import { join } from 'node:path'
+import { loadRocksdb as loadPackage } from '#native'
 import {
   type BatchOperation,
   type Completion,
   type Engine,
   EngineError,
+  type EngineErrorKind,
   type Mended,
   type ScanRange,
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
-import { flushDrive, NEEDS_FLUSH, settle } from '../files.js'
+import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, settle } from '../files.js'
 import { DiskSpace } from '../space.js'
-import { Gate, refuse } from './gate.js'
-import { loadRocksdb, type RocksDatabase, type RocksIterator } from './rocksdb-binding.js'
+import { asked, Gate, refuse } from './gate.js'
 import { type CompactionPorts, RocksdbCompaction } from './rocksdb-compaction.js'
-import { examineDirectory } from './rocksdb-directory.js'
-import { rocksdbError } from './rocksdb-errors.js'
 import { logsHaveHole } from './rocksdb-log.js'
-import { asked } from './rocksdb-mended-database.js'
 import { mendTables } from './rocksdb-mending.js'
 import { RocksdbTables } from './rocksdb-tables.js'
 
@@ -270,4 +269,139 @@ function failure(error: Error | null | undefined): EngineError | undefined {
 /** The binding takes whatever is not a Buffer for text. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+/**
+ * Looks at a database directory before RocksDB does. RocksDB takes a directory without its CURRENT file for a new database,
+ * starts an empty one there and deletes the old tables as garbage; so a lost CURRENT would cost everything.
+ */
+
+/** What the first start of a database leaves behind if it is cut off before anything was stored. */
+const BEGINNINGS =
+  /^(LOCK|LOG(\.old\..*)?|IDENTITY|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
+
+const CONTENTS = /^(\d+\.(sst|log|blob)|archive)$/
+
+/** Gives `true` where RocksDB may create a database, `false` where one is; makes the directory where there is none. */
+export function examineDirectory(directory: string, done: Completion<boolean>): void {
+  readdir(directory, (error, names) => {
+    if (error?.code === 'ENOENT') {
+      create(directory, done)
+    } else if (error !== null) {
+      done(fileError(error), false)
+    } else {
+      judge(directory, names, done)
+    }
+  })
+}
+
+function create(directory: string, done: Completion<boolean>): void {
+  try {
+    makeDirectory(directory)
+  } catch (error) {
+    done(fileError(error as NodeJS.ErrnoException), false)
+    return
+  }
+  done(undefined, true)
+}
+
+function judge(directory: string, names: readonly string[], done: Completion<boolean>): void {
+  if (names.includes('CURRENT')) {
+    done(undefined, false)
+  } else if (names.some((name) => CONTENTS.test(name))) {
+    done(new EngineError('corrupt', `${directory} holds a database that has lost its CURRENT file`), false)
+  } else {
+    const stranger = names.find((name) => !BEGINNINGS.test(name))
+    if (stranger === undefined) done(undefined, true)
+    else
+      done(
+        new EngineError('unavailable', `${directory} is not empty and holds no database (${stranger})`),
+        false,
+      )
+  }
+}
+
+/**
+ * What RocksDB 6.17 and its binding say, and what we take it for. Its errors carry no code, only a text such as
+ * "IO error: No space left on deviceWhile appending to file: …/000007.log: No space left on device". First match wins.
+ */
+const SAYINGS: readonly (readonly [RegExp, EngineErrorKind])[] = [
+  [/no space left|disk quota exceeded|ENOSPC|EDQUOT/i, 'full'],
+  [/database is not open|cannot call .* before open|after end\(\)/i, 'closed'],
+  [/lock file.*(temporarily unavailable|used by another process)/is, 'locked'],
+  [/lock hold by|lock file/i, 'unavailable'],
+  [
+    /permission denied|operation not permitted|read-only file system|read only mode|EACCES|EPERM|EROFS/i,
+    'unavailable',
+  ],
+  [/too many open files/i, 'unavailable'],
+  // A file that the manifest names and the disk lacks.
+  [/no such file or directory/i, 'corrupt'],
+  [/^corruption|checksum mismatch|bad magic|not an sstable/i, 'corrupt'],
+  [/^io error|input\/output error|EIO/i, 'io'],
+]
+
+/** Never throws; what is not known becomes `unknown`. `directory` is named where its text alone would tell nobody what to do. */
+export function rocksdbError(cause: unknown, directory = 'it'): EngineError {
+  const text = cause instanceof Error ? cause.message : String(cause)
+  const kind = SAYINGS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
+  if (kind === 'locked') {
+    const locked = `${directory} is locked: stop that process, or name another directory with --data`
+    return new EngineError(kind, locked, { cause })
+  }
+  const isOurs = /lock hold by current process/i.test(text)
+  const ours = `another node of this process has ${directory} open: stop it, or choose another directory`
+  return new EngineError(kind, isOurs ? ours : text, { cause })
+}
+
+/** The part of npm `rocksdb` (abstract-leveldown 7) that we call. Only src/io/engines/rocksdb.ts does. */
+
+type Callback<T> = (error: Error | null | undefined, result: T) => void
+
+export interface RocksIterator {
+  next(callback: (error: Error | null | undefined, key?: Buffer, value?: Buffer) => void): void
+  end(callback: Callback<void>): void
+}
+
+export interface RocksBatch {
+  put(key: Buffer, value: Buffer): void
+  del(key: Buffer): void
+  write(options: { sync: boolean }, callback: Callback<void>): void
+}
+
+export interface RocksOpenOptions {
+  readonly createIfMissing: boolean
+  readonly readOnly?: boolean
+  readonly cacheSize: number
+  readonly writeBufferSize: number
+  readonly maxOpenFiles: number
+  readonly compression?: boolean
+}
+
+export interface RocksIteratorOptions {
+  readonly gte?: Buffer
+  readonly lt?: Buffer
+  readonly limit: number
+  readonly fillCache: boolean
+  readonly highWaterMark: number
+}
+
+export interface RocksDatabase {
+  open(options: RocksOpenOptions, callback: Callback<void>): void
+  close(callback: Callback<void>): void
+  getMany(
+    keys: readonly Buffer[],
+    options: { fillCache: boolean },
+    callback: Callback<(Buffer | undefined)[]>,
+  ): void
+  batch(): RocksBatch
+  iterator(options: RocksIteratorOptions): RocksIterator
+  /** Of tables only, not of what is still in memory. */
+  approximateSize(from: Buffer, to: Buffer, callback: Callback<number>): void
+  compactRange(from: Buffer, to: Buffer, callback: Callback<void>): void
+}
+
+/** Loads the native module, once. Throws one clear sentence where it cannot run on this Node.js. */
+export function loadRocksdb(): (directory: string) => RocksDatabase {
+  return loadPackage() as (directory: string) => RocksDatabase
 }

@@ -19,8 +19,7 @@ import {
   type TreeRoots,
 } from '../../wire/messages.js'
 import type { Outflow, OutgoingRow } from '../rebalance/outflow.js'
-import { readEach } from '../replica/read-each.js'
-import type { Replica } from '../replica/replica.js'
+import { type Replica, readEach } from '../replica/replica.js'
 import type { Drain } from '../requests/answering.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { SegmentLister } from './segment-lister.js'

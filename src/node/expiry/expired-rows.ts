@@ -15,10 +15,9 @@ import type { Governor } from '../../protocol/background/governor.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { ExpiryClock } from '../../protocol/reaping/expiry-clock.js'
 import type { ReapCandidate } from '../../protocol/reaping/round.js'
-import { readEach } from '../replica/read-each.js'
-import type { LocalRow, Replica } from '../replica/replica.js'
+import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
+import { indexedEndMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
-import { indexedEndMs } from '../storage/key-space.js'
 import type { ExpiryEntry } from './expiry-index.js'
 
 export interface ExpiredRowsParts {

@@ -1,12 +1,12 @@
 /**
  * Reads the expiry index: this node's rows that have an end, in the order of their ends.
  *
- * Entries are written and removed in the same batch as their rows (storage/batch.ts). Rows without an end have none, and a node
+ * Entries are written and removed in the same batch as their rows (storage/format.ts). Rows without an end have none, and a node
  * without entries reads nothing. An entry only says where to look: the row decides.
  */
 import { rowEndMs } from '../../kernel/index.js'
+import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/format.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
-import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/key-space.js'
 
 export interface ExpiryEntry {
   /** In the index. */

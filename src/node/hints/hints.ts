@@ -25,11 +25,12 @@ import {
   hintsOf,
   splitHintKey,
 } from '../../protocol/hints/record.js'
-import type { ActorSource } from '../../protocol/replica/actor.js'
+import type { ActorSource } from '../../protocol/replica/lanes.js'
 import { WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
-import { keepPromise, promise } from '../replica/promised.js'
 import { localFault } from '../replica/replica.js'
+import { afterPrefix } from '../storage/format.js'
+import { keepPromise, promise } from '../storage/free-space.js'
 import type {
   Lost,
   RecordPage,
@@ -38,7 +39,6 @@ import type {
   StorageGuard,
   WriteOperation,
 } from '../storage/index.js'
-import { afterPrefix } from '../storage/key-space.js'
 
 const PAGE_ROWS = 512
 const LOAD_AGAIN_MS = 500

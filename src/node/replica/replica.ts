@@ -18,13 +18,19 @@ import type { LocalFault } from '../../protocol/effects.js'
 import type { Trees } from '../../protocol/entropy/trees.js'
 import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
 import { ReapMarks } from '../../protocol/reaping/marks.js'
-import type { ActorSource } from '../../protocol/replica/actor.js'
-import { type LaneCommit, type LaneEffect, type LaneOperation, Lanes } from '../../protocol/replica/lanes.js'
+import {
+  type ActorSource,
+  type LaneCommit,
+  type LaneEffect,
+  type LaneOperation,
+  Lanes,
+} from '../../protocol/replica/lanes.js'
 import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { Hints } from '../hints/hints.js'
+import type { SliceKind } from '../slices.js'
+import { keepPromise, promise } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones, type UnseenRanges } from '../tombstones/tombstones.js'
-import { keepPromise, promise } from './promised.js'
 
 /** A row as it may be shown: `known` is false where there may be one that cannot be trusted. */
 export interface LocalRow {
@@ -300,4 +306,47 @@ export function localFault(kind: StorageFault['kind'] | undefined): LocalFault |
 
 export function isLive(object: Uint8Array | undefined): boolean {
   return object !== undefined && liveCount(object) > 0
+}
+
+/**
+ * Rows read for work in the background, a few at a time: as many as some 256 KiB of them are likely to be, so that large ones do not keep the node
+ * busy in one piece, nor fill its memory.
+ */
+
+const FIRST_ROWS = 4
+const MOST_ROWS = 64
+const BYTES_AT_ONCE = 256 * 1024
+
+export interface EachRow {
+  readonly kind: SliceKind
+  /** In the order of the keys; `false`: that is enough. */
+  each(row: LocalRow, index: number): boolean | undefined
+  /** After the last. */
+  done(): void
+}
+
+export interface ReadEachParts {
+  readonly guard: Pick<StorageGuard, 'slices'>
+  readonly replica: Pick<Replica, 'readMany'>
+}
+
+/** No row is kept here. Later ones may be younger than earlier ones. */
+export function readEach(parts: ReadEachParts, rowKeys: readonly Uint8Array[], wish: EachRow): void {
+  const { guard, replica } = parts
+  let [read, bytes] = [0, 0]
+  const next = (count: number): void => {
+    const first = read
+    replica.readMany(rowKeys.slice(first, first + count), (rows) => {
+      const goesOn = guard.slices.run(wish.kind, () =>
+        rows.every((row, index) => {
+          read++
+          bytes += row.object?.length ?? 0
+          return wish.each(row, first + index) !== false
+        }),
+      )
+      if (!goesOn || read === rowKeys.length) guard.slices.run(wish.kind, wish.done)
+      else next(Math.min(MOST_ROWS, Math.max(1, Math.floor((BYTES_AT_ONCE * read) / Math.max(1, bytes)))))
+    })
+  }
+  next(FIRST_ROWS)
 }

@@ -4,7 +4,6 @@ import type { Engine, EngineErrorKind } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { RecordSpace } from './key-space.js'
 
 /** What the storage guard takes and gives. The rules for its callers are at the head of guard.ts. */
 
@@ -138,6 +137,8 @@ export type RowRead = Uint8Array | undefined | 'unreadable'
 
 /** Like a row's, but `damaged` where the record itself was read and is not what was written: it will never be. */
 export type RecordRead = RowRead | 'damaged'
+
+export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry'
 
 export type WriteOperation =
   /** Envelope and object, not yet sealed. `isNew`: this node has no row for the key, so its index row goes into the same batch. */

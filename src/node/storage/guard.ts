@@ -1,43 +1,43 @@
-import type { EngineError } from '../../ports/engine.js'
-import type { RowMemory } from '../../protocol/replica/row-memory.js'
+import { limits } from '../../limits.js'
+import type { Engine, EngineError } from '../../ports/engine.js'
+import type { Log } from '../../ports/log.js'
+import type { Scheduler } from '../../ports/scheduler.js'
+import type { RowMemory } from '../../protocol/replica/lanes.js'
 import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
-import { holdsData } from './batch.js'
-import { CommitQueue, type Flight } from './commit-queue.js'
-import type {
-  GuardListener,
-  GuardOptions,
-  GuardPorts,
-  GuardState,
-  GuardStats,
-  IndexPage,
-  IndexRange,
-  Lost,
-  OpenFailure,
-  OpenReport,
-  RecordPage,
-  RecordRange,
-  RecordRead,
-  ReopenReport,
-  RowRange,
-  RowRead,
-  ScanPage,
+import { CommitQueue, type Flight, type RecordedPosition, WatermarkWriter } from './commit-queue.js'
+import {
+  type GuardListener,
+  type GuardOptions,
+  type GuardPorts,
+  type GuardState,
+  type GuardStats,
+  type IndexPage,
+  type IndexRange,
+  type Lost,
+  type OpenFailure,
+  type OpenReport,
+  type RecordPage,
+  type RecordRange,
+  type RecordRead,
+  type RecordSpace,
+  type ReopenReport,
+  type RowRange,
+  type RowRead,
+  type ScanPage,
   StorageFault,
-  StorageFaultKind,
-  WriteOperation,
+  type StorageFaultKind,
+  type Turn,
+  type WriteOperation,
 } from './face.js'
-import { rowKeysOf } from './inspection.js'
-import { type RecordSpace, recordKey, systemKey } from './key-space.js'
-import { openStorage } from './opening.js'
-import { countMended, countRefusal, fault, newStats, tellStuck } from './outcomes.js'
+import { holdsData, recordKey, systemKey } from './format.js'
+import { Room } from './free-space.js'
+import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
 import { DamageLog, ReadQueue, RecordReads } from './read-queue.js'
 import { MENDING, Recovery, type Standing } from './recovery.js'
-import { Room } from './room.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
-import { TurnQueue } from './turn.js'
-import { type RecordedPosition, WatermarkWriter } from './watermark.js'
 import { WriteBuffer } from './write-buffer.js'
 
 /** Those who wrote it have their answer. */
@@ -60,7 +60,7 @@ export class StorageGuard {
   readonly stats: GuardStats = newStats()
   /** Of this node's work in the background, scans here among it. */
   readonly slices: Slices
-  /** Of writes that were admitted and have not reached this guard yet, or not the disk; see promised.ts. */
+  /** Of writes that were admitted and have not reached this guard yet, or not the disk; see free-space.ts. */
   promisedBytes = 0
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
@@ -459,4 +459,84 @@ export class StorageGuard {
     this.#cache.clear()
     for (const done of this.#whenClosed.splice(0)) done()
   }
+}
+
+/** Gathers what is to run after the present turn: one call of the scheduler for all of it, in the order of the asking. */
+export class TurnQueue implements Turn {
+  readonly #scheduler: Scheduler
+  #due: (() => void)[] = []
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
+  }
+
+  after(run: () => void): void {
+    if (this.#due.push(run) > 1) return
+    this.#scheduler.afterTurn(() => {
+      const due = this.#due
+      this.#due = []
+      for (const next of due) next()
+    })
+  }
+}
+
+const SENTENCES: Readonly<Record<StorageFaultKind, string>> = {
+  overloaded: 'too many writes wait for the disk',
+  full: 'the disk has less room left than the floor',
+  stalled: 'the disk does not move',
+  fenced: 'the storage is fenced after a failed write',
+  closed: 'the storage is closed',
+  failed: 'the write failed on the disk',
+}
+
+export function fault(kind: StorageFaultKind, cause?: EngineError): StorageFault {
+  const sentence = cause === undefined ? SENTENCES[kind] : `${SENTENCES[kind]}: ${cause.message}`
+  return new StorageFault(kind, sentence, { cause })
+}
+
+/** A write was refused before anything had begun. */
+export function countRefusal(stats: GuardStats, kind: StorageFaultKind | undefined): void {
+  if (kind === 'overloaded') stats.refusedOverloaded++
+  else if (kind === 'full') stats.refusedFull++
+}
+
+/** The database was opened again without so many damaged tables. Where one is left, the next scan says so. */
+export function countMended(stats: GuardStats, tables: number): void {
+  stats.tablesMended += tables
+  if (tables > 0) stats.tablesDamaged = 0
+}
+
+export function newStats(): GuardStats {
+  return {
+    commits: 0,
+    rowsWritten: 0,
+    bytesWritten: 0,
+    largestBatch: 0,
+    rowsRead: 0,
+    cacheHits: 0,
+    rowsDamaged: 0,
+    tablesDamaged: 0,
+    tablesMended: 0,
+    fences: 0,
+    refusedFull: 0,
+    refusedOverloaded: 0,
+    queuedWrites: 0,
+    queuedBytes: 0,
+    leftWrites: 0,
+    rowsBuffered: 0,
+    bufferedRows: 0,
+    bufferedBytes: 0,
+    bufferLost: 0,
+    queuedReads: 0,
+    cacheBytes: 0,
+    freeBytes: -1,
+  }
+}
+
+/** An engine does not come to the end of its close. All goes on as it is: fenced, or never closed. */
+export function tellStuck({ name }: Engine, log: Log, listener: GuardListener): void {
+  const seconds = limits.storageCloseMs / 1_000
+  const reason = `The storage engine ${name} does not come to the end of its close, which it began ${seconds} seconds ago, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`
+  log.error('storage-not-closed', { reason })
+  listener.stuck?.(reason)
 }

@@ -5,11 +5,9 @@ import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { CommitQueue } from './commit-queue.js'
 import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './face.js'
-import { engineToRowKey, isTreePage, keyText, rowKeyToEngine } from './key-space.js'
+import { engineToRowKey, isTreePage, keyText, openPayload, rowKeyToEngine } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
-import { openPayload } from './records.js'
-import type { RowCache } from './row-cache.js'
-import { hashOf } from './row-index.js'
+import { hashOf, type RowCache } from './row-cache.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 /**

@@ -1,7 +1,7 @@
 /**
  * The rows last written or read, within a budget of bytes.
  *
- * Rows are copied into segments of a megabyte, each behind its key (segment.ts), and an index of numbers says where they are (row-index.ts): row
+ * Rows are copied into segments of a megabyte, each behind its key (row-cache.ts), and an index of numbers says where they are (row-cache.ts): row
  * objects, key strings and tables that live for some seconds and then die are what costs a garbage collector most (measured: a
  * third of the CPU of a put). Segments are filled one after the other, and a row that is written again leaves a hole where it was:
  *
@@ -18,13 +18,11 @@
  * was too much of it, and `set`, once the row is durable, finds it there and copies nothing. What is never set is room lost until
  * its segment goes.
  *
- * Rows that would fill a good part of a segment are kept as they are (large-rows.ts), within an eighth of the budget.
+ * Rows that would fill a good part of a segment are kept as they are (row-cache.ts), within an eighth of the budget.
  */
 
-import type { RowMemory } from '../../protocol/replica/row-memory.js'
-import { LargeRows } from './large-rows.js'
-import { hashOf, RowIndex } from './row-index.js'
-import { ENTRY_BYTES, HEAD_BYTES, Segment } from './segment.js'
+import type { RowMemory } from '../../protocol/replica/lanes.js'
+import { keyText } from './format.js'
 
 const FEWEST_SEGMENTS = 32
 const LARGEST_SEGMENT_BYTES = 1024 * 1024
@@ -281,5 +279,316 @@ export class RowCache implements RowMemory {
     }
     this.#liveBytes -= segment.liveBytes
     this.#drop(segment)
+  }
+}
+
+/**
+ * A run of memory with rows of the cache, each behind its key:
+ *
+ *     [length of the row u32][length of the key, and whether the index leads here u16][key][row] …
+ *
+ * It is filled once, from its beginning, and keys and rows are never written again.
+ */
+
+/** What the index takes for an entry, about. */
+export const ENTRY_BYTES = 40
+/** In front of key and row: the lengths of both. */
+export const HEAD_BYTES = 6
+/** In the upper byte of a key's length. */
+const LIVE = 0x80
+
+export class Segment {
+  readonly bytes: Buffer
+  readonly memory: ArrayBufferLike
+  /** Its number among those that are held. */
+  readonly slot: number
+  /** So many had been begun with this one. */
+  readonly turn: number
+  /** Of the rows that the index leads to, with what that takes for them. */
+  liveBytes = 0
+  #used = 0
+  #rows = 0
+
+  constructor(bytes: number, slot: number, turn: number) {
+    this.bytes = Buffer.allocUnsafeSlow(bytes)
+    this.memory = this.bytes.buffer
+    this.slot = slot
+    this.turn = turn
+  }
+
+  /** There is room for so many bytes of keys and rows, with all that belongs to each. */
+  hasRoom(bytes: number): boolean {
+    return this.#used + this.#rows * ENTRY_BYTES + bytes <= this.bytes.length
+  }
+
+  /** Writes the head of one more entry and its key; where the row begins. */
+  lend(rowKey: Uint8Array, rowBytes: number): number {
+    const { bytes } = this
+    const at = this.#used
+    setRowBytes(bytes, at, rowBytes)
+    bytes[at + 4] = rowKey.length & 0xff
+    bytes[at + 5] = rowKey.length >> 8
+    const from = at + HEAD_BYTES
+    for (let i = 0; i < rowKey.length; i++) bytes[from + i] = rowKey[i]!
+    this.#used = from + rowKey.length + rowBytes
+    this.#rows++
+    return from + rowKey.length
+  }
+
+  /** Of `room`, if it was lent last, only so many bytes were needed; no entry at all, if none. */
+  giveBack(rowKey: Uint8Array, room: Buffer, rowBytes: number): void {
+    const rowAt = room.byteOffset - this.bytes.byteOffset
+    if (this.#used !== rowAt + room.length) return
+    const at = rowAt - rowKey.length - HEAD_BYTES
+    if (rowBytes === 0) {
+      this.#used = at
+      this.#rows--
+    } else {
+      this.#used = rowAt + rowBytes
+      setRowBytes(this.bytes, at, rowBytes)
+    }
+  }
+
+  /** Copies an entry of another one; where it is here. */
+  takeOver(other: Segment, from: number): number {
+    const at = this.#used
+    const end = from + other.#entryBytesAt(from)
+    this.#used += other.bytes.copy(this.bytes, at, from, end)
+    this.#rows++
+    return at
+  }
+
+  /** The index leads to this entry from now on. Gives what it takes. */
+  enter(at: number): number {
+    this.bytes[at + 5]! |= LIVE
+    const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
+    this.liveBytes += bytes
+    return bytes
+  }
+
+  /** The index does not lead to this entry any more. */
+  leave(at: number): number {
+    this.bytes[at + 5]! &= ~LIVE
+    const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
+    this.liveBytes -= bytes
+    return bytes
+  }
+
+  /** Where entries begin that the index leads to. */
+  *live(): Generator<number> {
+    for (let at = 0; at < this.#used; at += this.#entryBytesAt(at))
+      if ((this.bytes[at + 5]! & LIVE) !== 0) yield at
+  }
+
+  rowAt(at: number): Buffer {
+    const from = this.keyEndAt(at)
+    return this.bytes.subarray(from, from + rowBytesAt(this.bytes, at))
+  }
+
+  /** Where the key of an entry ends; it begins behind the head. */
+  keyEndAt(at: number): number {
+    return at + HEAD_BYTES + keyBytesAt(this.bytes, at)
+  }
+
+  isKeyAt(at: number, rowKey: Uint8Array): boolean {
+    const { bytes } = this
+    const { length } = rowKey
+    if (keyBytesAt(bytes, at) !== length) return false
+    const from = at + HEAD_BYTES
+    for (let i = 0; i < length; i++) if (bytes[from + i] !== rowKey[i]) return false
+    return true
+  }
+
+  /** Where the entry of this row begins, if it was made here for this key. */
+  placeOf(rowKey: Uint8Array, row: Uint8Array): number | undefined {
+    const at = row.byteOffset - this.bytes.byteOffset - rowKey.length - HEAD_BYTES
+    return at >= 0 && this.isKeyAt(at, rowKey) && rowBytesAt(this.bytes, at) === row.length ? at : undefined
+  }
+
+  #entryBytesAt(at: number): number {
+    return HEAD_BYTES + keyBytesAt(this.bytes, at) + rowBytesAt(this.bytes, at)
+  }
+}
+
+function keyBytesAt(bytes: Buffer, at: number): number {
+  return bytes[at + 4]! | ((bytes[at + 5]! & ~LIVE) << 8)
+}
+
+/** Below 2^31, as no row is longer than a segment. */
+function rowBytesAt(bytes: Buffer, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
+}
+
+function setRowBytes(bytes: Buffer, at: number, length: number): void {
+  bytes[at] = length & 0xff
+  bytes[at + 1] = (length >> 8) & 0xff
+  bytes[at + 2] = (length >> 16) & 0xff
+  bytes[at + 3] = length >>> 24
+}
+
+/**
+ * Where rows are, by their keys: open addressing over flat arrays of numbers. A hundred thousand rows are no objects at all here: the strings and
+ * tables of a `Map` cost more than all look-ups together, because the garbage collector goes through them again and again.
+ *
+ * The index knows a key by its hash alone; whether the row at a place is the key's own, its owner says.
+ */
+const EMPTY = -1
+const FEWEST = 64
+
+export class RowIndex {
+  /** Hash and place in turn, side by side in the processor's cache; places are whole numbers, EMPTY where there is none. */
+  #entries = noEntries(FEWEST)
+  #slots = FEWEST
+  #size = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** The first slot at or after `from`, in the run that goes on there, that has this hash; -1 when the run is over. */
+  next(hash: number, from: number): number {
+    const entries = this.#entries
+    const mask = this.#slots - 1
+    for (let slot = from & mask; entries[2 * slot + 1] !== EMPTY; slot = (slot + 1) & mask)
+      if (entries[2 * slot] === hash) return slot
+    return -1
+  }
+
+  /** Where the run of a hash begins. */
+  first(hash: number): number {
+    return spread(hash) & (this.#slots - 1)
+  }
+
+  /** The slot with this hash that leads to this place, or -1. */
+  slotOf(hash: number, place: number): number {
+    let slot = this.next(hash, this.first(hash))
+    while (slot >= 0 && this.placeAt(slot) !== place) slot = this.next(hash, slot + 1)
+    return slot
+  }
+
+  placeAt(slot: number): number {
+    return this.#entries[2 * slot + 1]!
+  }
+
+  move(slot: number, place: number): void {
+    this.#entries[2 * slot + 1] = place
+  }
+
+  /** Of a key that is not in it. */
+  add(hash: number, place: number): void {
+    if (2 * (this.#size + 1) > this.#slots) this.#grow()
+    this.#put(hash, place)
+    this.#size++
+  }
+
+  /** Takes one out and closes the gap: those behind it, up to the next empty slot, move as near to their own first slot as they can. */
+  remove(slot: number): void {
+    const entries = this.#entries
+    const mask = this.#slots - 1
+    let gap = slot
+    for (let at = (slot + 1) & mask; entries[2 * at + 1] !== EMPTY; at = (at + 1) & mask) {
+      const home = spread(entries[2 * at]!) & mask
+      if (((at - home) & mask) < ((at - gap) & mask)) continue
+      entries.copyWithin(2 * gap, 2 * at, 2 * at + 2)
+      gap = at
+    }
+    entries[2 * gap + 1] = EMPTY
+    this.#size--
+  }
+
+  clear(): void {
+    this.#entries = noEntries(FEWEST)
+    this.#slots = FEWEST
+    this.#size = 0
+  }
+
+  #put(hash: number, place: number): void {
+    const entries = this.#entries
+    const mask = this.#slots - 1
+    let slot = this.first(hash)
+    while (entries[2 * slot + 1] !== EMPTY) slot = (slot + 1) & mask
+    entries[2 * slot] = hash
+    entries[2 * slot + 1] = place
+  }
+
+  #grow(): void {
+    const before = this.#entries
+    this.#slots *= 2
+    this.#entries = noEntries(this.#slots)
+    for (let at = 0; at < before.length; at += 2)
+      if (before[at + 1] !== EMPTY) this.#put(before[at]!, before[at + 1]!)
+  }
+}
+
+function noEntries(slots: number): Float64Array {
+  return new Float64Array(2 * slots).fill(EMPTY)
+}
+
+/** 32 bits of the key's bytes from `from` to `to` (FNV-1a, begun with `seed`: clients choose keys, and must not choose runs). */
+export function hashOf(bytes: Uint8Array, from: number, to: number, seed: number): number {
+  let hash = seed
+  for (let i = from; i < to; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
+  return hash
+}
+
+/** FNV's low bits follow from the bytes' low bits alone. */
+function spread(hash: number): number {
+  return hash ^ (hash >>> 15)
+}
+
+/** The rows last written or read that are too large for the segments of the cache: a few, each as the buffer that it came in, within a budget of bytes. */
+
+export class LargeRows {
+  readonly #budgetBytes: number
+  /** The one that was used last is the last. */
+  readonly #rows = new Map<string, Uint8Array>()
+  #bytes = 0
+
+  constructor(budgetBytes: number) {
+    this.#budgetBytes = budgetBytes
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get(rowKey: Uint8Array): Uint8Array | undefined {
+    if (this.#rows.size === 0) return undefined
+    const key = keyText(rowKey)
+    const row = this.#rows.get(key)
+    if (row === undefined) return undefined
+    this.#rows.delete(key)
+    this.#rows.set(key, row)
+    return row
+  }
+
+  set(rowKey: Uint8Array, row: Uint8Array): void {
+    this.delete(rowKey)
+    // What a row was cut from lives as long as it does.
+    const bytes = row.buffer.byteLength
+    if (bytes > this.#budgetBytes) return
+    this.#rows.set(keyText(rowKey), row)
+    this.#bytes += bytes
+    for (const [key, oldest] of this.#rows) {
+      if (this.#bytes <= this.#budgetBytes) break
+      this.#drop(key, oldest)
+    }
+  }
+
+  delete(rowKey: Uint8Array): void {
+    if (this.#rows.size === 0) return
+    const key = keyText(rowKey)
+    const row = this.#rows.get(key)
+    if (row !== undefined) this.#drop(key, row)
+  }
+
+  clear(): void {
+    this.#rows.clear()
+    this.#bytes = 0
+  }
+
+  #drop(key: string, row: Uint8Array): void {
+    this.#rows.delete(key)
+    this.#bytes -= row.buffer.byteLength
   }
 }

@@ -1,8 +1,7 @@
 import { limits } from '../../limits.js'
-import { bytesOf } from './batch.js'
 import type { QueuedWrite } from './commit-queue.js'
 import type { GuardStats, WriteOperation } from './face.js'
-import { keyText } from './key-space.js'
+import { bytesOf, keyText } from './format.js'
 
 /**
  * Rows that were acknowledged from memory (durability `buffered`; paper 6.1) and are not on the disk yet. They are the newest rows of their keys: every

@@ -14,8 +14,7 @@ import {
   ReplicaStatus,
 } from '../../wire/messages.js'
 import { RECORDS } from '../records.js'
-import { readEach } from '../replica/read-each.js'
-import type { LocalRow, Replica } from '../replica/replica.js'
+import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { StorageGuard } from '../storage/index.js'

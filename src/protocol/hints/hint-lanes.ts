@@ -21,8 +21,7 @@ import {
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { LocalFault, WriteFields } from '../effects.js'
-import type { ActorSource } from '../replica/actor.js'
-import { LaneTable, type TableLane } from '../replica/lane-table.js'
+import { type ActorSource, LaneTable, type TableLane } from '../replica/lanes.js'
 import type { FallbackRecord } from './record.js'
 
 export interface HintWrite {

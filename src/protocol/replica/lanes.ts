@@ -29,9 +29,6 @@ import {
 import { limits } from '../../limits.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
-import type { ActorSource } from './actor.js'
-import { Lane, LaneTable } from './lane-table.js'
-import type { RowMemory } from './row-memory.js'
 
 export interface LaneWrite {
   readonly kind: 'write'
@@ -425,4 +422,167 @@ function shed(object: Uint8Array): Uint8Array {
 function completed(row: Uint8Array, operation: LaneMerge): Uint8Array {
   if (operation.completes === true) setIncomplete(row, false)
   return row
+}
+
+/**
+ * Lanes by their key: those of rows here, and those of what is kept for others (hints/hint-lanes.ts). Buckets by the hash that a row key begins
+ * with, and in each a list; lanes come and go with every write, so this is not a Map (conversations.ts says why).
+ */
+
+/** What a table needs of its lanes. */
+export interface TableLane<Self> {
+  readonly rowKey: Uint8Array
+  /** In the table and not taken out again. */
+  held: boolean
+  /** The next one in its bucket. */
+  next: Self | undefined
+}
+
+export class Lane implements TableLane<Lane> {
+  readonly rowKey: Uint8Array
+  row: Uint8Array | undefined
+  /** The row as it was read or last flushed: what the next flush replaces. */
+  base: Uint8Array | undefined | 'unreadable'
+  ready = false
+  isNew = false
+  unreadable = false
+  dirty = false
+  /** The next flush takes the row away, whether or not there is another one by then. */
+  letsGo = false
+  /** Flushes under way. */
+  commits = 0
+  /** Before the row is read. */
+  queue: LaneOperation[] = []
+  /** Applied, in the next flush. */
+  applied: LaneOperation[] = []
+  /** Changed nothing, but rest on a flush under way. */
+  resting: LaneOperation[] = []
+  broken = false
+  held = false
+  next: Lane | undefined
+
+  constructor(rowKey: Uint8Array) {
+    this.rowKey = rowKey
+  }
+}
+
+const BUCKETS = 4096
+
+export class LaneTable<L extends TableLane<L>> {
+  readonly #buckets: (L | undefined)[] = new Array(BUCKETS).fill(undefined)
+  #size = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  get(rowKey: Uint8Array): L | undefined {
+    let lane = this.#buckets[bucketOf(rowKey)]
+    while (lane !== undefined && !isSame(lane.rowKey, rowKey)) lane = lane.next
+    return lane
+  }
+
+  all(): L[] {
+    const lanes: L[] = []
+    for (const first of this.#buckets)
+      for (let lane = first; lane !== undefined; lane = lane.next) lanes.push(lane)
+    return lanes
+  }
+
+  /** Of a key that has none. */
+  add(lane: L): void {
+    const bucket = bucketOf(lane.rowKey)
+    lane.next = this.#buckets[bucket]
+    lane.held = true
+    this.#buckets[bucket] = lane
+    this.#size++
+  }
+
+  /** Does nothing for a lane that is not in it. */
+  delete(lane: L): void {
+    if (!lane.held) return
+    const bucket = bucketOf(lane.rowKey)
+    let before = this.#buckets[bucket]
+    if (before === lane) this.#buckets[bucket] = lane.next
+    else {
+      while (before!.next !== lane) before = before!.next
+      before!.next = lane.next
+    }
+    lane.next = undefined
+    lane.held = false
+    this.#size--
+  }
+}
+
+function isSame(one: Uint8Array, other: Uint8Array): boolean {
+  if (one === other) return true
+  const { length } = one
+  if (length !== other.length) return false
+  // What row keys have in common is at their beginning.
+  for (let i = length - 1; i >= 0; i--) if (one[i] !== other[i]) return false
+  return true
+}
+
+function bucketOf(rowKey: Uint8Array): number {
+  return ((rowKey[0]! << 8) | rowKey[1]!) & (BUCKETS - 1)
+}
+
+/** Where lanes make their rows. */
+export interface RowMemory {
+  /** Room for a row of this key of up to so many bytes; what it holds is undefined. */
+  take(rowKey: Uint8Array, bytes: number): Buffer
+  /** The first bytes of the room that was taken last, for this key, which the row turned out to need; none, if there is no row after all. */
+  fit(rowKey: Uint8Array, room: Buffer, bytes: number): Buffer
+}
+
+/**
+ * Who mints dots. An actor is an incarnation (8 random bytes, new after every unclean start) and a sequence (6 bytes) that never repeats within it:
+ * 12 bits of the boot number, which counts every start, and a 36-bit counter of this boot.
+ *
+ * A replica takes a fresh actor when it first coordinates a key in this incarnation and keeps it in the row; so a dot can
+ * never be minted twice, not even by a node that forgot what it had written (Riak lost data for years without this: riak_kv#679).
+ */
+const BOOTS = 0x1000
+/** 2^36 keys first coordinated in one boot: more rows than a machine can hold. */
+const COUNTER_END = 0x10_0000_0000
+
+export class ActorSource {
+  readonly #incarnation: Buffer
+  readonly #boot: number
+  #counter = 0
+  #next: Buffer
+
+  /** `incarnation`: 16 hex digits; `boot`: how often this directory was started. */
+  constructor(incarnation: string, boot: number) {
+    this.#incarnation = Buffer.from(incarnation, 'hex')
+    if (this.#incarnation.length !== 8) throw new RangeError('an incarnation has 16 hex digits')
+    this.#boot = boot % BOOTS
+    this.#next = this.#make()
+  }
+
+  /** It would give out what `other` has given out: one of the two must not be used. */
+  repeats(other: ActorSource): boolean {
+    return this.#boot === other.#boot && this.#incarnation.equals(other.#incarnation)
+  }
+
+  /** 14 bytes not given to any row yet. They stay the next until `used`. */
+  get next(): Uint8Array {
+    return this.#next
+  }
+
+  /** A row now carries `actor`: if that is the next one, it is spent. */
+  used(actor: Uint8Array | undefined): void {
+    if (actor === undefined || Buffer.compare(actor, this.#next) !== 0) return
+    this.#counter++
+    if (this.#counter >= COUNTER_END) throw new RangeError('this boot has no actors left')
+    this.#next = this.#make()
+  }
+
+  #make(): Buffer {
+    const actor = Buffer.allocUnsafe(14)
+    this.#incarnation.copy(actor, 0)
+    actor.writeUInt16BE(this.#boot * 16 + Math.floor(this.#counter / 0x1_0000_0000), 8)
+    actor.writeUInt32BE(this.#counter % 0x1_0000_0000, 10)
+    return actor
+  }
 }

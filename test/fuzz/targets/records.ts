@@ -1,8 +1,7 @@
 /** What a node keeps on its disk beside rows. */
 import { decodeApart, decodeIdentity, encodeApart, encodeIdentity } from '../../../src/node/records.js'
-import * as boot from '../../../src/node/storage/boot-record.js'
-import { openPayload } from '../../../src/node/storage/records.js'
-import { openRecord, sealRecord } from '../../../src/node/storage/small-record.js'
+import * as boot from '../../../src/node/storage/format.js'
+import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
 import { decodeView } from '../../../src/node/views.js'
 import * as hints from '../../../src/protocol/hints/record.js'
 import { decodeProgress } from '../../../src/protocol/replica/rebuild.js'

@@ -1,8 +1,6 @@
 /** Bugs in durability `buffered`: of what is in memory only, somebody believes that it stays. */
 import { type Canary, CROWD } from './canary.js'
 
-const GUARD = 'src/node/storage'
-
 /** Much is acknowledged by all three and read at r=1; nothing but reads and writes repairs a key, and most keys are left alone for long. */
 const FORGETFUL = {
   ...CROWD,
@@ -53,7 +51,11 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     focus: FORGETFUL,
     rare: true,
     patches: [
-      { file: `${GUARD}/judgement.js`, find: 'if (watermark.buffered && !clean)', replace: 'if (false)' },
+      {
+        file: 'src/node/storage/opening.js',
+        find: 'if (watermark.buffered && !clean)',
+        replace: 'if (false)',
+      },
     ],
   },
   {
@@ -65,7 +67,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: `${GUARD}/guard.js`,
+        file: 'src/node/storage/guard.js',
         find: 'this.#commits.restore(this.#buffer?.takeKept() ?? []);',
         replace: 'this.#buffer?.abandon();',
       },

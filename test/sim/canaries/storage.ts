@@ -1,8 +1,6 @@
 /** Bugs in what a node believes of its own disk: after a crash, a fence, a wipe, an old copy, a damaged row. */
 import { type Canary, CROWD } from './canary.js'
 
-const GUARD = 'src/node/storage'
-
 export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'acks-before-sync',
@@ -11,7 +9,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     breaks: ['A6'],
     patches: [
       {
-        file: `${GUARD}/commit-queue.js`,
+        file: 'src/node/storage/commit-queue.js',
         find: 'batch(batch, this.#ports.sync,',
         replace: 'batch(batch, false,',
       },
@@ -26,7 +24,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: `${GUARD}/judgement.js`,
+        file: 'src/node/storage/opening.js',
         find: 'incarnation: keeps ? watermark.incarnation : undefined,',
         replace: 'incarnation: watermark?.incarnation,',
       },
@@ -115,7 +113,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, only: ['damaged-row', 'kill'] },
     patches: [
       {
-        file: `${GUARD}/read-queue.js`,
+        file: 'src/node/storage/read-queue.js',
         find: 'else if (checkRow(rowKey, row) !== 0) {',
         replace: 'else if (false) {',
       },
@@ -129,7 +127,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: `${GUARD}/read-queue.js`,
+        file: 'src/node/storage/read-queue.js',
         find: "this.#ports.damage.row(rowKey, 'checksum');\n            this.#answer(miss, 'unreadable');",
         replace: 'this.#answer(miss, undefined);',
       },
@@ -142,12 +140,12 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     breaks: ['A6', 'A1', 'A12'],
     patches: [
       {
-        file: `${GUARD}/guard.js`,
+        file: 'src/node/storage/guard.js',
         find: "        if (this.#state === 'open')\n            this.#state = 'fenced';\n        const failed",
         replace: '        const failed',
       },
       {
-        file: `${GUARD}/guard.js`,
+        file: 'src/node/storage/guard.js',
         find: '        if (!alreadyFenced)\n            this.#fence(error);',
         replace: '',
       },
@@ -159,7 +157,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     breaks: ['A4'],
     patches: [
       {
-        file: `${GUARD}/recovery.js`,
+        file: 'src/node/storage/recovery.js',
         find: '    begin(reason) {',
         replace: '    begin(reason) {\n        return;',
       },
@@ -197,7 +195,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     breaks: ['listing'],
     patches: [
       {
-        file: `${GUARD}/batch.js`,
+        file: 'src/node/storage/format.js',
         find: '    if (isNew)\n        batch.push(',
         replace: '    if (isNew && row.length % 3 !== 0)\n        batch.push(',
       },

@@ -1,2 +1,0 @@
-/** What `--engine` takes, and a data directory remembers. */
-export type EngineName = 'rocksdb' | 'lmdb' | 'log' | 'mysql' | 'memory'

@@ -1,0 +1,412 @@
+import { crc32c, sealRow } from '../../kernel/index.js'
+import type { BatchOperation } from '../../ports/engine.js'
+import type { Lost, RecordSpace, WriteOperation } from './face.js'
+
+/**
+ * Everything is in one database, and so in one batch with one sync; the first byte of a key says what it is.
+ *
+ *   d [row key]                       a row (design: hash bits, bucket length, bucket, key)
+ *   i [bucket length][bucket][key]    the key exists: listings in key order
+ *   f [row key]                       a fallback's record: what is kept here for owners that were away
+ *   h [16 bytes of node id][row key]  a hint: that record is to be given to this node
+ *   s [name]                          the node's own records
+ *   t [first segment, u32]            a page of the hash trees, good after a clean stop only
+ *   x [end, u48][row key]             the expiry index: the first version of this row has ended by then
+ */
+const DATA = 0x64
+const INDEX = 0x69
+const SYSTEM = 0x73
+
+/** Key spaces of sealed records other than the node's own. */
+export const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
+
+/** Bytes of hash in front of a row key; without them a row key is what the index holds. */
+const HASH_BYTES = 2
+
+export function rowKeyToEngine(rowKey: Uint8Array): Buffer {
+  return tagged(DATA, rowKey)
+}
+
+export function engineToRowKey(key: Uint8Array): Uint8Array {
+  return key.subarray(1)
+}
+
+/** The index row's key for a row. */
+export function indexKeyOf(rowKey: Uint8Array): Buffer {
+  return tagged(INDEX, rowKey.subarray(HASH_BYTES))
+}
+
+export function systemKey(name: string): Buffer {
+  return tagged(SYSTEM, Buffer.from(name, 'ascii'))
+}
+
+export function recordKey(space: RecordSpace, key: Uint8Array): Buffer {
+  return tagged(RECORD_SPACES[space], key)
+}
+
+const END_BYTES = 6
+
+/** An end as the expiry index has it: rounded up to a second, so that a busy key keeps its entry for that long. */
+export function indexedEndMs(endMs: number): number {
+  return Math.min(Math.ceil(endMs / 1_000) * 1_000, 2 ** 48 - 1)
+}
+
+/** A row's key in the space `expiry`. */
+export function expiryKey(endMs: number, rowKey: Uint8Array): Buffer {
+  const key = Buffer.allocUnsafe(END_BYTES + rowKey.length)
+  key.writeUIntBE(indexedEndMs(endMs), 0, END_BYTES)
+  key.set(rowKey, END_BYTES)
+  return key
+}
+
+export function splitExpiryKey(key: Uint8Array): { endMs: number; rowKey: Uint8Array } {
+  let endMs = 0
+  for (let at = 0; at < END_BYTES; at++) endMs = endMs * 256 + (key[at] ?? 0)
+  return { endMs, rowKey: key.subarray(END_BYTES) }
+}
+
+/** A key of the space `tree`. */
+export function isTreePage(key: Uint8Array): boolean {
+  return key[0] === RECORD_SPACES.tree
+}
+
+/** Where a space of records ends. */
+export function endOfRecords(space: RecordSpace): Buffer {
+  return Buffer.of(RECORD_SPACES[space] + 1)
+}
+
+/** Where the rows end. */
+export function endOfRows(): Buffer {
+  return Buffer.of(DATA + 1)
+}
+
+/** The index of one bucket, narrowed to a prefix. */
+export function indexPrefix(bucket: Uint8Array, prefix: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.of(INDEX, bucket.length), bucket, prefix])
+}
+
+/** The index of the buckets whose names have this length, narrowed to a prefix of the name. */
+export function indexOfLength(length: number, prefix: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.of(INDEX, length), prefix])
+}
+
+/** Where the index ends. */
+export function endOfIndex(): Buffer {
+  return Buffer.of(INDEX + 1)
+}
+
+/** The bucket in an index row's key. */
+export function bucketInIndex(indexKey: Uint8Array): Uint8Array {
+  return indexKey.subarray(2, 2 + indexKey[1]!)
+}
+
+/** The key in an index row's key. */
+export function keyInIndex(bucket: Uint8Array, indexKey: Uint8Array): Uint8Array {
+  return indexKey.subarray(2 + bucket.length)
+}
+
+/** The first key after all that begin with `prefix`; undefined where there is none, because all its bytes are 0xff. */
+export function afterPrefix(prefix: Uint8Array): Buffer | undefined {
+  let end = prefix.length
+  while (prefix[end - 1] === 0xff) end--
+  if (end === 0) return undefined
+  const key = Buffer.from(prefix.subarray(0, end))
+  key[end - 1]!++
+  return key
+}
+
+/** The key right after this one. */
+export function successor(key: Uint8Array): Buffer {
+  const next = Buffer.alloc(key.length + 1)
+  next.set(key)
+  return next
+}
+
+/** A key as text for maps: each byte one character. */
+export function keyText(key: Uint8Array): string {
+  return Buffer.isBuffer(key)
+    ? key.toString('latin1')
+    : Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
+}
+
+function tagged(tag: number, rest: Uint8Array): Buffer {
+  const key = Buffer.allocUnsafe(1 + rest.length)
+  key[0] = tag
+  key.set(rest, 1)
+  return key
+}
+
+/**
+ * The envelope of whatever the guard stores that is not a row: system records, index rows, the slots of the side file.
+ *
+ *   u8 version = 1 | crc32c, u32 LE, over the name of the record and then the payload | payload
+ *
+ * The name (for a row in the database its whole key) is in the checksum, so that a record found in another's place is damaged.
+ */
+const VERSION = 1
+const HEAD_BYTES = 5
+
+export function sealRecord(name: Uint8Array, payload: Uint8Array): Buffer {
+  return sealNamed(crc32c(name), payload)
+}
+
+/** The same where the name is always one: `nameSum` is its CRC-32C. */
+export function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
+  const record = Buffer.allocUnsafe(HEAD_BYTES + payload.length)
+  record[0] = VERSION
+  record.writeUInt32LE(crc32c(payload, nameSum), 1)
+  record.set(payload, HEAD_BYTES)
+  return record
+}
+
+/** The payload, or `damaged` for anything that `sealRecord` did not make for this name. */
+export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'damaged' {
+  if (record.length < HEAD_BYTES || record[0] !== VERSION) return 'damaged'
+  const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
+  const payload = bytes.subarray(HEAD_BYTES)
+  return bytes.readUInt32LE(1) === crc32c(payload, crc32c(name)) >>> 0 ? payload : 'damaged'
+}
+
+/**
+ * Sealed records other than rows: the node's own (its identity, the membership it knows …), what it keeps as a fallback, and
+ * hints. The payload begins with the number of the commit that wrote it, so that one of a batch that has not ended is known, as rows are.
+ */
+const COMMIT_BYTES = 8
+
+export function recordOperation(
+  key: Uint8Array,
+  value: Uint8Array | undefined,
+  commit: number,
+): BatchOperation {
+  if (value === undefined) return { type: 'del', key }
+  const payload = Buffer.allocUnsafe(COMMIT_BYTES + value.length)
+  payload.writeBigUInt64LE(BigInt(commit))
+  payload.set(value, COMMIT_BYTES)
+  return { type: 'put', key, value: sealRecord(key, payload) }
+}
+
+/** What `recordOperation` put in, and the commit that did. */
+export function openPayload(
+  key: Uint8Array,
+  record: Uint8Array,
+): { readonly commit: number; readonly value: Uint8Array } | 'damaged' {
+  const payload = openRecord(key, record)
+  if (payload === 'damaged' || payload.length < COMMIT_BYTES) return 'damaged'
+  return { commit: Number(payload.readBigUInt64LE()), value: payload.subarray(COMMIT_BYTES) }
+}
+
+/**
+ * What a directory knows of its own history, in two places that fail apart.
+ *
+ * In the database, as a system record in every batch: the *mark*. It says how far the database has come, and under which start.
+ * In the side file: the *watermark*. It follows the database and never leads it, so a database behind its watermark has lost
+ * its tail, whatever it says itself. The two slots are written in turn; the one with the higher sequence number counts.
+ */
+export interface Position {
+  readonly commit: number
+  readonly boot: number
+  /** 16 hex digits. */
+  readonly incarnation: string
+}
+
+export interface Mark extends Position {
+  /** Rows have been written here. */
+  readonly hasRows: boolean
+}
+
+export interface Watermark extends Position {
+  /** Counts the writes of the side file. Even ones are in slot 0. */
+  readonly sequence: number
+  /** Written last of all at a clean stop. */
+  readonly clean: boolean
+  /** Written first of all in a new directory: nothing was ever acknowledged here. */
+  readonly creating: boolean
+  /** This directory's node has been a member beside others. */
+  readonly shared: boolean
+  /** Under this start rows are acknowledged before they are on the disk: without a clean stop some of them are missing. */
+  readonly buffered: boolean
+  /** What was lost here and has not been recorded by the node yet. Kept until it has. */
+  readonly lost: Lost
+}
+
+const POSITION_BYTES = 24
+const MARK_BYTES = POSITION_BYTES + 1
+const WATERMARK_BYTES = POSITION_BYTES + 9
+const HAS_ROWS = 1
+const CLEAN = 1
+const CREATING = 2
+const LOST_TAIL = 4
+const LOST_EVERYTHING = 8
+const SHARED = 16
+const BUFFERED = 32
+const SLOT_NAME = Buffer.from('rotunda side file')
+
+/** `nameSum`: the CRC-32C of its name. */
+export function encodeMark(nameSum: number, mark: Mark): Buffer {
+  const payload = writePosition(Buffer.allocUnsafe(MARK_BYTES), mark)
+  payload[POSITION_BYTES] = mark.hasRows ? HAS_ROWS : 0
+  return sealNamed(nameSum, payload)
+}
+
+export function decodeMark(name: Uint8Array, record: Uint8Array): Mark | 'damaged' {
+  const payload = openRecord(name, record)
+  if (payload === 'damaged' || payload.length !== MARK_BYTES) return 'damaged'
+  return { ...readPosition(payload), hasRows: (payload[POSITION_BYTES]! & HAS_ROWS) !== 0 }
+}
+
+export function encodeWatermark(watermark: Watermark): Buffer {
+  const payload = writePosition(Buffer.allocUnsafe(WATERMARK_BYTES), watermark)
+  payload.writeBigUInt64LE(BigInt(watermark.sequence), POSITION_BYTES)
+  payload[WATERMARK_BYTES - 1] = flagsOf(watermark)
+  return sealRecord(SLOT_NAME, payload)
+}
+
+export function decodeWatermark(record: Uint8Array): Watermark | 'damaged' {
+  const payload = openRecord(SLOT_NAME, record)
+  if (payload === 'damaged' || payload.length !== WATERMARK_BYTES) return 'damaged'
+  const flags = payload[WATERMARK_BYTES - 1]!
+  return {
+    ...readPosition(payload),
+    sequence: Number(payload.readBigUInt64LE(POSITION_BYTES)),
+    clean: (flags & CLEAN) !== 0,
+    creating: (flags & CREATING) !== 0,
+    shared: (flags & SHARED) !== 0,
+    buffered: (flags & BUFFERED) !== 0,
+    lost: lostFrom(flags),
+  }
+}
+
+function flagsOf({ clean, creating, shared, buffered, lost }: Watermark): number {
+  const loss = lost === 'nothing' ? 0 : lost === 'tail' ? LOST_TAIL : LOST_EVERYTHING
+  return (
+    (clean ? CLEAN : 0) | (creating ? CREATING : 0) | (shared ? SHARED : 0) | (buffered ? BUFFERED : 0) | loss
+  )
+}
+
+function lostFrom(flags: number): Lost {
+  if ((flags & LOST_EVERYTHING) !== 0) return 'everything'
+  return (flags & LOST_TAIL) !== 0 ? 'tail' : 'nothing'
+}
+
+function writePosition(payload: Buffer, position: Position): Buffer {
+  writeU53(payload, position.commit, 0)
+  writeU53(payload, position.boot, 8)
+  payload.write(position.incarnation, 16, 'hex')
+  return payload
+}
+
+/** As u64 LE; without a BigInt, as one of these goes with every batch. */
+function writeU53(payload: Buffer, value: number, at: number): void {
+  const high = Math.floor(value / 0x1_0000_0000)
+  payload.writeUInt32LE(value - high * 0x1_0000_0000, at)
+  payload.writeUInt32LE(high, at + 4)
+}
+
+function readPosition(payload: Buffer): Position {
+  return {
+    commit: Number(payload.readBigUInt64LE(0)),
+    boot: Number(payload.readBigUInt64LE(8)),
+    incarnation: payload.toString('hex', 16, POSITION_BYTES),
+  }
+}
+
+/** Turns writes into the operations of one engine batch: rows sealed with its number, index rows, and the mark. */
+
+/** The record that says how far the database has come; written with every batch. */
+export const MARK_KEY = systemKey('commit')
+const MARK_NAME_SUM = crc32c(MARK_KEY)
+
+const NOTHING = new Uint8Array(0)
+
+export function appendOperations(
+  batch: BatchOperation[],
+  operations: readonly WriteOperation[],
+  commit: number,
+): void {
+  for (const operation of operations) {
+    switch (operation.type) {
+      case 'row':
+        appendRow(batch, operation, commit)
+        break
+      case 'drop':
+        batch.push({ type: 'del', key: rowKeyToEngine(operation.rowKey) })
+        batch.push({ type: 'del', key: indexKeyOf(operation.rowKey) })
+        appendExpiry(batch, operation, commit)
+        break
+      case 'record':
+        batch.push(recordOperation(recordKey(operation.space, operation.key), operation.value, commit))
+        break
+      case 'index':
+        batch.push(indexOperation(operation.rowKey))
+        break
+      case 'system':
+        batch.push(recordOperation(systemKey(operation.name), operation.value, commit))
+        break
+      default:
+        operation satisfies never
+    }
+  }
+}
+
+export function markOperation(mark: Mark): BatchOperation {
+  return { type: 'put', key: MARK_KEY, value: encodeMark(MARK_NAME_SUM, mark) }
+}
+
+/** Whether an operation keeps somebody's data: it waits for room on the disk, and a node that has done it once is not empty. */
+export function holdsData(operation: WriteOperation): boolean {
+  if (operation.type === 'record') return operation.space === 'fallback' && operation.value !== undefined
+  return operation.type === 'row'
+}
+
+/** Bytes that an operation will take in a batch, about. */
+export function operationBytes(operation: WriteOperation): number {
+  switch (operation.type) {
+    case 'row':
+      return operation.rowKey.length + operation.row.length
+    case 'drop':
+      return 2 * operation.rowKey.length
+    case 'record':
+      return operation.key.length + (operation.value?.length ?? 0)
+    case 'index':
+      return operation.rowKey.length
+    case 'system':
+      return operation.name.length + (operation.value?.length ?? 0)
+    default:
+      return operation satisfies never
+  }
+}
+
+/** The same of all of them. */
+export function bytesOf(operations: readonly WriteOperation[]): number {
+  let bytes = 0
+  for (const operation of operations) bytes += operationBytes(operation)
+  return bytes
+}
+
+function appendRow(
+  batch: BatchOperation[],
+  operation: WriteOperation & { type: 'row' },
+  commit: number,
+): void {
+  const { rowKey, row, isNew } = operation
+  sealRow(rowKey, row, commit)
+  batch.push({ type: 'put', key: rowKeyToEngine(rowKey), value: row })
+  if (isNew) batch.push(indexOperation(rowKey))
+  appendExpiry(batch, operation, commit)
+}
+
+/** Moves a row's entry in the expiry index. It is written even if it stays: after a failed batch only a key's newest write is repeated. */
+function appendExpiry(
+  batch: BatchOperation[],
+  { rowKey, endMs = 0, endBeforeMs = 0 }: { rowKey: Uint8Array; endMs?: number; endBeforeMs?: number },
+  commit: number,
+): void {
+  if (endBeforeMs > 0 && indexedEndMs(endBeforeMs) !== indexedEndMs(endMs))
+    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(endBeforeMs, rowKey)) })
+  if (endMs > 0) batch.push(recordOperation(recordKey('expiry', expiryKey(endMs, rowKey)), NOTHING, commit))
+}
+
+function indexOperation(rowKey: Uint8Array): BatchOperation {
+  const key = indexKeyOf(rowKey)
+  return { type: 'put', key, value: sealRecord(key, NOTHING) }
+}
