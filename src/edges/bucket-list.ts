@@ -1,12 +1,14 @@
 /** A page of the buckets that hold keys and that the caller may read, in byte order. */
+
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../limits.js'
 import type { BucketsFound, Failure, Listed } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import type { Caller } from './access.js'
 import type { Edge } from './edge.js'
-import { afterCursor, cursorAt } from './http/listing.js'
+import { badParameter } from './http/query.js'
 import { call, inWaves } from './waves.js'
+import { openToken } from './writes.js'
 
 export interface BucketQuery {
   readonly prefix: Uint8Array
@@ -89,4 +91,21 @@ async function probe(edge: Edge, bucket: Uint8Array, deadlineMs: number): Promis
     if (page.status === 'error' || page.keys.length > 0 || page.done || limit >= limits.listPageKeys)
       return page
   }
+}
+
+/** The key after which the next page begins. */
+export function afterCursor(edge: Edge, bucket: Uint8Array, prefix: Uint8Array, cursor: string): Uint8Array {
+  const opened = openToken(edge, 'cursor', bucket, prefix, cursor)
+  if (opened !== undefined) return opened.payload
+  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
+}
+
+/** The cursor of the page that begins after `next`; null where there is none. */
+export function cursorAt(
+  edge: Edge,
+  bucket: Uint8Array,
+  prefix: Uint8Array,
+  next: Uint8Array | undefined,
+): string | null {
+  return next === undefined ? null : edge.tokens.seal('cursor', bucket, prefix, '', next)
 }

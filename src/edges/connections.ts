@@ -8,7 +8,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import { setTimeout } from '../real-timers.js'
-import type { EdgeSocket } from './http/exchange.js'
+import type { EdgeSocket } from './http/types.js'
 
 /** How often an idle one is looked for while all places are taken, and how many are remembered of one look. */
 const LOOK_MS = 250

@@ -1,5 +1,7 @@
 /** What all requests of one HTTP edge share. */
+
 import type { Socket } from 'node:net'
+import type { SecureContextOptions } from 'node:tls'
 import { limits } from '../limits.js'
 import type { Database } from '../node/requests.js'
 import type { Audit } from '../ports/audit.js'
@@ -9,10 +11,9 @@ import type { HandingOver } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import { Access } from './access.js'
 import { Connections } from './connections.js'
-import type { Handshakes, ServerCertificate } from './handshakes.js'
 import { Hosts } from './hosts.js'
+import type { MetricFamily } from './http/http-measurements.js'
 import { HttpMeasurements } from './http/http-measurements.js'
-import type { MetricFamily } from './http/metrics.js'
 import { TokenSealer } from './sealed-token.js'
 
 /** Bounds of the edge; tests make them small, production takes them from `limits`. */
@@ -100,7 +101,7 @@ export class Edge {
   hosts: Hosts
   /** Where clients speak TLS. */
   readonly certificate: ServerCertificate | undefined
-  handshakes: Handshakes | undefined
+  handshakes: { readonly failed: number } | undefined
   /** Once true, balancers are told to send nothing more. */
   draining = false
   /** Once true, the last answer of each connection closes it. What was on its way is still served: a balancer may have sent it before it could know. */
@@ -155,4 +156,15 @@ export class Edge {
     this.#requests++
     return `${this.#requestIdPrefix}-${this.#requests.toString(36)}`
   }
+}
+
+/** What a node shows its clients; another one may be in force from one connection to the next. */
+export interface ServerCertificate {
+  /** With `ca` clients are asked for certificates of these authorities. Other options are another object. */
+  readonly options: SecureContextOptions
+  /** On the wall clock. */
+  readonly endsMs: number
+  /** The same of the last authority whose certificates clients may show. */
+  readonly clientAuthoritiesEndMs?: number | undefined
+  stop(): void
 }

@@ -10,21 +10,10 @@ import { createServer, type SecureContextOptions, type TLSSocket, type Server as
 import { whenHeard } from '../first-bytes.js'
 import { clearTimeout, setTimeout } from '../real-timers.js'
 import { shownBy } from './client-certificate.js'
-import type { Edge } from './edge.js'
+import type { Edge, ServerCertificate } from './edge.js'
 import { Doorway } from './http/doorway.js'
-import type { EdgeSocket } from './http/exchange.js'
 import { rawAnswer } from './http/malformed.js'
-
-/** What a node shows its clients; another one may be in force from one connection to the next. */
-export interface ServerCertificate {
-  /** With `ca` clients are asked for certificates of these authorities. Other options are another object. */
-  readonly options: SecureContextOptions
-  /** On the wall clock. */
-  readonly endsMs: number
-  /** The same of the last authority whose certificates clients may show. */
-  readonly clientAuthoritiesEndMs?: number | undefined
-  stop(): void
-}
+import type { EdgeSocket } from './http/types.js'
 
 /** Each record of a handshake begins with it, and no request of HTTP does. */
 const HANDSHAKE = 0x16
@@ -65,14 +54,6 @@ export class Handshakes {
     this.#listeners = server.listeners('connection') as Listener[]
     server.removeAllListeners('connection')
     server.on('connection', (raw: Socket) => this.#arrived(raw))
-  }
-
-  get certificateEndsMs(): number {
-    return this.#certificate.endsMs
-  }
-
-  get clientAuthoritiesEndMs(): number | undefined {
-    return this.#certificate.clientAuthoritiesEndMs
   }
 
   #arrived(raw: Socket): void {

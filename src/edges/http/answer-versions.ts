@@ -2,9 +2,10 @@
 import { type Version, type Versions, versionsOf } from '../versions.js'
 import { type Form, formFor } from './accept.js'
 import { digestText, etagFor, noneMatchNames, type Shape } from './etag.js'
-import type { Exchange, HeaderList } from './exchange.js'
+import type { Exchange } from './exchange.js'
 import { httpDate } from './header-text.js'
 import {
+  CONTEXT,
   EXPIRES,
   latestWallMs,
   listed,
@@ -16,9 +17,9 @@ import {
   versionsJson,
   withExpires,
 } from './representation.js'
-import { CONTEXT } from './request-head.js'
 import { type Json, TEXT } from './schema.js'
 import { sendHeld } from './slow-readers.js'
+import type { HeaderList } from './types.js'
 
 export interface Reading {
   readonly bucket: Uint8Array

@@ -1,7 +1,8 @@
 /** Looks at the token of a request before its route does anything. */
 import { type Access, Caller, claimsProof, type Needs } from '../access.js'
-import type { EdgeSocket, Exchange } from './exchange.js'
+import type { Exchange } from './exchange.js'
 import { bucketOf } from './target.js'
+import type { EdgeSocket } from './types.js'
 
 export interface Guarded {
   readonly needs: Needs
@@ -11,11 +12,6 @@ export interface Guarded {
 
 /** What is asked at paths and by methods that there are not. */
 export const UNKNOWN: Guarded = { needs: 'status' }
-
-/** For routes that answer everybody: true if this caller may be told about the cluster. */
-export function maySeeStatus({ edge, request }: Exchange): boolean {
-  return edge.access.showsStatusTo((request.socket as EdgeSocket).certificate, request.fields.authorization)
-}
 
 /** Throws UNAUTHENTICATED or FORBIDDEN, and BAD_KEY of a bucket that is none. */
 export function authorize(exchange: Exchange, { needs, takesProof = false }: Guarded): void {

@@ -124,3 +124,8 @@ export function readBody(
     exchange.nodes.writeContinue()
   }
 }
+
+/** Throws BAD_PARAM where a request that has no use for a body brings one. */
+export function refuseBody({ request }: Exchange): void {
+  if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
+}

@@ -2,11 +2,10 @@
  * One HTTP request and its answer. Exactly one answer is sent, by one writeHead; what the database calls back with is caught here,
  * so that a bug in an answer becomes a 500 and never reaches the node's own code.
  */
+
 import type { ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
 import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../errors.js'
 import type { Caller } from '../access.js'
-import type { ClientCertificate } from '../client-certificate.js'
 import type { Edge } from '../edge.js'
 import type { Audited } from './audited.js'
 import type { BodyReader } from './body.js'
@@ -16,33 +15,8 @@ import { drainThen } from './linger.js'
 import { LongBody } from './long-body.js'
 import { classify, type Target } from './target.js'
 import type { Turn, Turns } from './turns.js'
+import type { Answer, EdgeSocket, HeaderList, SocketExchange } from './types.js'
 import type { WholeRequest } from './whole/request.js'
-
-/** Header names and values in turn, as ServerResponse.writeHead takes them without copying. */
-export type HeaderList = string[]
-
-/** A socket knows its latest exchange: when the parser stumbles over the rest, that one may have to be told. */
-export interface EdgeSocket extends Socket {
-  latestExchange?: Exchange
-  /** Carried out already, while Node's server reads its request once more (whole/connection.ts). */
-  unanswered?: Exchange | undefined
-  turns?: Turns
-  /** That the client has shown. */
-  certificate?: ClientCertificate | undefined
-}
-
-/** What an exchange needs of Node's `ServerResponse`. */
-export interface Answer {
-  shouldKeepAlive: boolean
-  readonly headersSent: boolean
-  readonly destroyed: boolean
-  readonly writableFinished: boolean
-  writeHead(status: number, headers: HeaderList): unknown
-  write(content: string | Uint8Array, encoding?: BufferEncoding): boolean
-  end(content?: string | Uint8Array, encoding?: BufferEncoding): unknown
-  once(event: 'drain' | 'close', then: () => void): unknown
-  destroy(): unknown
-}
 
 export interface ErrorDetails {
   readonly message?: string | undefined
@@ -76,7 +50,7 @@ export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
 /** The body has been read. */
 const NOBODY: BodySink = { chunk: () => {}, end: () => {}, gone: () => {} }
 
-export class Exchange implements Turn {
+export class Exchange implements Turn, SocketExchange {
   readonly edge: Edge
   request: EdgeRequest | WholeRequest
   response: Answer

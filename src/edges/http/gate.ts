@@ -2,7 +2,6 @@
 import { limits } from '../../limits.js'
 import { hostRefusal } from '../hosts.js'
 import type { Exchange } from './exchange.js'
-import { refuseClosing } from './health.js'
 
 /** Bytes of a request line beside method and target: two spaces, the version and a line end; and of the line that ends the head. */
 const LINE_AROUND_BYTES = 12 + 2
@@ -61,4 +60,9 @@ function checkHost(exchange: Exchange): boolean {
     exchange.fail('BAD_REQUEST', { message: 'A request has exactly one Host header.' })
   else exchange.fail('BAD_HOST', { message: hostRefusal(edge.hosts.allows(host) ? authority : host) })
   return false
+}
+
+/** The answer to everything while the edge closes. */
+export function refuseClosing(exchange: Exchange): void {
+  exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
 }

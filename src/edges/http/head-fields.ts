@@ -2,7 +2,7 @@
  * The fields of a request's head that this edge looks at, found in one walk over the raw ones. Node would make an object of all of them, with
  * names in lower case, before it calls anybody; for a name that it does not know (ours) that costs it several copies of the name.
  */
-import { META_PREFIX } from './representation.js'
+import { META_PREFIX } from './header-text.js'
 
 /** Is `name` the field that is usually written so, or `lower` in any other case? */
 function is(name: string, usual: string, lower: string): boolean {

@@ -49,3 +49,5 @@ export function httpDate(wallMs: number): string {
 }
 
 const TWO_DIGITS = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'))
+
+export const META_PREFIX = 'rotunda-meta-'

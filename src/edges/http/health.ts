@@ -1,8 +1,8 @@
 /** What balancers and orchestrators ask: is the process alive, and can it take requests? */
-import { maySeeStatus } from './authorize.js'
+
 import type { Exchange } from './exchange.js'
 import { inJson, sendJson } from './json.js'
-import { control, type Route } from './route.js'
+import { control, maySeeStatus, type Route } from './route.js'
 import { FLAG, listOf, Named, object, TEXT } from './schema.js'
 
 const HEALTH = new Named(
@@ -60,9 +60,4 @@ export function forHaproxy(route: Route): Route {
     method: 'OPTIONS',
     summary: `${route.summary} The same for HAProxy, which asks so by default.`,
   }
-}
-
-/** The answer to everything while the edge closes. */
-export function refuseClosing(exchange: Exchange): void {
-  exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
 }

@@ -81,3 +81,19 @@ export class HttpMeasurements {
     return counts
   }
 }
+
+export type Labels = Record<string, string | number>
+
+export interface Sample {
+  readonly labels: Labels
+  readonly value: number
+  /** With suffix, for histograms. */
+  readonly metricName?: string
+}
+
+export interface MetricFamily {
+  readonly name: string
+  readonly help: string
+  readonly type: 'counter' | 'gauge' | 'histogram'
+  readonly values: Sample[]
+}

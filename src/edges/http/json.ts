@@ -1,6 +1,7 @@
 /** Answers in JSON about the cluster and its keys; values have answer-versions.ts. */
-import type { Exchange, HeaderList } from './exchange.js'
+import type { Exchange } from './exchange.js'
 import { type Json, type Schema, TEXT } from './schema.js'
+import type { HeaderList } from './types.js'
 
 const OK = 200
 

@@ -2,14 +2,14 @@
  * GET of a bucket: its live keys in byte order, in pages. A cursor is a sealed token that holds the key after which the next page begins,
  * bound to bucket and prefix: it cannot be made up, and it works on every node.
  */
+
 import { limits } from '../../limits.js'
 import type { Listed } from '../../node/requests.js'
-import type { Edge } from '../edge.js'
+import { afterCursor, cursorAt } from '../bucket-list.js'
 import { decodeBase64urlPiece, decodePercent, type Piece } from './bytes-in-url.js'
 import { inJson, sendJson } from './json.js'
-import { badParameter, number, rawText, TIMEOUT, word } from './query.js'
+import { number, rawText, TIMEOUT, word } from './query.js'
 import { bytesMember } from './representation.js'
-import { openToken } from './request-head.js'
 import { control } from './route.js'
 import { BASE64URL, closedObject, listOf, Named, TEXT } from './schema.js'
 
@@ -30,23 +30,6 @@ const KEYS = new Named(
 function keyEntry(key: Uint8Array): string | Record<string, string> {
   const member = bytesMember('key', key)
   return member.key ?? member
-}
-
-/** The key after which the next page begins. */
-export function afterCursor(edge: Edge, bucket: Uint8Array, prefix: Uint8Array, cursor: string): Uint8Array {
-  const opened = openToken(edge, 'cursor', bucket, prefix, cursor)
-  if (opened !== undefined) return opened.payload
-  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
-}
-
-/** The cursor of the page that begins after `next`; null where there is none. */
-export function cursorAt(
-  edge: Edge,
-  bucket: Uint8Array,
-  prefix: Uint8Array,
-  next: Uint8Array | undefined,
-): string | null {
-  return next === undefined ? null : edge.tokens.seal('cursor', bucket, prefix, '', next)
 }
 
 const PREFIX: Piece = {

@@ -4,7 +4,7 @@
  */
 
 import { isBytes } from '../../realms.js'
-import type { Answer } from './exchange.js'
+import type { Answer } from './types.js'
 
 /** Bytes as they are, or a value that is written as base64. */
 export type Part = Uint8Array | { readonly base64Of: Uint8Array }

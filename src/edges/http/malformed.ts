@@ -5,8 +5,9 @@
 import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
 import type { Edge } from '../edge.js'
-import { type EdgeSocket, errorJson } from './exchange.js'
+import { errorJson } from './exchange.js'
 import { httpDate } from './header-text.js'
+import type { EdgeSocket } from './types.js'
 
 interface Refusal {
   readonly code: ErrorCode

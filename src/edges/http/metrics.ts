@@ -5,25 +5,16 @@
 import type { Measurements } from '../../node/administration.js'
 import { METRICS, type MetricName, type Series } from '../../node/metrics.js'
 import type { Edge } from '../edge.js'
-import { BUCKETS_SECONDS, type HttpMeasurements, type OperationHistogram } from './http-measurements.js'
+import {
+  BUCKETS_SECONDS,
+  type HttpMeasurements,
+  type Labels,
+  type MetricFamily,
+  type OperationHistogram,
+  type Sample,
+} from './http-measurements.js'
 import { control } from './route.js'
 import { TEXT } from './schema.js'
-
-type Labels = Record<string, string | number>
-
-interface Sample {
-  readonly labels: Labels
-  readonly value: number
-  /** With suffix, for histograms. */
-  readonly metricName?: string
-}
-
-export interface MetricFamily {
-  readonly name: string
-  readonly help: string
-  readonly type: 'counter' | 'gauge' | 'histogram'
-  readonly values: Sample[]
-}
 
 const PREFIX = 'rotunda_'
 const DAY_MS = 86_400_000
@@ -157,10 +148,10 @@ function processFamilies(edge: Edge): MetricFamily[] {
   ]
 }
 
-function tlsFamilies({ handshakes, clock }: Edge): MetricFamily[] {
-  if (handshakes === undefined) return []
-  const daysLeft = (handshakes.certificateEndsMs - clock.wallMs()) / DAY_MS
-  const { clientAuthoritiesEndMs } = handshakes
+function tlsFamilies({ certificate, handshakes, clock }: Edge): MetricFamily[] {
+  if (certificate === undefined || handshakes === undefined) return []
+  const daysLeft = (certificate.endsMs - clock.wallMs()) / DAY_MS
+  const { clientAuthoritiesEndMs } = certificate
   return [
     gauge(`${PREFIX}tls_certificate_days_left`, 'Days until the certificate ends', daysLeft),
     ...(clientAuthoritiesEndMs === undefined

@@ -5,11 +5,10 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { preferenceFor } from './accept.js'
-import { maySeeStatus } from './authorize.js'
 import type { EdgeRequest } from './edge-request.js'
 import { noneMatchNames } from './etag.js'
 import type { Exchange } from './exchange.js'
-import { control, type Route } from './route.js'
+import { control, maySeeStatus, type Route } from './route.js'
 import { TEXT } from './schema.js'
 
 /** Where `GET /` leads browsers. Without a slash at its end, so that links in it mean the same as from there. */

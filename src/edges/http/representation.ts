@@ -1,17 +1,18 @@
 /**
  * How versions are written into an answer: one value as its own bytes, several as JSON or as multipart/mixed (RFC 2046, section 5.1), of which the values are no copies.
  */
+
 import { isUtf8 } from 'node:buffer'
 import { type Attributes, DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import { expiresAt } from '../expiry.js'
 import { attributesOf, type Version, type Versions } from '../versions.js'
-import type { HeaderList } from './exchange.js'
 import { asHeader, asText, httpDate } from './header-text.js'
 import { LongBody, type Part } from './long-body.js'
-import { BASE64URL, closedObject, listOf, Named, object, TEXT, TIME } from './schema.js'
+import { BASE64URL, closedObject, type Json, listOf, Named, object, TEXT, TIME } from './schema.js'
+import type { HeaderList } from './types.js'
 
 const END_OF_LIST = ']}'
-export const META_PREFIX = 'rotunda-meta-'
 /** The same as answers write it. */
 export const META_HEADER = 'Rotunda-Meta-'
 
@@ -196,4 +197,10 @@ export function listed(versions: Versions, every: boolean): readonly Version[] {
 /** When the latest of them was written, by the clocks of those who took them. */
 export function latestWallMs(siblings: readonly Sibling[]): number {
   return siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs), 0)
+}
+
+export const CONTEXT: Json = {
+  description:
+    'What the client has seen of this key. Opaque, authenticated, and good for this bucket and key only. A write that carries it replaces exactly the versions that it covers; without it a write is blind and becomes a sibling of what is there.',
+  schema: { ...TEXT, maxLength: limits.contextTokenBytes },
 }

@@ -1,24 +1,17 @@
 /** What the head of a request says about a value: its attributes, the context that it replaces, the operation that it is. */
+
 import { RotundaError } from '../../errors.js'
-import { type Attributes, CODES, checkContext, encodeAttributes } from '../../kernel/index.js'
+import { type Attributes, encodeAttributes } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import type { Edge } from '../edge.js'
-import type { Opened, Purpose } from '../sealed-token.js'
 import type { Exchange } from './exchange.js'
 import { isMeta } from './head-fields.js'
-import { toKeep } from './header-text.js'
-import { META_PREFIX } from './representation.js'
-import { type Json, TEXT } from './schema.js'
+import { META_PREFIX, toKeep } from './header-text.js'
+import { CONTEXT } from './representation.js'
+import { TEXT } from './schema.js'
 
 type Meta = [name: string, value: string][]
 
 const NO_META: Meta = []
-
-export const CONTEXT: Json = {
-  description:
-    'What the client has seen of this key. Opaque, authenticated, and good for this bucket and key only. A write that carries it replaces exactly the versions that it covers; without it a write is blind and becomes a sibling of what is there.',
-  schema: { ...TEXT, maxLength: limits.contextTokenBytes },
-}
 
 /** What the OpenAPI document says of the headers that are read here. */
 export const WRITE_HEADERS = {
@@ -60,35 +53,6 @@ export function refuseReadConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a read; use If-None-Match.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
-}
-
-/**
- * What a client's token holds, or undefined where it is none of this cluster's for this purpose, bucket and key. Throws NOT_READY while a
- * starting node does not know yet of which cluster it is: whoever was told "bad" then would throw a good token away.
- */
-export function openToken(
-  edge: Edge,
-  purpose: Purpose,
-  bucket: Uint8Array,
-  key: Uint8Array,
-  token: string,
-): Opened | undefined {
-  if (edge.database.clusterId === '') throw new RotundaError('NOT_READY')
-  return edge.tokens.open(purpose, bucket, key, token)
-}
-
-/** The verified context of a write; undefined = blind. Throws BAD_CONTEXT. */
-export function contextOf(
-  edge: Edge,
-  bucket: Uint8Array,
-  key: Uint8Array,
-  token: string | undefined,
-): Opened | undefined {
-  if (token === undefined) return undefined
-  const opened = openToken(edge, 'context', bucket, key, token)
-  if (opened === undefined || checkContext(opened.payload) === CODES.BAD_CONTEXT)
-    throw new RotundaError('BAD_CONTEXT')
-  return opened
 }
 
 /** The client's name for this operation: 1 to 64 visible ASCII characters, or undefined. Throws BAD_PARAM. */

@@ -2,15 +2,17 @@
  * What a route is: what it takes, what it answers, and who does that. The server, `Allow` and the OpenAPI document are made of these
  * objects (routes.ts has them by path), so whatever is said of a route is said once, beside its code.
  */
+
 import { type ErrorCode, RotundaError } from '../../errors.js'
 import type { Needs } from '../access.js'
 import { allowsOrigin, originRefusal } from '../origins.js'
-import { readBody } from './body.js'
+import { readBody, refuseBody } from './body.js'
 import type { Exchange } from './exchange.js'
 import type { Operation } from './http-measurements.js'
 import { type ParameterTable, Query, type ValuesOf } from './query.js'
 import type { Json, Schema } from './schema.js'
 import { bucketOf, keyOf } from './target.js'
+import type { EdgeSocket } from './types.js'
 
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface Described {
@@ -118,7 +120,7 @@ function refuseForeignPage({ edge, request }: Exchange): void {
     throw new RotundaError('FORBIDDEN', originRefusal(origin))
 }
 
-/** Throws BAD_PARAM where a request that has no use for a body brings one. */
-export function refuseBody({ request }: Exchange): void {
-  if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
+/** For routes that answer everybody: true if this caller may be told about the cluster. */
+export function maySeeStatus({ edge, request }: Exchange): boolean {
+  return edge.access.showsStatusTo((request.socket as EdgeSocket).certificate, request.fields.authorization)
 }

@@ -13,7 +13,7 @@ import { Audited, isAdministrative } from './audited.js'
 import { authorize, type Guarded, UNKNOWN } from './authorize.js'
 import { Doorway } from './doorway.js'
 import { EdgeRequest } from './edge-request.js'
-import { type Answer, type EdgeSocket, Exchange } from './exchange.js'
+import { Exchange } from './exchange.js'
 import { checkHead } from './gate.js'
 import type { Operation } from './http-measurements.js'
 import { refuseMalformed } from './malformed.js'
@@ -21,6 +21,7 @@ import { asksForPage, PAGE_PATH } from './page.js'
 import { methodsOf, ROUTES } from './routes.js'
 import { classify, type Target, VALUE_PATH, VALUE64_PATH } from './target.js'
 import { Turns } from './turns.js'
+import type { Answer, EdgeSocket } from './types.js'
 import { WholeConnection, type WholeDoor } from './whole/connection.js'
 import type { WholeRequest } from './whole/request.js'
 
@@ -64,7 +65,7 @@ function serve(edge: Edge, served: Served): Serve {
   return (request, response) => {
     const exchange = new Exchange(edge, request, response, operation)
     if (isAudited) exchange.audited = new Audited(edge.audit, request, isPart)
-    const socket = request.socket as EdgeSocket
+    const socket = request.socket as Socket & { turns?: Turns }
     socket.turns ??= new Turns()
     exchange.takeTurn(socket.turns, work)
   }

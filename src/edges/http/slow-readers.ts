@@ -1,8 +1,9 @@
 /** Large answers, counted until the client has taken them: many slow readers of large values would otherwise fill the memory. */
 import { RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
-import type { Exchange, HeaderList } from './exchange.js'
+import type { Exchange } from './exchange.js'
 import { LongBody } from './long-body.js'
+import type { HeaderList } from './types.js'
 
 /** Is there room for an answer of this size? Small ones are not counted. */
 export function hasRoomFor(exchange: Exchange, bytes: number): boolean {

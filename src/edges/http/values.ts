@@ -3,6 +3,7 @@ import { RotundaError } from '../../errors.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Found, GetRequest, WriteRequest, Written } from '../../node/requests.js'
 import { expiryOf, lastEndMs, TTL_WORDS, touchRequest } from '../expiry.js'
+import { BOTH, contextOf } from '../writes.js'
 import {
   answerVersions,
   type Reading,
@@ -11,21 +12,19 @@ import {
   SHOWN_UNCHANGED,
   type Wish,
 } from './answer-versions.js'
-import { readBody } from './body.js'
+import { readBody, refuseBody } from './body.js'
 import type { Exchange } from './exchange.js'
 import { badParameter, EXPIRES_AT, Query, quorum, TIMEOUT, TOUCH_TTL, TTL, word } from './query.js'
-import { EXPIRES, withExpires } from './representation.js'
+import { CONTEXT, EXPIRES, withExpires } from './representation.js'
 import {
   ATTRIBUTE_HEADERS,
   attributesFrom,
-  CONTEXT,
-  contextOf,
   operationOf,
   refuseReadConditions,
   refuseWriteConditions,
   WRITE_HEADERS,
 } from './request-head.js'
-import { type Route, refuseBody } from './route.js'
+import type { Route } from './route.js'
 import { TEXT } from './schema.js'
 import { hasRoomFor } from './slow-readers.js'
 import { bucketOf, keyOf } from './target.js'
@@ -110,10 +109,6 @@ function answerBody(exchange: Exchange, reading: Reading, written: Written): voi
   const wish: Wish = { versions: false, accept: exchange.request.fields.accept, noneMatch: undefined }
   answerVersions(exchange, reading, wish)
 }
-
-/** Either says what is to be replaced, and they may say different things. */
-export const BOTH =
-  'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
 
 const PUT_QUERY = new Query({
   w: W,

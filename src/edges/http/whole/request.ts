@@ -1,7 +1,7 @@
 import type { BodySink } from '../edge-request.js'
-import type { EdgeSocket } from '../exchange.js'
 import type { Head, HeadFields } from '../head-fields.js'
 import type { Target } from '../target.js'
+import type { EdgeSocket } from '../types.js'
 import type { WholeHead } from './head.js'
 
 /** A request that came whole: as its exchange looks at it, like an `EdgeRequest`. */

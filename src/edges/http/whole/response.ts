@@ -4,8 +4,8 @@
  */
 import { STATUS_CODES } from 'node:http'
 import type { Edge } from '../../edge.js'
-import type { Answer, EdgeSocket } from '../exchange.js'
 import { BREAKS_HEAD, httpDate } from '../header-text.js'
+import type { Answer, EdgeSocket } from '../types.js'
 
 export class WholeResponse implements Answer {
   shouldKeepAlive = true
