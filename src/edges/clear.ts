@@ -2,10 +2,12 @@
  * Clearing a bucket in steps. A step lists one page of live keys and deletes each like a DELETE without a context.
  * Nothing but the last key is kept between steps, so any node can go on where another one stopped.
  */
+
 import { limits } from '../limits.js'
 import type { Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
 import type { Edge } from './edge.js'
 import { call, inWaves } from './waves.js'
+import { writeRequest } from './writes.js'
 
 export interface ClearStep {
   readonly bucket: Uint8Array
@@ -47,21 +49,6 @@ function remove(
 ): Promise<Written | Failure> {
   // After a pause of this process the caller may have finished at another node, and written the key anew.
   if (edge.clock.monotonicMs() >= deadlineMs) return Promise.resolve({ status: 'error', code: 'TIMEOUT' })
-  const request = {
-    bucket,
-    key,
-    tombstone: true,
-    context: undefined,
-    replaces: false,
-    value: NO_BYTES,
-    attributes: NO_BYTES,
-    wallMs: edge.clock.wallMs(),
-    operation: undefined,
-    w,
-    sloppy: undefined,
-    deadlineMs,
-    preferred: '',
-    returnObject: false,
-  }
+  const request = writeRequest(edge, 'delete', { bucket, key, w, deadlineMs })
   return call((done) => edge.database.write(request, done))
 }

@@ -2,7 +2,6 @@
 import { RotundaError } from '../errors.js'
 import { limits } from '../limits.js'
 import type { ClusterView } from '../node/cluster-view.js'
-import type { WriteRequest } from '../node/requests.js'
 import { WIRE_OF_EXPIRY } from '../wire/versions.js'
 import { versionsOf } from './versions.js'
 
@@ -10,7 +9,6 @@ export const TTL_SECONDS = { type: 'number', minimum: 0.001, maximum: limits.ttl
 export const TTL_WORDS = `seconds from 0.001 to ${limits.ttlSeconds} (ten years)`
 export const TIME_WORDS = 'a time after 1970 in ISO 8601 with its zone, such as 2030-01-31T12:00:00Z'
 
-const NO_BYTES = new Uint8Array(0)
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/
 
 /** A time to live in milliseconds; undefined if `seconds` is none, or out of range. */
@@ -39,32 +37,6 @@ export function expiryOf(
   if (expiresAtMs !== undefined)
     throw new RotundaError('BAD_PARAM', 'A put takes ttl or expiresAt, not both. Nothing was written.')
   return ttlMs === 'none' ? 0 : wallMs + ttlMs
-}
-
-/** A touch as the database takes it. Its outcome has an object only if the key was live. */
-export function touchRequest(
-  { bucket, key, w, deadlineMs }: Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs'>,
-  wallMs: number,
-  ttlMs: number,
-): WriteRequest {
-  return {
-    bucket,
-    key,
-    tombstone: false,
-    context: undefined,
-    replaces: false,
-    value: NO_BYTES,
-    attributes: NO_BYTES,
-    wallMs,
-    expiryMs: wallMs + ttlMs,
-    touches: true,
-    operation: undefined,
-    w,
-    sloppy: undefined,
-    deadlineMs,
-    preferred: '',
-    returnObject: true,
-  }
 }
 
 /** The end of a version as answers show it; undefined if it has none. */

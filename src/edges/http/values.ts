@@ -1,9 +1,10 @@
 /** GET, HEAD, PUT, PATCH and DELETE of one key: from the request's head to the database, and from its outcome to the answer. */
+
 import { RotundaError } from '../../errors.js'
 import { liveCount } from '../../kernel/index.js'
-import type { Found, GetRequest, WriteRequest, Written } from '../../node/requests.js'
-import { expiryOf, lastEndMs, TTL_WORDS, touchRequest } from '../expiry.js'
-import { BOTH, contextOf } from '../writes.js'
+import type { Found, GetRequest, Written } from '../../node/requests.js'
+import { lastEndMs, TTL_WORDS } from '../expiry.js'
+import { BOTH, contextOf, writeRequest } from '../writes.js'
 import {
   answerVersions,
   type Reading,
@@ -30,7 +31,6 @@ import { hasRoomFor } from './slow-readers.js'
 import { bucketOf, keyOf } from './target.js'
 
 const NO_CONTENT = 204
-const NO_BYTES = new Uint8Array(0)
 
 const R = quorum('How many distinct nodes must have answered, at most N. Default: quorum.')
 const W = quorum('How many distinct nodes must hold the write, at most N. Default: quorum.')
@@ -165,25 +165,20 @@ function writeValue(exchange: Exchange): void {
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, edge.valueBytes, (value) => {
-    const wallMs = edge.clock.wallMs()
-    const write: WriteRequest = {
+    const write = writeRequest(edge, 'put', {
       bucket,
       key,
-      tombstone: false,
-      context: context?.payload,
-      replaces,
       value,
       attributes,
-      wallMs,
-      expiryMs: expiryOf(wallMs, ttl, expiresAt),
-      touches: false,
+      context,
+      replaces,
       operation,
+      ttlMs: ttl,
+      expiresAtMs: expiresAt,
       w,
-      sloppy: undefined,
       deadlineMs: edge.clock.monotonicMs() + timeout,
-      preferred: context?.hint ?? '',
       returnObject,
-    }
+    })
     exchange.ask<Written>(
       (done) => edge.database.write(write, done),
       (written) => {
@@ -221,11 +216,8 @@ function touch(exchange: Exchange): void {
   if (ttl === undefined) throw badParameter(`A touch needs the parameter ttl: ${TTL_WORDS}`)
   refuseWriteConditions(exchange)
   refuseBody(exchange)
-  const request = touchRequest(
-    { bucket, key, w, deadlineMs: exchange.startMs + timeout },
-    edge.clock.wallMs(),
-    ttl,
-  )
+  const deadlineMs = exchange.startMs + timeout
+  const request = writeRequest(edge, 'touch', { bucket, key, ttlMs: ttl, w, deadlineMs })
   exchange.ask<Written>(
     (done) => edge.database.write(request, done),
     ({ object }) => {
@@ -264,24 +256,7 @@ function removeValue(exchange: Exchange): void {
   refuseBody(exchange)
   const context = contextOf(edge, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const write: WriteRequest = {
-    bucket,
-    key,
-    tombstone: true,
-    context: context?.payload,
-    replaces: false,
-    value: NO_BYTES,
-    attributes: NO_BYTES,
-    wallMs: edge.clock.wallMs(),
-    expiryMs: undefined,
-    touches: false,
-    operation,
-    w,
-    sloppy: undefined,
-    deadlineMs,
-    preferred: context?.hint ?? '',
-    returnObject: false,
-  }
+  const write = writeRequest(edge, 'delete', { bucket, key, context, operation, w, deadlineMs })
   exchange.ask<Written>(
     (done) => edge.database.write(write, done),
     (written) => answerWritten(exchange, bucket, key, written),

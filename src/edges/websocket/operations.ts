@@ -1,22 +1,23 @@
 /** What requests of rotunda.v1 do: fields in, one answer out. Whoever carries them (a WebSocket, a client in the same process) adds and checks the `id`. */
+
 import { isUtf8 } from 'node:buffer'
 import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
 import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import type { Found, Listed, WriteRequest, Written } from '../../node/requests.js'
+import type { Found, Listed, Written } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
 import type { Caller, Needs } from '../access.js'
 import { afterCursor, type BucketList, bucketList, cursorAt } from '../bucket-list.js'
 import { type Cleared, clearStep } from '../clear.js'
 import type { Edge } from '../edge.js'
-import { expiresAt, expiryOf, lastEndMs, touchRequest } from '../expiry.js'
+import { expiresAt, lastEndMs } from '../expiry.js'
 import { auditedName } from '../http/audited.js'
 import { digestText } from '../http/etag.js'
 import { asText } from '../http/header-text.js'
 import type { Operation } from '../http/http-measurements.js'
 import { attributesOf, versionsOf } from '../versions.js'
 import { asCall } from '../waves.js'
-import { BOTH, contextOf } from '../writes.js'
+import { BOTH, contextOf, writeRequest } from '../writes.js'
 import {
   attributesField,
   bucketField,
@@ -57,8 +58,6 @@ interface Op {
   readonly run: (asked: Asked) => void
 }
 
-const NO_BYTES = new Uint8Array(0)
-
 function fieldsOf(...names: string[]): ReadonlySet<string> {
   return new Set(['id', 'op', ...names])
 }
@@ -82,7 +81,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
         ...['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta'],
         ...['context', 'replace', 'operation', 'w', 'timeout', 'return', 'ttl', 'expiresAt'],
       ),
-      run: put,
+      run: (asked) => write(asked, 'put'),
     },
   ],
   [
@@ -91,7 +90,7 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       operation: 'delete',
       needs: 'write',
       fields: fieldsOf('bucket', 'key', 'context', 'operation', 'w', 'timeout'),
-      run: remove,
+      run: (asked) => write(asked, 'delete'),
     },
   ],
   [
@@ -315,57 +314,34 @@ function isoTime(wallMs: number): string {
   return lastTime
 }
 
-function put(asked: Asked): void {
-  const { edge, fields } = asked
-  const value = valueField(fields, edge.valueBytes)
-  const attributes = attributesField(fields)
+/** A put or a delete. `perform` has refused a delete that has any of the fields of a put. */
+function write(asked: Asked, kind: 'put' | 'delete'): void {
+  const { edge, fields, startMs } = asked
+  const value = kind === 'put' ? valueField(fields, edge.valueBytes) : undefined
+  const attributes = kind === 'put' ? attributesField(fields) : undefined
   const returns = fields.return ?? false
   if (returns !== true && returns !== false && returns !== 'body')
     throw new RotundaError('BAD_PARAM', 'The field return takes true or false.')
   const replaces = flagField(fields, 'replace', false)
-  write(asked, { tombstone: false, replaces, value, attributes, returnObject: returns !== false })
-}
-
-function remove(asked: Asked): void {
-  write(asked, {
-    tombstone: true,
-    replaces: false,
-    value: NO_BYTES,
-    attributes: NO_BYTES,
-    returnObject: false,
-  })
-}
-
-function write(
-  asked: Asked,
-  what: Pick<WriteRequest, 'tombstone' | 'replaces' | 'value' | 'attributes' | 'returnObject'>,
-): void {
-  const { edge, fields, startMs } = asked
   const bucket = bucketField(fields)
   const key = keyField(fields)
   const w = quorumField(fields, 'w')
   const context = contextOf(edge, bucket, key, textField(fields, 'context'))
-  if (what.replaces && context !== undefined) throw new RotundaError('BAD_PARAM', BOTH)
-  const wallMs = edge.clock.wallMs()
-  // Each field by its name: an object spread into another one has V8 make its shape anew for every write.
-  const request: WriteRequest = {
+  if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', BOTH)
+  const request = writeRequest(edge, kind, {
     bucket,
     key,
-    tombstone: what.tombstone,
-    context: context?.payload,
-    replaces: what.replaces,
-    value: what.value,
-    attributes: what.attributes,
-    wallMs,
-    expiryMs: expiryOf(wallMs, ttlField(fields), expiresAtField(fields)),
-    touches: false,
+    value,
+    attributes,
+    context,
+    replaces,
+    ttlMs: ttlField(fields),
+    expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),
     w,
-    sloppy: undefined,
     deadlineMs: startMs + timeoutField(fields),
-    preferred: context?.hint ?? '',
-    returnObject: what.returnObject,
-  }
+    returnObject: returns !== false,
+  })
   ask<Written>(
     asked,
     (done) => edge.database.write(request, done),
@@ -383,13 +359,13 @@ function writtenAnswer(edge: Edge, bucket: Uint8Array, key: Uint8Array, written:
 
 function touch(asked: Asked): void {
   const { edge, fields, startMs } = asked
-  const target = {
+  const request = writeRequest(edge, 'touch', {
     bucket: bucketField(fields),
     key: keyField(fields),
     w: quorumField(fields, 'w'),
     deadlineMs: startMs + timeoutField(fields),
-  }
-  const request = touchRequest(target, edge.clock.wallMs(), touchTtlField(fields))
+    ttlMs: touchTtlField(fields),
+  })
   ask<Written>(
     asked,
     (done) => edge.database.write(request, done),
