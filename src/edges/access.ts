@@ -7,6 +7,8 @@
  * A certificate opens the connection, and no more. Its name may have been given scopes like a token's; who shows a token as well is known by that. One that is not good opens nothing.
  */
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
+import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import { RotundaError } from '../errors.js'
 import { limits } from '../limits.js'
 import type { Administration } from '../node/administration.js'
@@ -14,8 +16,8 @@ import type { DataRequests } from '../node/requests.js'
 import type { Doer } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
-import type { ClientCertificate } from './client-certificate.js'
-import { toKeep } from './http/header-text.js'
+import { toKeep } from './http/request.js'
+import { quoted } from './http/url.js'
 
 /**
  * `nothing`: open to everybody. A scope: a token that has it for the bucket that is concerned, or for all where it is no single one; `status` has every token.
@@ -257,4 +259,185 @@ const NOT_GOOD = 'The API token is unknown, was revoked, or has ended; nothing w
 
 function unauthenticated(message: string): RotundaError {
   return new RotundaError('UNAUTHENTICATED', message)
+}
+
+/** What the certificate of a client says of it, once TLS is agreed on. */
+
+export interface ClientCertificate {
+  /** Who shows it, as tokens name him; undefined: nobody that a token could name. */
+  readonly name: string | undefined
+  /** Why it is not good, in a sentence without its end. */
+  readonly fault: string | undefined
+}
+
+/** OpenSSL's names for it. All others are said as they are. */
+const FAULTS: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'has ended',
+  CERT_NOT_YET_VALID: 'does not hold yet',
+  INVALID_PURPOSE: 'is not made for clients (extended key usage clientAuth)',
+  UNABLE_TO_GET_ISSUER_CERT: 'is of an authority that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is of an authority that this node does not trust',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is of an authority that this node does not trust',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'is of no authority but itself',
+  SELF_SIGNED_CERT_IN_CHAIN: 'is of an authority that this node does not trust',
+}
+
+/** Undefined where there is none. */
+export function shownBy(socket: TLSSocket): ClientCertificate | undefined {
+  const { subject, subjectaltname } = socket.getPeerCertificate()
+  if (subject === undefined) return undefined
+  if (socket.authorized) return { name: nameOf(subject.CN, subjectaltname), fault: undefined }
+  const code = String(socket.authorizationError)
+  return { name: undefined, fault: FAULTS[code] ?? `is not good (${code})` }
+}
+
+/**
+ * The common name, and where there is none the first of the other names, such as spiffe://shop/carts. Of several common names nobody could say which one the authority has
+ * looked at: then there is no name at all. Names with odd characters are quoted by Node, and are none here either.
+ */
+function nameOf(common: string | readonly string[] | undefined, others = ''): string | undefined {
+  if (common !== undefined) return typeof common === 'string' && common !== '' ? common : undefined
+  return /^(?:DNS|URI|email):([^",]+)(?:, |$)/.exec(others)?.[1]
+}
+
+/**
+ * Which Host headers this node answers to. A web page can make a browser call any address under the page's own name (DNS rebinding);
+ * such a request is told by its Host, so only known names pass. IP literals and `localhost` cannot be rebound: no DNS is asked for them.
+ */
+
+/** The longest name of RFC 1035, a dot, a colon and a port: nothing longer is remembered, or looked at. */
+const LONGEST_AUTHORITY = 253 + 1 + 1 + 5
+
+function isPort(text: string): boolean {
+  if (text.length > 5) return false
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code < 48 || code > 57) return false
+  }
+  return text === '' || Number(text) <= 65_535
+}
+
+function isNameCharacter(code: number): boolean {
+  return (
+    (code >= 97 && code <= 122) || (code >= 48 && code <= 57) || code === 45 || code === 46 || code === 95
+  )
+}
+
+/** Lower case, without the one dot that may end a full domain name; undefined for what is no host name. */
+function canonicalName(text: string): string | undefined {
+  const lower = text.toLowerCase()
+  const name = lower.endsWith('.') && !isIPv4(lower.slice(0, -1)) ? lower.slice(0, -1) : lower
+  if (name === '' || name.length > 253 || name.startsWith('.') || name.endsWith('.')) return undefined
+  for (let at = 0; at < name.length; at++) if (!isNameCharacter(name.charCodeAt(at))) return undefined
+  return name
+}
+
+/** A host without port, in one spelling for each name; undefined where it is none. Brackets around IPv6 may be missing. */
+export function canonicalHost(text: string): string | undefined {
+  const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
+  if (bare.includes(':')) return isIPv6(bare) && !bare.includes('%') ? bare : undefined
+  return bare === text ? canonicalName(text) : undefined
+}
+
+/** The canonical host of `host[:port]`, any port; undefined where it is malformed. */
+export function hostOfAuthority(authority: string): string | undefined {
+  const colon = authority.lastIndexOf(':')
+  const bracket = authority.lastIndexOf(']')
+  const hasPort = colon > bracket
+  const host = hasPort ? authority.slice(0, colon) : authority
+  if (hasPort && !isPort(authority.slice(colon + 1))) return undefined
+  // IPv6 must stand in brackets here: otherwise its last group reads as a port.
+  if (host.includes(':') && !host.startsWith('[')) return undefined
+  return canonicalHost(host)
+}
+
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
+}
+
+/** Loopback, and the unspecified addresses, which systems route there. Also matches IPv4 within IPv6. */
+const OWN_MACHINE = new BlockList()
+OWN_MACHINE.addSubnet('127.0.0.0', 8)
+OWN_MACHINE.addAddress('0.0.0.0')
+OWN_MACHINE.addSubnet('::', 127, 'ipv6')
+
+function namesOwnMachine(host: string): boolean {
+  if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost')
+  return OWN_MACHINE.check(host, isIPv4(host) ? 'ipv4' : 'ipv6')
+}
+
+/** `loopback`: the name leads every client to its own machine. */
+type HostKind = 'refused' | 'loopback' | 'public'
+
+/** What is said to whoever calls the node by a name that it does not answer to. */
+export function hostRefusal(authority: string): string {
+  if (authority === '') return 'The request names no host.'
+  const host = hostOfAuthority(authority)
+  if (host === undefined) return `${quoted(authority)} is no host with or without a port.`
+  return `This node does not answer to the host ${host}. If it should, start it with --allow-host ${host}.`
+}
+
+/** Remembers what it understood of each spelling, within a bound: a Host costs one map lookup a request. */
+export class Hosts {
+  readonly #names = new Set(['localhost'])
+  readonly #spellings = new Map<string, HostKind>()
+
+  /** Names without port: where the node listens, what it advertises, what it was told to answer to. */
+  constructor(names: readonly string[]) {
+    for (const text of names) {
+      const host = canonicalHost(text)
+      if (host !== undefined) this.#names.add(host)
+    }
+  }
+
+  /** May this Host header (or authority of an absolute target) be answered? */
+  allows(authority: string): boolean {
+    return this.kindOf(authority) !== 'refused'
+  }
+
+  kindOf(authority: string): HostKind {
+    if (authority.length > LONGEST_AUTHORITY) return 'refused'
+    return this.#spellings.get(authority) ?? this.#learn(authority)
+  }
+
+  #learn(authority: string): HostKind {
+    const host = hostOfAuthority(authority)
+    const allowed = host !== undefined && (isIP(host) !== 0 || this.#names.has(host))
+    const kind = !allowed ? 'refused' : namesOwnMachine(host) ? 'loopback' : 'public'
+    if (this.#spellings.size >= limits.hostSpellings) this.#spellings.clear()
+    this.#spellings.set(toKeep(authority), kind)
+    return kind
+  }
+}
+
+/**
+ * Which web pages may open a WebSocket, or send what changes the cluster. Browsers let any page do so anywhere and only name the page's origin, so a page
+ * that somebody visits could use a database that their machine reaches. Programs that are no browsers send no Origin.
+ */
+
+interface Ends {
+  readonly remoteAddress?: string | undefined
+}
+
+/** `allowed`: origins as browsers write them (`https://shop.example`), or `*` for every page. */
+export function allowsOrigin(
+  allowed: readonly string[],
+  origin: string,
+  host: string | undefined,
+  { remoteAddress = '' }: Ends,
+): boolean {
+  if (allowed.includes('*') || allowed.includes(origin)) return true
+  const found = /^https?:\/\/([^/]+)$/.exec(origin)
+  if (found === null) return false
+  const authority = found[1]!
+  if (authority === host) return true
+  // A page that this machine serves, on the machine itself: the developer's own.
+  return isLoopback(hostOfAuthority(authority) ?? '') && isLoopback(remoteAddress.replace(/^::ffff:/, ''))
+}
+
+/** What a page is told that may not connect. */
+export function originRefusal(origin: string): string {
+  if (origin === 'null')
+    return 'A page without an origin (opened from a file, or in a sandbox) may not connect. Serve it by HTTP.'
+  return `Pages of ${quoted(origin)} may not connect to this node. If they should, start it with --allow-origin and their origin.`
 }

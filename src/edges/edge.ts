@@ -9,11 +9,9 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { HandingOver } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
-import { Access } from './access.js'
+import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
-import { Hosts } from './hosts.js'
-import type { MetricFamily } from './http/http-measurements.js'
-import { HttpMeasurements } from './http/http-measurements.js'
+import { HttpMeasurements, type MetricFamily } from './http/http-measurements.js'
 import { TokenSealer } from './sealed-token.js'
 
 /** Bounds of the edge; tests make them small, production takes them from `limits`. */

@@ -20,7 +20,7 @@ export interface Member {
   readonly silentSeconds?: number | null
 }
 
-/** See src/edges/http/condition.ts. */
+/** See src/edges/http/routes/cluster.ts. */
 export interface Condition {
   readonly build: string
   readonly wallMs: number

@@ -63,10 +63,14 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
     },
     BEFORE_REPLACING,
     ...BEFORE_FINGERPRINTS,
-    { file: 'src/edges/http/copies.js', find: 'member: MEMBER,\n        of:', replace: 'of:' },
-    { file: 'src/edges/http/copies.js', find: 'member: MEMBER,\n        history:', replace: 'history:' },
-    { file: 'src/edges/http/cluster.js', find: '{ member: MEMBER, timeout: TIMEOUT }', replace: '{}' },
-    { file: 'src/edges/http/json.js', find: "['Rotunda-Member', member]", replace: '[]' },
+    { file: 'src/edges/http/routes/backup.js', find: 'member: MEMBER,\n        of:', replace: 'of:' },
+    {
+      file: 'src/edges/http/routes/backup.js',
+      find: 'member: MEMBER,\n        history:',
+      replace: 'history:',
+    },
+    { file: 'src/edges/http/routes/cluster.js', find: '{ member: MEMBER, timeout: TIMEOUT }', replace: '{}' },
+    { file: 'src/edges/http/route.js', find: "['Rotunda-Member', member]", replace: '[]' },
   ],
   /** Before members said how they are. */
   unconditioned: [{ file: 'src/node/views.js', find: 'return condition();', replace: 'return undefined;' }],

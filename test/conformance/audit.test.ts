@@ -2,7 +2,7 @@
 import test from 'ava'
 import { hashOf, proofOf } from '../../src/edges/access.js'
 import { isAdministrative } from '../../src/edges/http/audited.js'
-import { ROUTES } from '../../src/edges/http/routes.js'
+import { ROUTES } from '../../src/edges/http/routes/index.js'
 import { OPS } from '../../src/edges/websocket/operations.js'
 import type { Act } from '../../src/ports/audit.js'
 import { TokenBook } from '../../src/protocol/membership/tokens.js'

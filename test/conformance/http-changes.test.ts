@@ -1,6 +1,6 @@
 /** Changes of the whole cluster over HTTP, and plans of any change: what is asked of the node, what is answered, what is refused. */
 import test from 'ava'
-import { ROUTES } from '../../src/edges/http/routes.js'
+import { ROUTES } from '../../src/edges/http/routes/index.js'
 import { HttpEdge } from '../model/http-edge.js'
 
 let edge: HttpEdge

@@ -4,8 +4,8 @@ import { type IncomingHttpHeaders, type RequestOptions, request as sendRequest }
 import { connect, type Socket } from 'node:net'
 import { type Api, type ApiOptions, createApi } from '../../src/edges/api.js'
 import { openapiDocument } from '../../src/edges/http/openapi.js'
-import { ROUTES } from '../../src/edges/http/routes.js'
-import { classify } from '../../src/edges/http/target.js'
+import { ROUTES } from '../../src/edges/http/routes/index.js'
+import { classify } from '../../src/edges/http/url.js'
 import type { Act } from '../../src/ports/audit.js'
 import { MemoryDatabase } from './memory-database.js'
 

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
 import test from 'ava'
 import fc from 'fast-check'
-import { readWhole } from '../../src/edges/http/whole/head.js'
+import { readWhole } from '../../src/edges/http/fast-path.js'
 import { limits } from '../../src/limits.js'
 
 interface Read {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { formFor } from '../../src/edges/http/accept.js'
+import { formFor } from '../../src/edges/http/representation.js'
 
 test('a list is JSON unless multipart is what the client prefers', (t) => {
   const json = [

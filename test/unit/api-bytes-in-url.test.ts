@@ -1,11 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import {
-  decodeBase64url,
-  decodeBase64urlPiece,
-  decodePercent,
-  type Piece,
-} from '../../src/edges/http/bytes-in-url.js'
+import { decodeBase64url, decodeBase64urlPiece, decodePercent, type Piece } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
 
 const KEY: Piece = { name: 'key', minBytes: 1, maxBytes: 64, code: 'BAD_KEY', form: false }

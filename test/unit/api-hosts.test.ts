@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Hosts } from '../../src/edges/hosts.js'
+import { Hosts } from '../../src/edges/access.js'
 import { limits } from '../../src/limits.js'
 
 test('localhost and addresses, in every spelling and with any port: no DNS is asked for them', (t) => {

@@ -1,7 +1,7 @@
 import { Validator } from '@seriousme/openapi-schema-validator'
 import test from 'ava'
 import { openapiDocument } from '../../src/edges/http/openapi.js'
-import { ROUTES } from '../../src/edges/http/routes.js'
+import { ROUTES } from '../../src/edges/http/routes/index.js'
 import { fits, type Json, type Named } from '../../src/edges/http/schema.js'
 import { ERRORS } from '../../src/errors.js'
 import { HttpEdge } from '../model/http-edge.js'

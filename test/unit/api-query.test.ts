@@ -1,6 +1,5 @@
 import test from 'ava'
-import { number, Query, quorum, TIMEOUT, word } from '../../src/edges/http/query.js'
-import { classify } from '../../src/edges/http/target.js'
+import { classify, number, Query, quorum, TIMEOUT, word } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
 import { limits } from '../../src/limits.js'
 

@@ -1,9 +1,14 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { etagFor, noneMatchNames } from '../../src/edges/http/etag.js'
-import { asHeader, asText, httpDate } from '../../src/edges/http/header-text.js'
-import { multipart, versionHeaders, versionsJson } from '../../src/edges/http/representation.js'
-import { versionsOf } from '../../src/edges/versions.js'
+import {
+  etagFor,
+  multipart,
+  noneMatchNames,
+  versionHeaders,
+  versionsJson,
+} from '../../src/edges/http/representation.js'
+import { asHeader, asText, httpDate } from '../../src/edges/http/request.js'
+import { versionsOf } from '../../src/edges/values.js'
 import {
   type Attributes,
   applyWrite,

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { bucketOf, classify, keyOf } from '../../src/edges/http/target.js'
+import { bucketOf, classify, keyOf } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
 
 function parts(target: string): string {

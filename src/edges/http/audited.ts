@@ -2,8 +2,8 @@
 import { isUtf8 } from 'node:buffer'
 import type { Audit, Doer } from '../../ports/audit.js'
 import type { Needs } from '../access.js'
-import type { EdgeRequest } from './edge-request.js'
-import { bucketOf, type Target } from './target.js'
+import type { EdgeRequest } from './request.js'
+import { bucketOf, type Target } from './url.js'
 
 /** By whom it may be asked decides it, so that no route can be forgotten. */
 export function isAdministrative(needs: Needs): boolean {

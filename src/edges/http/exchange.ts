@@ -5,18 +5,17 @@
 
 import type { ServerResponse } from 'node:http'
 import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../errors.js'
+import { limits } from '../../limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
+import { isBytes } from '../../realms.js'
 import type { Caller } from '../access.js'
 import type { Edge } from '../edge.js'
 import type { Audited } from './audited.js'
-import type { BodyReader } from './body.js'
-import type { BodySink, EdgeRequest } from './edge-request.js'
+import type { WholeRequest } from './fast-path.js'
 import type { Operation } from './http-measurements.js'
-import { drainThen } from './linger.js'
-import { LongBody } from './long-body.js'
-import { classify, type Target } from './target.js'
-import type { Turn, Turns } from './turns.js'
+import type { BodySink, EdgeRequest } from './request.js'
 import type { Answer, EdgeSocket, HeaderList, SocketExchange } from './types.js'
-import type { WholeRequest } from './whole/request.js'
+import { classify, type Target } from './url.js'
 
 export interface ErrorDetails {
   readonly message?: string | undefined
@@ -280,4 +279,315 @@ export class Exchange implements Turn, SocketExchange {
     const length = this.request.fields['content-length']
     return length !== undefined && Number(length) <= this.edge.bounds.lingerBytes
   }
+}
+
+/**
+ * Requests that one connection sends without waiting for answers (pipelining). Their client means them in their order: each begins when
+ * those before it have been answered, and only reads go on beside reads (RFC 9112, section 9.3.2).
+ */
+
+/** One request that takes its turn. */
+export interface Turn {
+  readonly isRead: boolean
+  begin(turns: Turns): void
+}
+
+export class Turns {
+  #reads = 0
+  #others = 0
+  #waiting: Turn[] = []
+
+  /** Begins now, or when its turn has come. False where too many wait already: it must be refused. */
+  take(turn: Turn): boolean {
+    if (this.#waiting.length === 0 && this.#mayBegin(turn.isRead)) {
+      this.#count(turn.isRead, 1)
+      turn.begin(this)
+      return true
+    }
+    if (this.#waiting.length >= limits.pipelinedRequests) return false
+    this.#waiting.push(turn)
+    return true
+  }
+
+  /** One that had begun has been answered. */
+  answered(isRead: boolean): void {
+    this.#count(isRead, -1)
+    // Later: of a hundred that are answered at once each would begin the next within its own answer.
+    if (this.#waiting.length > 0) setImmediate(() => this.#beginNext())
+  }
+
+  #beginNext(): void {
+    while (this.#waiting.length > 0 && this.#mayBegin(this.#waiting[0]!.isRead)) {
+      const turn = this.#waiting.shift()!
+      this.#count(turn.isRead, 1)
+      turn.begin(this)
+    }
+  }
+
+  #mayBegin(isRead: boolean): boolean {
+    return this.#others === 0 && (isRead || this.#reads === 0)
+  }
+
+  #count(isRead: boolean, by: 1 | -1): void {
+    if (isRead) this.#reads += by
+    else this.#others += by
+  }
+}
+
+/** Bodies of requests: taken whole, within bounds that are checked before memory is. */
+
+const EMPTY = new Uint8Array(0)
+
+function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaError {
+  const got = gotBytes === undefined ? '' : `, this one ${gotBytes}`
+  return new RotundaError(
+    'TOO_LARGE',
+    `${what} has at most ${limitBytes} bytes${got}; nothing was written.`,
+    {
+      limitBytes,
+      ...(gotBytes === undefined ? {} : { gotBytes }),
+    },
+  )
+}
+
+/** The number that a text of digits means. The parser has taken it for one; V8 would first look for everything else that it may be. */
+function lengthIn(text: string): number {
+  let length = 0
+  for (let at = 0; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - 48
+    if (digit < 0 || digit > 9) return Number(text)
+    length = length * 10 + digit
+  }
+  return length
+}
+
+/** The length that the head announces, or undefined for a chunked body; throws LENGTH_REQUIRED, NOT_IMPLEMENTED, TOO_LARGE. */
+function announcedLength(exchange: Exchange, limitBytes: number, what: string): number | undefined {
+  const { fields } = exchange.request
+  const coding = fields['transfer-encoding']
+  if (coding !== undefined) {
+    if (coding.toLowerCase() === 'chunked') return undefined
+    throw new RotundaError(
+      'NOT_IMPLEMENTED',
+      'Of all transfer codings only chunked is understood; nothing was written.',
+    )
+  }
+  const text = fields['content-length']
+  if (text === undefined) throw new RotundaError('LENGTH_REQUIRED')
+  const length = lengthIn(text)
+  if (length > limitBytes) throw tooLarge(what, limitBytes, length)
+  return length
+}
+
+/** The body of one request, as it comes. */
+export class BodyReader implements BodySink {
+  readonly #exchange: Exchange
+  readonly #limitBytes: number
+  readonly #then: (body: Uint8Array) => void
+  readonly #what: string
+  #chunks: Buffer[] | undefined = []
+  #length = 0
+
+  constructor(exchange: Exchange, limitBytes: number, then: (body: Uint8Array) => void, what: string) {
+    this.#exchange = exchange
+    this.#limitBytes = limitBytes
+    this.#then = then
+    this.#what = what
+  }
+
+  chunk(bytes: Buffer): void {
+    if (this.#chunks === undefined) return
+    this.#length += bytes.length
+    if (this.#length > this.#limitBytes) this.refuse(tooLarge(this.#what, this.#limitBytes))
+    else if (this.#exchange.holdBytes(bytes.length)) this.#chunks.push(bytes)
+    else this.refuse(new RotundaError('OVERLOADED'))
+  }
+
+  end(): void {
+    const chunks = this.#chunks
+    if (chunks === undefined) return
+    // An idle connection remembers its last request, and that must not remember the value.
+    this.#chunks = undefined
+    const body = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, this.#length)
+    try {
+      this.#then(body)
+    } catch (error) {
+      this.#exchange.failWith(error)
+    }
+  }
+
+  gone(): void {
+    if (this.#chunks === undefined) return
+    this.#chunks = undefined
+    this.#exchange.release()
+  }
+
+  /** Answers with an error unless the whole body is there. */
+  refuse(error: RotundaError): void {
+    if (this.#chunks === undefined) return
+    this.#chunks = undefined
+    this.#exchange.request.leaveSink()
+    this.#exchange.failWith(error)
+  }
+}
+
+/**
+ * Calls `then` with the whole body. Refuses by its head where it is too large, has no length, or finds no room; later where it grows
+ * too large or does not come. The bytes are the caller's.
+ */
+export function readBody(
+  exchange: Exchange,
+  limitBytes: number,
+  then: (body: Uint8Array) => void,
+  what = 'A value',
+): void {
+  const { edge, request } = exchange
+  const announced = announcedLength(exchange, limitBytes, what)
+  if (announced === 0) {
+    then(EMPTY)
+    return
+  }
+  if (edge.requestBytes + (announced ?? 0) > edge.bounds.requestBytesInFlight)
+    throw new RotundaError('OVERLOADED')
+  const body = new BodyReader(exchange, limitBytes, then, what)
+  exchange.body = body
+  request.sendTo(body)
+  if (request.awaitsContinue) {
+    request.awaitsContinue = false
+    exchange.nodes.writeContinue()
+  }
+}
+
+/** Throws BAD_PARAM where a request that has no use for a body brings one. */
+export function refuseBody({ request }: Exchange): void {
+  if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
+}
+
+/**
+ * An answer that is given before the request's body has been read. To close at once would reset the connection, and the client might
+ * never see why it was refused (RFC 9112, section 9.6). So the answer goes out, what still comes is thrown away within bounds, and
+ * only then is the exchange over.
+ */
+
+/** Sends the answer's content, then takes what is left of the body. The head has been written. */
+export function drainThen(
+  exchange: Exchange,
+  request: EdgeRequest,
+  content: Uint8Array | string | undefined,
+): void {
+  const { edge, nodes: response } = exchange
+  if (request.awaitsContinue) {
+    response.end(content)
+    return
+  }
+  if (content === undefined) response.flushHeaders()
+  else response.write(content)
+  let taken = 0
+  let over = false
+  const finish = (): void => {
+    if (over) return
+    over = true
+    clearTimeout(timer)
+    if (!request.complete) response.shouldKeepAlive = false
+    response.end()
+    if (!request.complete) request.socket.destroySoon()
+  }
+  const timer = setTimeout(finish, edge.bounds.lingerMs)
+  request.on('data', (chunk: Buffer) => {
+    taken += chunk.length
+    if (taken > edge.bounds.lingerBytes) finish()
+  })
+  request.once('end', finish)
+  request.once('close', finish)
+}
+
+/**
+ * The body of a long answer: made and written piece by piece, as its client takes it. So a list of versions costs no more memory than the object that it shows, however
+ * many ask for it, and no other request waits for all of it.
+ */
+
+/** Bytes as they are, or a value that is written as base64. */
+export type BodyPart = Uint8Array | { readonly base64Of: Uint8Array }
+
+/** Of bytes that become one piece of base64: a multiple of three. */
+const PIECE_BYTES = 48 * 1024
+
+export class LongBody {
+  readonly length: number
+  readonly #parts: readonly BodyPart[]
+
+  constructor(parts: readonly BodyPart[]) {
+    this.#parts = parts
+    this.length = parts.reduce((sum, part) => sum + lengthOf(part), 0)
+  }
+
+  /** Text is ASCII. */
+  *pieces(): Generator<Uint8Array | string, void> {
+    for (const part of this.#parts) {
+      if (isBytes(part)) yield part
+      else {
+        const { buffer, byteOffset, length } = part.base64Of
+        const bytes = Buffer.from(buffer, byteOffset, length)
+        for (let at = 0; at < length; at += PIECE_BYTES) yield bytes.toString('base64', at, at + PIECE_BYTES)
+      }
+    }
+  }
+
+  whole(): Buffer {
+    const bytes = (piece: Uint8Array | string) =>
+      typeof piece === 'string' ? Buffer.from(piece, 'latin1') : piece
+    return Buffer.concat([...this.pieces()].map(bytes), this.length)
+  }
+
+  /** Writes as much as the client takes, and the rest as it takes more. */
+  pour(response: Answer): void {
+    const pieces = this.pieces()
+    const goOn = (): void => {
+      while (!response.destroyed) {
+        const { value: piece } = pieces.next()
+        if (piece === undefined) {
+          response.end()
+          return
+        }
+        const isTaken = typeof piece === 'string' ? response.write(piece, 'latin1') : response.write(piece)
+        if (!isTaken) {
+          response.once('drain', goOn)
+          return
+        }
+      }
+    }
+    goOn()
+  }
+}
+
+function lengthOf(part: BodyPart): number {
+  return isBytes(part) ? part.length : Math.ceil(part.base64Of.length / 3) * 4
+}
+
+/** Large answers, counted until the client has taken them: many slow readers of large values would otherwise fill the memory. */
+
+/** Is there room for an answer of this size? Small ones are not counted. */
+export function hasRoomFor(exchange: Exchange, bytes: number): boolean {
+  const { edge } = exchange
+  return (
+    bytes <= limits.responseBytesCounted || edge.responseBytes + bytes <= edge.bounds.responseBytesInFlight
+  )
+}
+
+/** Sends like exchange.send, a long body piece by piece; throws OVERLOADED where too many bytes wait for their readers already. */
+export function sendHeld(
+  exchange: Exchange,
+  status: number,
+  headers: HeaderList,
+  body: Uint8Array | LongBody,
+): void {
+  if (!hasRoomFor(exchange, body.length)) throw new RotundaError('OVERLOADED')
+  const isShort = body instanceof LongBody && body.length <= limits.responseBytesCounted
+  exchange.send(status, headers, isShort ? body.whole() : body)
+  if (body.length <= limits.responseBytesCounted || exchange.response.destroyed) return
+  const { edge } = exchange
+  edge.responseBytes += body.length
+  exchange.response.once('close', () => {
+    edge.responseBytes -= body.length
+  })
 }

@@ -6,7 +6,7 @@ import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
 import type { Edge } from '../edge.js'
 import { errorJson } from './exchange.js'
-import { httpDate } from './header-text.js'
+import { httpDate } from './request.js'
 import type { EdgeSocket } from './types.js'
 
 interface Refusal {

@@ -4,10 +4,9 @@
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { preferenceFor } from './accept.js'
-import type { EdgeRequest } from './edge-request.js'
-import { noneMatchNames } from './etag.js'
 import type { Exchange } from './exchange.js'
+import { noneMatchNames, preferenceFor } from './representation.js'
+import type { EdgeRequest } from './request.js'
 import { control, maySeeStatus, type Route } from './route.js'
 import { TEXT } from './schema.js'
 

@@ -3,12 +3,18 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { type Attributes, DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import {
+  type Attributes,
+  CODES,
+  DEFAULT_CONTENT_TYPE,
+  DIGEST_BYTES,
+  type Sibling,
+  versionDigest,
+} from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import { expiresAt } from '../expiry.js'
-import { attributesOf, type Version, type Versions } from '../versions.js'
-import { asHeader, asText, httpDate } from './header-text.js'
-import { LongBody, type Part } from './long-body.js'
+import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
+import { type BodyPart, type Exchange, LongBody, sendHeld } from './exchange.js'
+import { asHeader, asText, httpDate } from './request.js'
 import { BASE64URL, closedObject, type Json, listOf, Named, object, TEXT, TIME } from './schema.js'
 import type { HeaderList } from './types.js'
 
@@ -139,7 +145,7 @@ export function versionsJson(
   siblings: readonly Version[],
 ): LongBody {
   const around = JSON.stringify(tombstonesJson(bucket, key, context, []))
-  const parts: Part[] = [Buffer.from(around.slice(0, -END_OF_LIST.length))]
+  const parts: BodyPart[] = [Buffer.from(around.slice(0, -END_OF_LIST.length))]
   siblings.forEach((sibling, index) => {
     const fields = JSON.stringify(versionJson(sibling))
     const before = index === 0 ? '' : ','
@@ -203,4 +209,266 @@ export const CONTEXT: Json = {
   description:
     'What the client has seen of this key. Opaque, authenticated, and good for this bucket and key only. A write that carries it replaces exactly the versions that it covers; without it a write is blind and becomes a sibling of what is there.',
   schema: { ...TEXT, maxLength: limits.contextTokenBytes },
+}
+
+/** The answer that shows a key: one version as itself, several as a list, none as a 404. */
+
+export interface Reading {
+  readonly bucket: Uint8Array
+  readonly key: Uint8Array
+  readonly object: Uint8Array | undefined
+  /** The node that answered fastest: the hint that the context carries. */
+  readonly fastest: string
+}
+
+/** What the client wants to see. */
+export interface Wish {
+  /** ?versions=true: a list in any case, of all that is there: repeats and tombstones too. */
+  readonly versions: boolean
+  /** The Accept header: the form of a list. */
+  readonly accept: string | undefined
+  /** If-None-Match. */
+  readonly noneMatch: string | undefined
+}
+
+/** On every answer of a value: it is never stored unchecked, sniffed for another type, or run as a page of this origin. */
+const VALUE_HEADERS: readonly string[] = [
+  'Cache-Control',
+  'no-cache',
+  'Vary',
+  'Accept',
+  'X-Content-Type-Options',
+  'nosniff',
+  'Content-Security-Policy',
+  'sandbox',
+]
+
+const VARY = { description: 'Lists come in two forms.', schema: { const: 'Accept' } }
+
+const LIST_HEADERS: Json = {
+  ETag: {
+    description: 'Digest of version vector, live siblings and form; the same from every node.',
+    schema: TEXT,
+  },
+  'Rotunda-Context': CONTEXT,
+  'Last-Modified': {
+    description: 'When the (latest) version was taken, by the clock of the node that took it; for people.',
+    schema: TEXT,
+  },
+  'Cache-Control': { description: 'Never used without asking again.', schema: { const: 'no-cache' } },
+  Vary: VARY,
+  'X-Content-Type-Options': {
+    description: 'Browsers take the content type as it is.',
+    schema: { const: 'nosniff' },
+  },
+  'Content-Security-Policy': {
+    description: 'Browsers run nothing in a value.',
+    schema: { const: 'sandbox' },
+  },
+}
+
+const AS_PUT = { description: 'As it was put.', schema: TEXT }
+
+const LISTS = {
+  'application/json': { schema: VERSIONS },
+  'multipart/mixed': { schema: { ...TEXT, description: 'One part for each version, with its own headers.' } },
+}
+
+/** What the OpenAPI document says of these answers. */
+export const SHOWN: Readonly<Record<number, Json>> = {
+  200: {
+    description: 'One version: its bytes; with versions=true a list.',
+    headers: {
+      ...LIST_HEADERS,
+      'Rotunda-Expires': EXPIRES,
+      'Content-Encoding': AS_PUT,
+      'Rotunda-Meta-{name}': AS_PUT,
+    },
+    content: { '*/*': { schema: { description: 'The bytes as they were put.' } }, ...LISTS },
+  },
+  300: {
+    description: 'Several siblings. The context covers all of them.',
+    headers: LIST_HEADERS,
+    content: LISTS,
+  },
+}
+
+export const SHOWN_UNCHANGED: Json = {
+  description: 'The client has this already.',
+  headers: { ...LIST_HEADERS, 'Rotunda-Expires': EXPIRES },
+}
+
+/** Of a 404. */
+export const SHOWN_NOTHING = {
+  headers: { 'Rotunda-Context': CONTEXT, Vary: VARY },
+  schema: {
+    description: 'With versions=true the tombstones of a deleted key are listed beside the error.',
+    properties: { versions: VERSION_LIST },
+  },
+}
+
+const OK = 200
+const SEVERAL = 300
+const NOT_MODIFIED = 304
+
+/** Nothing live. Where a deletion or history is known the context says so, and who asked for all versions gets the tombstones. */
+function answerNothing(exchange: Exchange, reading: Reading, versions: Versions, wish: Wish): void {
+  if (reading.object === undefined || reading.object.length === 0) {
+    exchange.fail('NOT_FOUND', { headers: ['Vary', 'Accept'] })
+    return
+  }
+  const { bucket, key, fastest } = reading
+  const context = exchange.edge.tokens.seal('context', bucket, key, fastest, versions.context)
+  exchange.fail('NOT_FOUND', {
+    headers: ['Vary', 'Accept', 'Rotunda-Context', context],
+    beside: wish.versions ? tombstonesJson(bucket, key, context, versions.tombstones) : {},
+  })
+}
+
+/** A list of versions in the form that the client prefers. */
+function answerList(
+  exchange: Exchange,
+  { bucket, key }: Reading,
+  siblings: readonly Version[],
+  form: Form,
+  answer: {
+    readonly status: number
+    readonly digest: string
+    readonly context: string
+    readonly headers: HeaderList
+  },
+): void {
+  const { status, digest, context, headers } = answer
+  headers.push('Last-Modified', httpDate(latestWallMs(siblings)))
+  if (form === 'multipart') {
+    const { contentType, body } = multipart(digest, siblings)
+    headers.push('Content-Type', contentType)
+    sendHeld(exchange, status, headers, body)
+  } else {
+    headers.push('Content-Type', 'application/json')
+    sendHeld(exchange, status, headers, versionsJson(bucket, key, context, siblings))
+  }
+}
+
+/** Shows what was read. */
+export function answerVersions(exchange: Exchange, reading: Reading, wish: Wish): void {
+  const { bucket, key, object, fastest } = reading
+  const versions = versionsOf(object)
+  const [first, second] = versions.live
+  if (object === undefined || first === undefined) {
+    answerNothing(exchange, reading, versions, wish)
+    return
+  }
+  const form = second === undefined && !wish.versions ? undefined : formFor(wish.accept)
+  const digest = digestText(object)
+  const etag = etagFor(digest, shapeOf(form, wish.versions))
+  const context = exchange.edge.tokens.seal('context', bucket, key, fastest, versions.context)
+  const headers = ['ETag', etag, 'Rotunda-Context', context, ...VALUE_HEADERS]
+  if (wish.noneMatch !== undefined && noneMatchNames(wish.noneMatch, etag)) {
+    // A touch moves the end and keeps the tag.
+    exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)
+  } else if (form === undefined) {
+    headers.push(...versionHeaders(first))
+    sendHeld(exchange, OK, headers, first.value)
+  } else {
+    const status = second === undefined ? OK : SEVERAL
+    const siblings = listed(versions, wish.versions)
+    answerList(exchange, reading, siblings, form, { status, digest, context, headers })
+  }
+}
+
+function shapeOf(form: Form | undefined, tombstones: boolean): Shape {
+  if (form === undefined) return 'value'
+  return tombstones ? `${form}+tombstones` : form
+}
+
+/** The Accept header, as far as it decides something here: the form in which several versions are shown, and who gets a page for people (RFC 9110, section 12.5.1). */
+
+/** How several versions are put into one body. */
+export type Form = 'json' | 'multipart'
+
+interface Preference {
+  /** 0 … 1; 0 = not wanted. */
+  readonly quality: number
+  /** 3 named exactly, 2 by its type, 1 by the wildcard for all, 0 not at all. */
+  readonly precision: number
+}
+
+const MOST_RANGES = 64
+
+function precisionFor(range: string, type: string): number {
+  if (range === type) return 3
+  if (range === `${type.slice(0, type.indexOf('/'))}/*`) return 2
+  return range === '*/*' ? 1 : 0
+}
+
+function qualityOf(parameters: readonly string[]): number {
+  for (const parameter of parameters) {
+    const [name, value] = parameter.split('=', 2)
+    if (name?.trim().toLowerCase() !== 'q') continue
+    const quality = Number(value?.trim() || Number.NaN)
+    return quality >= 0 && quality <= 1 ? quality : 0
+  }
+  return 1
+}
+
+/** What the header says of one media type: its most precise range decides. */
+export function preferenceFor(accept: string, type: string): Preference {
+  let best: Preference = { quality: 0, precision: 0 }
+  for (const part of accept.split(',', MOST_RANGES)) {
+    const [range = '', ...parameters] = part.split(';')
+    const precision = precisionFor(range.trim().toLowerCase(), type)
+    if (precision > best.precision) best = { quality: qualityOf(parameters), precision }
+  }
+  return best
+}
+
+/** JSON unless the client prefers multipart/mixed, by quality or, where that is equal, by naming it more precisely. */
+export function formFor(accept: string | undefined): Form {
+  if (accept === undefined || accept === '*/*') return 'json'
+  const multipart = preferenceFor(accept, 'multipart/mixed')
+  const json = preferenceFor(accept, 'application/json')
+  if (multipart.quality === 0) return 'json'
+  if (multipart.quality !== json.quality) return multipart.quality > json.quality ? 'multipart' : 'json'
+  return multipart.precision > json.precision ? 'multipart' : 'json'
+}
+
+/**
+ * Entity tags. They digest clock and live dots, which are the same on every node that holds the same versions, and name the form in which
+ * these are shown. One version's own bytes have a strong tag; lists of versions have weak ones, since the token within them may differ.
+ */
+
+/** What is shown: the one value itself, or a list in this form, with tombstones or without. */
+export type Shape = 'value' | Form | `${Form}+tombstones`
+
+const SUFFIXES: Record<Shape, string> = {
+  value: '',
+  json: '.j',
+  'json+tombstones': '.jt',
+  multipart: '.m',
+  'multipart+tombstones': '.mt',
+}
+
+const scratch = Buffer.alloc(DIGEST_BYTES)
+
+/** The digest of an object's versions as text; also names multipart boundaries. */
+export function digestText(object: Uint8Array): string {
+  if (versionDigest(object, scratch) === CODES.BAD_OBJECT)
+    throw new Error('the database gave no valid object')
+  return scratch.toString('base64url')
+}
+
+export function etagFor(digest: string, shape: Shape): string {
+  return shape === 'value' ? `"${digest}"` : `W/"${digest}${SUFFIXES[shape]}"`
+}
+
+/** Does If-None-Match name this tag? Weak comparison (RFC 9110, section 13.1.2). */
+export function noneMatchNames(header: string, etag: string): boolean {
+  if (header === etag) return true
+  if (header.trim() === '*') return true
+  const opaque = etag.startsWith('W/') ? etag.slice(2) : etag
+  return header.split(',').some((part) => {
+    const tag = part.trim()
+    return tag === opaque || tag === `W/${opaque}`
+  })
 }

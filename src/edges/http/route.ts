@@ -1,22 +1,20 @@
 /**
  * What a route is: what it takes, what it answers, and who does that. The server, `Allow` and the OpenAPI document are made of these
- * objects (routes.ts has them by path), so whatever is said of a route is said once, beside its code.
+ * objects (index.ts has them by path), so whatever is said of a route is said once, beside its code.
  */
 
+import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, RotundaError } from '../../errors.js'
-import type { Needs } from '../access.js'
-import { allowsOrigin, originRefusal } from '../origins.js'
-import { readBody, refuseBody } from './body.js'
-import type { Exchange } from './exchange.js'
+import { allowsOrigin, type Needs, originRefusal } from '../access.js'
+import { type Exchange, readBody, refuseBody } from './exchange.js'
 import type { Operation } from './http-measurements.js'
-import { type ParameterTable, Query, type ValuesOf } from './query.js'
-import type { Json, Schema } from './schema.js'
-import { bucketOf, keyOf } from './target.js'
-import type { EdgeSocket } from './types.js'
+import { fits, type Json, Named, type Schema, TEXT } from './schema.js'
+import type { EdgeSocket, HeaderList } from './types.js'
+import { bucketOf, keyOf, type ParameterTable, Query, type ValuesOf } from './url.js'
 
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface Described {
-  /** What is read by GET can be asked for by HEAD too (routes.ts). */
+  /** What is read by GET can be asked for by HEAD too (index.ts). */
   readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
   /** What it counts as. */
   readonly operation: Operation
@@ -123,4 +121,127 @@ function refuseForeignPage({ edge, request }: Exchange): void {
 /** For routes that answer everybody: true if this caller may be told about the cluster. */
 export function maySeeStatus({ edge, request }: Exchange): boolean {
   return edge.access.showsStatusTo((request.socket as EdgeSocket).certificate, request.fields.authorization)
+}
+
+/** JSON objects that operators send: a few fields, each with its schema and the words that refuse what does not fit it. */
+
+const MOST_BYTES = 4 * 1024
+
+export interface Field<Value> {
+  readonly schema: Json
+  /** Throws BAD_PARAM for what does not fit, or is not there. */
+  readonly read: (value: unknown, name: string) => Value
+  readonly mayMiss?: boolean
+  /** The audit log does not show it. */
+  readonly isUnsaid?: boolean
+}
+
+export type Fields = Readonly<Record<string, Field<unknown>>>
+type FieldValues<Known extends Fields> = {
+  readonly [Name in keyof Known]: Known[Name] extends Field<infer Value> ? Value : never
+}
+
+export function unchanged(message: string): RotundaError {
+  return new RotundaError('BAD_PARAM', `${message}; nothing was changed.`)
+}
+
+/** A field that must be there. `is` follows its name in the sentence that refuses another value. */
+export function field<Value>(schema: Json, is: string): Field<Value> {
+  return {
+    schema,
+    read(value, name) {
+      if (value !== undefined && fits(schema, value)) return value as Value
+      throw unchanged(`${name} ${is}`)
+    },
+  }
+}
+
+export function optional<Value>({ schema, read }: Field<Value>): Field<Value | undefined> {
+  return {
+    schema,
+    read: (value, name) => (value === undefined ? undefined : read(value, name)),
+    mayMiss: true,
+  }
+}
+
+interface JsonBody<Known extends Fields> {
+  /** Of its schema in the OpenAPI document. */
+  readonly name: string
+  readonly what: string
+  readonly example: Json
+  readonly fields: Known
+  /** The sentence about a field that it does not take. */
+  readonly surplus: (name: string) => string
+}
+
+/** A body that is an object of these fields, and of no others. */
+export function jsonBody<Known extends Fields>(body: JsonBody<Known>): Body<FieldValues<Known>> {
+  const { name, what, example, fields, surplus } = body
+  const all = Object.entries(fields)
+  const schema = new Named(name, {
+    type: 'object',
+    required: all.filter(([, { mayMiss }]) => !mayMiss).map(([of]) => of),
+    properties: Object.fromEntries(all.map(([of, one]) => [of, one.schema])),
+    additionalProperties: false,
+  })
+  return {
+    what,
+    mostBytes: MOST_BYTES,
+    content: { 'application/json': { schema, example } },
+    audited: (content) =>
+      Object.fromEntries(Object.entries(content).filter(([of]) => fields[of]?.isUnsaid !== true)),
+    read(bytes) {
+      const content = objectIn(bytes, example)
+      const unknown = Object.keys(content).find((one) => !Object.hasOwn(fields, one))
+      if (unknown !== undefined) throw unchanged(surplus(JSON.stringify(unknown.slice(0, 40))))
+      return Object.fromEntries(
+        all.map(([of, { read }]) => [of, read(content[of], of)]),
+      ) as FieldValues<Known>
+    },
+  }
+}
+
+function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
+  let content: unknown
+  try {
+    content = isUtf8(bytes) ? JSON.parse(Buffer.from(bytes).toString('utf8')) : undefined
+  } catch {
+    content = undefined
+  }
+  if (typeof content !== 'object' || content === null || Array.isArray(content))
+    throw unchanged(`The body is to be a JSON object, like ${JSON.stringify(example)}`)
+  return content as Record<string, unknown>
+}
+
+/** Answers in JSON about the cluster and its keys; values have representation.ts. */
+
+const OK = 200
+
+export function jsonHeaders(): HeaderList {
+  return [
+    'Content-Type',
+    'application/json',
+    'Cache-Control',
+    'no-store',
+    'X-Content-Type-Options',
+    'nosniff',
+  ]
+}
+
+export function sendJson(exchange: Exchange, content: unknown, headers: HeaderList = []): void {
+  exchange.send(OK, [...jsonHeaders(), ...headers], JSON.stringify(content))
+}
+
+/** Content in JSON, for the OpenAPI document. */
+export function inJson(schema: Schema): Json {
+  return { 'application/json': { schema } }
+}
+
+/** Which member has given the answer, where it matters: this node, or the one that the request was passed on to. */
+export function givenBy({ edge }: Exchange, member = edge.database.nodeId): HeaderList {
+  return member === '' ? [] : ['Rotunda-Member', member]
+}
+
+export const GIVEN_BY: Json = {
+  'Rotunda-Member': { description: 'The id of the member that gave the answer.', schema: TEXT },
 }

@@ -1,6 +1,6 @@
 /**
  * Fastify as this edge uses it: it runs the server and routes what is not about a value. Values that come whole do not even reach Node's server (whole/). Bucket and key never pass through it: `rewriteUrl`
- * turns each target into the literal path of its route (target.ts), bodies are read by body.ts, and every answer is one writeHead on the
+ * turns each target into the literal path of its route (url.ts), bodies are read by exchange.ts, and every answer is one writeHead on the
  * plain response (exchange.ts). Why not its params, parsers and replies: they decode paths twice over, refuse content types, and copy.
  */
 import { type IncomingMessage, METHODS, type Server, type ServerResponse } from 'node:http'
@@ -8,22 +8,21 @@ import type { Socket } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
 import { NOTHING_AT_PATH, RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
+import { type Access, Caller, claimsProof, hostRefusal, type Needs } from '../access.js'
+import { isBusy } from '../connections.js'
 import type { Edge } from '../edge.js'
 import { Audited, isAdministrative } from './audited.js'
-import { authorize, type Guarded, UNKNOWN } from './authorize.js'
 import { Doorway } from './doorway.js'
-import { EdgeRequest } from './edge-request.js'
-import { Exchange } from './exchange.js'
-import { checkHead } from './gate.js'
+import { Exchange, Turns } from './exchange.js'
+import { WholeConnection, type WholeDoor, type WholeRequest } from './fast-path.js'
 import type { Operation } from './http-measurements.js'
 import { refuseMalformed } from './malformed.js'
 import { asksForPage, PAGE_PATH } from './page.js'
-import { methodsOf, ROUTES } from './routes.js'
-import { classify, type Target, VALUE_PATH, VALUE64_PATH } from './target.js'
-import { Turns } from './turns.js'
+import { EdgeRequest } from './request.js'
+import { methodsOf, ROUTES } from './routes/index.js'
 import type { Answer, EdgeSocket } from './types.js'
-import { WholeConnection, type WholeDoor } from './whole/connection.js'
-import type { WholeRequest } from './whole/request.js'
+import { bucketOf, classify, type Target, VALUE_PATH, VALUE64_PATH } from './url.js'
 
 const NO_ROUTE = '/no-such-route'
 const READY = classify('/health/ready')
@@ -197,4 +196,141 @@ export function newServer(edge: Edge): FastifyInstance {
   const app = configured(edge)
   listenToServer(app, edge)
   return app
+}
+
+/** What is asked of every request before any route sees it. */
+
+/** Bytes of a request line beside method and target: two spaces, the version and a line end; and of the line that ends the head. */
+const LINE_AROUND_BYTES = 12 + 2
+
+/** Refuses what no route may see: a closing node, heads and targets beyond their limits, other HTTP versions, foreign Hosts. */
+export function checkHead(exchange: Exchange): boolean {
+  const { edge, request, target } = exchange
+  const { head, method = '', httpVersion } = request
+  if (edge.refusing) refuseClosing(exchange)
+  else if (method.length + target.url.length + LINE_AROUND_BYTES + head.linesBytes > limits.headBytes)
+    exchange.fail('HEADERS_TOO_LARGE', { numbers: { limitBytes: limits.headBytes } })
+  else if (target.url.length > limits.targetBytes)
+    exchange.fail('URI_TOO_LONG', { numbers: { limitBytes: limits.targetBytes } })
+  else if (httpVersion !== '1.1' && httpVersion !== '1.0') exchange.fail('BAD_REQUEST')
+  else if (httpVersion === '1.0' && head.fields['transfer-encoding'] !== undefined)
+    // HTTP/1.0 has none (RFC 9112, section 6.1): whoever stands before this node may have seen another end of the body.
+    exchange.fail('BAD_REQUEST', { message: 'HTTP/1.0 has no Transfer-Encoding; send a Content-Length.' })
+  else if (isElsewhere(exchange))
+    exchange.fail('NOT_FOUND', { message: `Process ${target.core} of this member does not answer here now.` })
+  else return checkHost(exchange)
+  return false
+}
+
+/**
+ * The processes of a member answer at one port, and a connection leads to one of them. Any of them serves buckets. What else is asked is about one process, and closes the connection: so the
+ * next request finds its own way.
+ */
+function isElsewhere({ edge: { sharing }, target: { core, bucketAt }, response }: Exchange): boolean {
+  if (bucketAt > 0) return false
+  if (sharing?.hasOthers === true) response.shouldKeepAlive = false
+  return core !== undefined && core !== (sharing?.number ?? 1)
+}
+
+/** Balancers ask under any name, or under none (HTTP/1.0): whoever is refused here would take the node for dead. */
+const HEALTH = '/health/'
+
+function needsResourcePolicy({ operation, request }: Exchange): boolean {
+  // The operator's page probes the health of other members, whose names may be of another site.
+  if (operation === 'health') return false
+  // Under the policy Chromium would also block a developer's own page at another port of this host. Pages cannot set this header.
+  return request.fields['sec-fetch-site'] !== 'same-site'
+}
+
+/** HTTP/1.1 has exactly one Host (RFC 9112, section 3.2); it must be a name of this node, and so must the authority of an absolute target. */
+function checkHost(exchange: Exchange): boolean {
+  const { edge, request, target } = exchange
+  const { head, httpVersion } = request
+  const { host = '' } = head.fields
+  const { authority = host } = target
+  const kind = edge.hosts.kindOf(host)
+  exchange.isSameSiteOnly = kind === 'loopback' && needsResourcePolicy(exchange)
+  if (head.hosts === 1 && kind !== 'refused' && (authority === host || edge.hosts.allows(authority)))
+    return true
+  if (head.hosts <= 1 && target.path.startsWith(HEALTH)) return true
+  if (head.hosts > 1 || (head.hosts === 0 && httpVersion === '1.1'))
+    exchange.fail('BAD_REQUEST', { message: 'A request has exactly one Host header.' })
+  else exchange.fail('BAD_HOST', { message: hostRefusal(edge.hosts.allows(host) ? authority : host) })
+  return false
+}
+
+/** The answer to everything while the edge closes. */
+export function refuseClosing(exchange: Exchange): void {
+  exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
+}
+
+/** Looks at the token of a request before its route does anything. */
+
+export interface Guarded {
+  readonly needs: Needs
+  /** Whoever knows the cluster's secret may ask as well; the proof is checked when the body is there (route.ts). */
+  readonly takesProof?: boolean
+}
+
+/** What is asked at paths and by methods that there are not. */
+export const UNKNOWN: Guarded = { needs: 'status' }
+
+/** Throws UNAUTHENTICATED or FORBIDDEN, and BAD_KEY of a bucket that is none. */
+export function authorize(exchange: Exchange, { needs, takesProof = false }: Guarded): void {
+  const { edge, request, target } = exchange
+  const { access }: { access: Access } = edge
+  if (needs === 'nothing') return
+  const { certificate } = request.socket as EdgeSocket
+  const { audited } = exchange
+  if (audited !== undefined) audited.by = access.doerOf(new Caller(certificate))
+  if (needs !== 'operator' && access.isOpenTo(certificate)) return
+  access.demandCertificate(certificate)
+  const { authorization } = request.fields
+  if (takesProof && claimsProof(authorization)) {
+    exchange.owesProof = true
+    return
+  }
+  const caller = access.callerBy(certificate, authorization)
+  exchange.caller = caller
+  // Now, since he may be about to revoke the token that he shows.
+  if (audited !== undefined) audited.by = access.doerOf(caller)
+  const isOfBucket = caller.isNamed && target.path.includes('{bucket}')
+  access.demand(caller, needs, isOfBucket ? bucketOf(target) : undefined)
+}
+
+/** How the HTTP edge ends: requests in flight first, then the connections. */
+
+/** How often connections are looked for that have become idle. */
+const CLOSE_POLL_MS = 100
+
+/**
+ * Resolves when all connections are gone. For a moment more what arrives on them is served, and its answer ends the connection; then requests are refused,
+ * connections end as soon as they are idle, and after `graceMs` all is cut.
+ */
+export async function closeServer(app: FastifyInstance, edge: Edge, graceMs: number): Promise<void> {
+  // Node would cut at once what it takes for idle, though a request may have arrived there that nobody has read yet.
+  app.server.closeIdleConnections = () => {}
+  // A WebSocket ends in its own way (websocket/client-sockets.ts).
+  const endIdle = (): void => {
+    for (const socket of edge.connections.http) if (!isBusy(socket)) socket.destroy()
+  }
+  let isOver = false
+  const endMoment = (): void => {
+    edge.refusing = true
+    endIdle()
+    // Later too: an answer that was on its way has told its client that the connection goes on.
+    if (!isOver) moment = setTimeout(() => setImmediate(endMoment), CLOSE_POLL_MS)
+  }
+  // Behind the poll for input, so that what has arrived in the meantime is seen first.
+  let moment = setTimeout(() => setImmediate(endMoment), Math.min(graceMs, limits.closeMomentMs))
+  const end = setTimeout(() => {
+    for (const socket of edge.connections.http) socket.destroy()
+  }, graceMs)
+  try {
+    await app.close()
+  } finally {
+    isOver = true
+    clearTimeout(moment)
+    clearTimeout(end)
+  }
 }

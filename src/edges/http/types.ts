@@ -2,8 +2,8 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { RotundaError } from '../../errors.js'
-import type { ClientCertificate } from '../client-certificate.js'
-import type { EdgeRequest } from './edge-request.js'
+import type { ClientCertificate } from '../access.js'
+import type { EdgeRequest } from './request.js'
 
 /** The part of an `Exchange` that the code for connections uses. */
 export interface SocketExchange {
@@ -22,7 +22,7 @@ export type HeaderList = string[]
 /** A socket knows its latest exchange: when the parser stumbles over the rest, that one may have to be told. */
 export interface EdgeSocket extends Socket {
   latestExchange?: SocketExchange
-  /** Carried out already, while Node's server reads its request once more (whole/connection.ts). */
+  /** Carried out already, while Node's server reads its request once more (http/fast-path.ts). */
   unanswered?: SocketExchange | undefined
   /** That the client has shown. */
   certificate?: ClientCertificate | undefined

@@ -16,7 +16,7 @@ const INTERNAL_ERROR = 1011
 /** A close frame takes 123 bytes of reason. */
 const LONGEST_REASON = 120
 
-function idOf(request: unknown): number | undefined {
+function requestIdOf(request: unknown): number | undefined {
   if (typeof request !== 'object' || request === null) return undefined
   const { id } = request as Fields
   return typeof id === 'number' && Number.isSafeInteger(id) && id >= 0 ? id : undefined
@@ -145,7 +145,7 @@ export class ClientConnection {
   }
 
   #begin(request: unknown): void {
-    const id = idOf(request)
+    const id = requestIdOf(request)
     if (id === undefined) {
       this.#refuse(null, request, { code: 'BAD_REQUEST', message: NO_ID })
       return

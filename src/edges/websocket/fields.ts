@@ -4,7 +4,7 @@ import { encodeAttributes } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
-import { TIME_WORDS, TTL_WORDS, timeMsOf, ttlMsOf } from '../expiry.js'
+import { TIME_WORDS, TTL_WORDS, timeMsOf, ttlMsOf } from '../values.js'
 
 /** Stands where a field of bytes was to be base64 and is not. */
 export const NOT_BASE64 = Symbol('not base64')

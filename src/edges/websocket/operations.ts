@@ -4,20 +4,33 @@ import { isUtf8 } from 'node:buffer'
 import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
 import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import type { Found, Listed, Written } from '../../node/requests.js'
+import type { Database, Found, Listed, Written } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
 import type { Caller, Needs } from '../access.js'
-import { afterCursor, type BucketList, bucketList, cursorAt } from '../bucket-list.js'
-import { type Cleared, clearStep } from '../clear.js'
+import {
+  afterCursor,
+  asCall,
+  type BucketList,
+  bucketList,
+  type Cleared,
+  clearStep,
+  cursorAt,
+} from '../buckets.js'
 import type { Edge } from '../edge.js'
-import { expiresAt, lastEndMs } from '../expiry.js'
 import { auditedName } from '../http/audited.js'
-import { digestText } from '../http/etag.js'
-import { asText } from '../http/header-text.js'
 import type { Operation } from '../http/http-measurements.js'
-import { attributesOf, versionsOf } from '../versions.js'
-import { asCall } from '../waves.js'
-import { BOTH, contextOf, writeRequest } from '../writes.js'
+import { digestText } from '../http/representation.js'
+import { asText } from '../http/request.js'
+import {
+  attributesOf,
+  BOTH,
+  contextOf,
+  expiresAt,
+  featuresOf,
+  lastEndMs,
+  versionsOf,
+  writeRequest,
+} from '../values.js'
 import {
   attributesField,
   bucketField,
@@ -35,7 +48,6 @@ import {
   ttlField,
   valueField,
 } from './fields.js'
-import { topologyOf } from './topology.js'
 
 /** Always with a `status`; members that are undefined are not there. */
 export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
@@ -453,4 +465,55 @@ function textOrBytes(key: Uint8Array): string | Uint8Array {
 
 function topology({ edge, answer }: Asked): void {
   answer({ status: 'ok', ...topologyOf(edge.database) })
+}
+
+/** What a client needs to place keys by itself and to go around nodes that are away. */
+
+export interface Topology {
+  readonly clusterId: string
+  /** The id of the member that answers. */
+  readonly self: string
+  readonly n: number
+  readonly q: number
+  readonly ringDigest: string
+  readonly features: readonly string[]
+  readonly members: readonly {
+    readonly id: string
+    readonly name: string
+    readonly address: string
+    readonly tls: boolean
+    readonly zone: string
+    readonly status: string
+    readonly liveness: string
+  }[]
+  /** For each partition the indices into `members` of its owners, in order. */
+  readonly partitions: readonly (readonly number[])[]
+}
+
+export function topologyOf(database: Database): Topology {
+  const { clusterId, self, members, versions } = database.cluster()
+  const ring = database.ring()
+  const known = new Map(members.map((member) => [member.id, member]))
+  return {
+    clusterId,
+    self,
+    n: ring.n,
+    q: ring.partitions,
+    ringDigest: ring.ringDigest,
+    features: featuresOf({ versions }),
+    members: ring.members.map(({ id, name, address, tls }) => {
+      const { zone = '', status = 'member', liveness = 'down' } = known.get(id) ?? {}
+      return { id, name, address, tls, zone, status, liveness }
+    }),
+    partitions: ring.owners,
+  }
+}
+
+/** Changes when a client would want to hear of it; costs no look at the partitions. */
+export function topologySign(database: Database): string {
+  const { ringDigest, members, versions } = database.cluster()
+  const seen = members.map(
+    ({ id, address, tls, status, liveness }) => `${id} ${address} ${tls} ${status} ${liveness}`,
+  )
+  return `${ringDigest} ${versions.wire}\n${seen.join('\n')}`
 }

@@ -2,14 +2,21 @@
 import { isDeepStrictEqual } from 'node:util'
 
 import { coreAsked, coreProtocol, isHeard } from '../../../src/core-address.js'
-import { hostOfAuthority } from '../../../src/edges/hosts.js'
-import { formFor } from '../../../src/edges/http/accept.js'
-import { decodeBase64url } from '../../../src/edges/http/bytes-in-url.js'
-import { noneMatchNames } from '../../../src/edges/http/etag.js'
-import { Head, HeadFields } from '../../../src/edges/http/head-fields.js'
-import { number, Query, quorum, rawText, TIMEOUT, word } from '../../../src/edges/http/query.js'
-import { bucketOf, classify, keyOf } from '../../../src/edges/http/target.js'
-import { allowsOrigin } from '../../../src/edges/origins.js'
+import { allowsOrigin, hostOfAuthority } from '../../../src/edges/access.js'
+import { formFor, noneMatchNames } from '../../../src/edges/http/representation.js'
+import { Head, HeadFields } from '../../../src/edges/http/request.js'
+import {
+  bucketOf,
+  classify,
+  decodeBase64url,
+  keyOf,
+  number,
+  Query,
+  quorum,
+  rawText,
+  TIMEOUT,
+  word,
+} from '../../../src/edges/http/url.js'
 import { TokenSealer } from '../../../src/edges/sealed-token.js'
 import * as fields from '../../../src/edges/websocket/fields.js'
 import {

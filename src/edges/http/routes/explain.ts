@@ -1,14 +1,12 @@
 /** GET /v1/explain: where a key lives and what each of its replicas holds, for people who wonder. Values are not shown, only their sizes. */
-import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../kernel/index.js'
-import type { Explained, ReplicaExplanation } from '../../node/administration.js'
-import { expiresAt } from '../expiry.js'
-import { attributesOf, type Version, versionsOf } from '../versions.js'
-import { asText } from './header-text.js'
-import { inJson, sendJson } from './json.js'
-import { TIMEOUT } from './query.js'
-import { bytesMember, NAMED_KEY } from './representation.js'
-import { control } from './route.js'
-import { COUNT, FLAG, listOf, Named, object, shown, TEXT, TIME } from './schema.js'
+import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
+import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
+import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'
+import { bytesMember, NAMED_KEY } from '../representation.js'
+import { asText } from '../request.js'
+import { control, inJson, sendJson } from '../route.js'
+import { COUNT, FLAG, listOf, Named, object, shown, TEXT, TIME } from '../schema.js'
+import { TIMEOUT } from '../url.js'
 
 const CLOCK_ENTRY = object({
   actor: TEXT,

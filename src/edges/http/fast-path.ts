@@ -9,15 +9,15 @@
  * Many clients write the head of a put first and its body after it. So a head that comes alone waits a moment for a body that fits into one piece. It takes no place and counts
  * for nothing until then, and what waits is no more than the head that every connection may hold.
  */
+
+import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
-import { limits } from '../../../limits.js'
-import type { Edge } from '../../edge.js'
-import { refuseMalformed } from '../malformed.js'
-import { classify, type Target } from '../target.js'
-import type { EdgeSocket } from '../types.js'
-import { readWhole, type WholeHead } from './head.js'
-import { WholeRequest } from './request.js'
-import { WholeResponse } from './response.js'
+import { limits } from '../../limits.js'
+import type { Edge } from '../edge.js'
+import { refuseMalformed } from './malformed.js'
+import { type BodySink, BREAKS_HEAD, Head, type HeadFields, httpDate } from './request.js'
+import type { Answer, EdgeSocket } from './types.js'
+import { classify, type Target } from './url.js'
 
 /** Carries out a request. */
 type Serve = (request: WholeRequest, response: WholeResponse) => void
@@ -263,4 +263,240 @@ export class WholeConnection {
       refuseMalformed(edge, late, this.#socket)
     }
   }
+}
+
+/**
+ * Reads the request of a value that has come whole, or whose head alone has come whole, in the plainest form that HTTP has. It understands little, on purpose: whatever
+ * is written in any other way is left to Node's parser, so that two readers of one text can never see two requests in it.
+ */
+
+/** A request, and where its body lies in the piece; where that ends there, the body is still to come. */
+export interface WholeHead {
+  readonly method: string
+  readonly url: string
+  readonly rawHeaders: readonly string[]
+  readonly head: Head
+  readonly bodyAt: number
+  readonly bodyBytes: number
+}
+
+const HEAD_END = Buffer.from('\r\n\r\n')
+
+/** A line for the request, and fields without folded lines (RFC 9112, sections 3 and 5). */
+const PLAIN =
+  /^(GET|HEAD|PUT|DELETE) ((?:\/\d{1,3})?\/v1\/kv(?:64)?\/[!-~]+) HTTP\/1\.1\r\n((?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n)+)\r\n$/
+
+/** As many digits are surely a number. */
+const LENGTH = /^\d{1,9}$/
+
+const SPACE = 32
+const TAB = 9
+
+/** Undefined: neither all of it nor exactly its head is in the piece, or something else is, or it is not plain. */
+export function readWhole(piece: Buffer, mostHeadBytes: number): WholeHead | undefined {
+  const end = piece.indexOf(HEAD_END)
+  if (end === -1 || end > mostHeadBytes) return undefined
+  const bodyAt = end + HEAD_END.length
+  const found = PLAIN.exec(piece.toString('latin1', 0, bodyAt))
+  if (found === null) return undefined
+  const method = found[1]!
+  const rawHeaders = fieldsOf(found[3]!)
+  if (rawHeaders === undefined) return undefined
+  const head = new Head(rawHeaders)
+  const bodyBytes = bodyLength(head, method)
+  const hasCome = piece.length - bodyAt
+  if (bodyBytes === undefined || (bodyBytes !== hasCome && hasCome > 0)) return undefined
+  return { method, url: found[2]!, rawHeaders, head, bodyAt, bodyBytes }
+}
+
+/** Names and values in turn, as Node gives them; undefined where one of them is said twice, or bears on the connection. */
+function fieldsOf(lines: string): string[] | undefined {
+  const fields: string[] = []
+  let hasLength = false
+  for (let at = 0; at < lines.length; ) {
+    const colon = lines.indexOf(':', at)
+    const end = lines.indexOf('\r', colon)
+    const name = lines.slice(at, colon)
+    if (name.length === 14 && name.toLowerCase() === 'content-length') {
+      // Not every parser takes a tab there.
+      if (hasLength || lines.slice(colon, end).includes('\t')) return undefined
+      hasLength = true
+    } else if (name.length === 16 && name.toLowerCase() === 'proxy-connection') return undefined
+    fields.push(name, valueIn(lines, colon + 1, end))
+    at = end + 2
+  }
+  return fields
+}
+
+/** Without the white space around it. */
+function valueIn(lines: string, from: number, to: number): string {
+  let [first, end] = [from, to]
+  while (first < end && isSpace(lines.charCodeAt(first))) first++
+  while (end > first && isSpace(lines.charCodeAt(end - 1))) end--
+  return lines.slice(first, end)
+}
+
+function isSpace(code: number): boolean {
+  return code === SPACE || code === TAB
+}
+
+/** Bytes of the body by its head; undefined where that is for Node to say. */
+function bodyLength({ fields }: Head, method: string): number | undefined {
+  const { connection, 'content-length': length } = fields
+  if (fields['transfer-encoding'] !== undefined || fields.expect !== undefined) return undefined
+  if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return undefined
+  if (length === undefined) return method === 'PUT' ? undefined : 0
+  if (!LENGTH.test(length)) return undefined
+  return Number(length)
+}
+
+/** A request that came whole: as its exchange looks at it, like an `EdgeRequest`. */
+export class WholeRequest {
+  readonly unread = undefined
+  readonly awaitsContinue = false
+  readonly httpVersion = '1.1'
+  readonly method: string
+  readonly url: string
+  readonly rawHeaders: readonly string[]
+  readonly head: Head
+  readonly target: Target
+  readonly socket: EdgeSocket
+  #body: Buffer | undefined
+
+  constructor(
+    socket: EdgeSocket,
+    { method, url, rawHeaders, head }: WholeHead,
+    target: Target,
+    body: Buffer,
+  ) {
+    this.socket = socket
+    this.method = method
+    this.url = url
+    this.rawHeaders = rawHeaders
+    this.head = head
+    this.target = target
+    this.#body = body
+  }
+
+  get fields(): HeadFields {
+    return this.head.fields
+  }
+
+  get announcesBody(): boolean {
+    return this.#body !== undefined && this.#body.length > 0
+  }
+
+  /** Gives the body to `sink`, all at once. */
+  sendTo(sink: BodySink): void {
+    const body = this.#body
+    // An idle connection remembers its last request, and that must not remember the value.
+    this.#body = undefined
+    if (body !== undefined) sink.chunk(body)
+    sink.end()
+  }
+
+  /** Nothing more comes. */
+  leaveSink(): void {
+    this.#body = undefined
+  }
+}
+
+/**
+ * An answer to a request that came whole, with what its exchange needs of Node's `ServerResponse`, and the same bytes. Head and body leave in one write, and nobody is told of it
+ * by events unless he asks.
+ */
+
+export class WholeResponse implements Answer {
+  shouldKeepAlive = true
+  headersSent = false
+  readonly #socket: EdgeSocket
+  readonly #edge: Edge
+  readonly #ended: () => void
+  #head = ''
+  #isEnded = false
+  #atEnd: (() => void) | undefined
+
+  /** `ended`: the answer has been given to the socket, which may still have to write it. */
+  constructor(socket: EdgeSocket, edge: Edge, ended: () => void) {
+    this.#socket = socket
+    this.#edge = edge
+    this.#ended = ended
+  }
+
+  get destroyed(): boolean {
+    return this.#socket.destroyed
+  }
+
+  get writableFinished(): boolean {
+    return this.#isEnded && this.#socket.writableLength === 0
+  }
+
+  destroy(): void {
+    this.#socket.destroy()
+  }
+
+  writeHead(status: number, headers: readonly string[]): void {
+    let head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`
+    for (let at = 0; at < headers.length; at += 2) {
+      const value = headers[at + 1]!
+      if (BREAKS_HEAD.test(value)) throw new TypeError(`the header ${headers[at]} would break the head`)
+      head += `${headers[at]}: ${value}\r\n`
+    }
+    const { bounds, clock } = this.#edge
+    const goesOn = `keep-alive\r\nKeep-Alive: timeout=${Math.floor(bounds.keepAliveMs / 1000)}`
+    this.#head = `${head}Date: ${httpDate(clock.wallMs())}\r\nConnection: ${this.shouldKeepAlive ? goesOn : 'close'}\r\n\r\n`
+    this.headersSent = true
+  }
+
+  /** False: the client takes it slowly; `drain` tells when it has. */
+  write(content: string | Uint8Array, encoding: BufferEncoding = 'utf8'): boolean {
+    const socket = this.#socket
+    const head = this.#head
+    this.#head = ''
+    if (head === '')
+      return typeof content === 'string' ? socket.write(content, encoding) : socket.write(content)
+    if (typeof content === 'string' && (encoding === 'latin1' || isAscii(content)))
+      return socket.write(head + content, 'latin1')
+    socket.cork()
+    socket.write(head, 'latin1')
+    const isTaken = typeof content === 'string' ? socket.write(content, encoding) : socket.write(content)
+    socket.uncork()
+    return isTaken
+  }
+
+  end(content: string | Uint8Array = '', encoding: BufferEncoding = 'utf8'): void {
+    if (this.#isEnded) return
+    if (content.length > 0 || this.#head !== '') this.write(content, encoding)
+    this.#isEnded = true
+    this.#atEnd?.()
+    if (!this.shouldKeepAlive) this.#socket.destroySoon()
+    this.#ended()
+  }
+
+  /** `close`: the client has taken the whole answer, or has gone. */
+  once(event: 'drain' | 'close', then: () => void): void {
+    const socket = this.#socket
+    if (event === 'drain') {
+      socket.once('drain', then)
+      return
+    }
+    let isTold = false
+    const tell = (): void => {
+      if (isTold) return
+      isTold = true
+      socket.off('close', tell)
+      then()
+    }
+    socket.on('close', tell)
+    this.#atEnd = () => {
+      if (socket.writableLength === 0) process.nextTick(tell)
+      // Called when all before it has been written.
+      else if (socket.writable) socket.write('', tell)
+    }
+    if (this.#isEnded) this.#atEnd()
+  }
+}
+
+function isAscii(text: string): boolean {
+  return Buffer.byteLength(text) === text.length
 }

@@ -1,13 +1,130 @@
+/** What a node says of itself in GET /v1/cluster: its storage, its clock, what its machine lets it have. `rotunda doctor` reads it. */
+
+import type { Viewed } from '../../../node/administration.js'
+import type { ClusterView } from '../../../node/cluster-view.js'
+import type { Edge } from '../../edge.js'
+import { featuresOf } from '../../values.js'
+import { BUCKETS_SECONDS, type Operation } from '../http-measurements.js'
+import { control, GIVEN_BY, givenBy, inJson, sendJson } from '../route.js'
+import { AMOUNT, COUNT, FLAG, type Json, listOf, Named, object, shown, TEXT } from '../schema.js'
+import { MEMBER, TIMEOUT } from '../url.js'
+
+function described(schema: Json, description: string): Json {
+  return { ...schema, description }
+}
+
+const STORAGE = object({
+  state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
+  stalledSeconds: described(COUNT, 'For so long a write has been under way that should have ended.'),
+  tablesDamaged: COUNT,
+  rowsDamaged: described(COUNT, 'Rows that could not be trusted, since the node started.'),
+  fences: described(
+    COUNT,
+    'How often it was closed and checked because a write failed, since the node started.',
+  ),
+  freeBytes: AMOUNT,
+  floorBytes: described(COUNT, 'With less room it takes no rows.'),
+  shrinking: {
+    ...object({ bytes: COUNT, seconds: COUNT }),
+    type: ['object', 'null'],
+    description: 'By so much the room has steadily shrunk in so many seconds; null: it is too early to tell.',
+  },
+})
+
+const HINTS = object({
+  bytes: COUNT,
+  limitBytes: COUNT,
+  stillSeconds: described(COUNT, 'Since one was replayed, or none was held, or a member came or went.'),
+})
+
+const MEANS = {
+  ...object({
+    openFilesLimit: AMOUNT,
+    memoryBytes: COUNT,
+    memoryLimitBytes: described(COUNT, 'Of the machine, or of the container.'),
+    swappedBytes: described(AMOUNT, 'Of the process’s memory, what lies on a disk.'),
+    cores: described(COUNT, 'Processor cores that it may use.'),
+  }),
+  type: ['object', 'null'],
+  description: 'What the machine lets the process have. null: not known.',
+}
+
+export const CONDITION = new Named(
+  'Condition',
+  object({
+    build: described(TEXT, 'The version of its package.'),
+    wallMs: described(COUNT, 'Its wall clock, in milliseconds since 1970.'),
+    reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
+    knownElsewhere: {
+      type: ['string', 'null'],
+      description: 'Another cluster that takes this node for its member, in a sentence or two.',
+    },
+    exposure: listOf(TEXT, 'What others on the network can do to it or its clients.'),
+    storage: STORAGE,
+    hints: HINTS,
+    reapingStillSeconds: described(
+      COUNT,
+      'Since tombstone GC removed a tombstone, or there was none, or a member came or went.',
+    ),
+    comparedSeconds: described(
+      COUNT,
+      'For so long some partition has not been found alike with another owner.',
+    ),
+    inTheClear: listOf(
+      TEXT,
+      'Members whose links are not encrypted although this node encrypts, by id: of builds that cannot, or told not to.',
+    ),
+    certificateEndsMs: described(
+      AMOUNT,
+      'When the certificate ends that clients are shown, in milliseconds since 1970; null: there is none.',
+    ),
+    clientAuthoritiesEndMs: described(
+      AMOUNT,
+      'The same of the last authority whose certificates clients may show; null: they are asked for none.',
+    ),
+    means: MEANS,
+    busyPercent: described(
+      AMOUNT,
+      'How busy its main thread was in the last ten minutes, which uses one processor core at most; null: it is too early to tell.',
+    ),
+  }),
+)
+
+/** Requests for keys since the node's start, in a few numbers: two answers give rates and percentiles, for a fraction of what /metrics costs. */
+
+const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
+const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
+const FAILED = 500
+
+export const KEY_REQUESTS = new Named(
+  'KeyRequests',
+  object({
+    reads: COUNT,
+    writes: COUNT,
+    failures: { ...COUNT, description: 'Those that were answered with a status of 500 or more.' },
+    limitsSeconds: listOf({ type: 'number' }, 'Of the classes into which they are sorted by duration.'),
+    counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
+  }),
+)
+
+export function keyRequests({ measurements, socketMeasurements }: Edge): Json {
+  let [reads, writes, failures] = [0, 0, 0]
+  const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
+  for (const edge of [measurements, socketMeasurements]) {
+    for (const { operation, status, requests } of edge.statuses()) {
+      if (READS.has(operation)) reads += requests
+      else if (WRITES.has(operation)) writes += requests
+      else continue
+      if (status >= FAILED) failures += requests
+    }
+    for (const { operation, counts: ofOperation } of edge.histograms())
+      if (READS.has(operation) || WRITES.has(operation))
+        for (const [index, count] of ofOperation.entries()) counts[index]! += count
+  }
+  return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
+}
+
 /** GET /v1/cluster: what a node knows of its cluster and of itself. */
-import type { Viewed } from '../../node/administration.js'
-import type { ClusterView } from '../../node/cluster-view.js'
-import { featuresOf } from '../expiry.js'
-import { CONDITION } from './condition.js'
-import { GIVEN_BY, givenBy, inJson, sendJson } from './json.js'
-import { KEY_REQUESTS, keyRequests } from './key-requests.js'
-import { MEMBER, TIMEOUT } from './query.js'
-import { control } from './route.js'
-import { AMOUNT, COUNT, FLAG, type Json, listOf, Named, object, shown, TEXT } from './schema.js'
 
 const RANGE = { ...listOf(COUNT), minItems: 2, maxItems: 2 }
 
@@ -188,5 +305,38 @@ export const showCluster = control({
         (done) => database.view({ member, deadlineMs: sinceMs + timeout }, done),
         ({ cluster }) => show(cluster, null),
       )
+  },
+})
+
+/** GET /v1/cluster/ring: what a client needs to place a key by itself. */
+
+const HASH_RULE = {
+  algorithm: 'md5',
+  input: 'one byte with the length of the bucket, the bucket, the key',
+  hash: 'the first 8 bytes of the digest as a big-endian number of 64 bits',
+  partition: 'hash >> (64 - log2(partitions))',
+} as const
+
+const RING = new Named(
+  'Ring',
+  object({
+    q: COUNT,
+    n: COUNT,
+    ringDigest: TEXT,
+    hashRule: { type: 'object', additionalProperties: TEXT },
+    members: listOf(object({ id: TEXT, name: TEXT, address: TEXT, tls: FLAG })),
+    partitions: listOf(listOf(COUNT), 'For each partition its owners in order, as indices into members.'),
+  }),
+)
+
+export const showRing = control({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'status',
+  summary: 'Which nodes own which partition, and how a key finds its partition',
+  answers: { 200: { content: inJson(RING) } },
+  work({ exchange }) {
+    const { partitions: q, owners: partitions, ...ring } = exchange.edge.database.ring()
+    sendJson(exchange, shown(RING, { ...ring, q, partitions, hashRule: HASH_RULE }))
   },
 })

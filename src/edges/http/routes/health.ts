@@ -1,9 +1,8 @@
 /** What balancers and orchestrators ask: is the process alive, and can it take requests? */
 
-import type { Exchange } from './exchange.js'
-import { inJson, sendJson } from './json.js'
-import { control, maySeeStatus, type Route } from './route.js'
-import { FLAG, listOf, Named, object, TEXT } from './schema.js'
+import type { Exchange } from '../exchange.js'
+import { control, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
+import { FLAG, listOf, Named, object, TEXT } from '../schema.js'
 
 const HEALTH = new Named(
   'Health',

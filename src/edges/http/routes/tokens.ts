@@ -1,21 +1,19 @@
 /** API tokens: made, listed and revoked while the cluster runs. A token itself is in one answer at the most; the cluster keeps its hash. */
-import { RotundaError } from '../../errors.js'
-import { limits } from '../../limits.js'
-import type { TokenChanged } from '../../node/administration.js'
+import { RotundaError } from '../../../errors.js'
+import { limits } from '../../../limits.js'
+import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,
   parseScope,
   SCOPE_PATTERN,
   scopeText,
   type TokenRecord,
-} from '../../protocol/membership/tokens.js'
-import { hashOf, idOf, TOKEN_PREFIX } from '../access.js'
-import type { Exchange } from './exchange.js'
-import { inJson, sendJson } from './json.js'
-import { type Field, field, jsonBody, optional, unchanged } from './json-body.js'
-import { TIMEOUT } from './query.js'
-import { control } from './route.js'
-import { FLAG, type Json, listOf, Named, object, TEXT, TIME } from './schema.js'
+} from '../../../protocol/membership/tokens.js'
+import { hashOf, idOf, TOKEN_PREFIX } from '../../access.js'
+import type { Exchange } from '../exchange.js'
+import { control, type Field, field, inJson, jsonBody, optional, sendJson, unchanged } from '../route.js'
+import { FLAG, type Json, listOf, Named, object, TEXT, TIME } from '../schema.js'
+import { TIMEOUT } from '../url.js'
 
 const TOKEN_BYTES = 32
 const HASH = '^[0-9a-f]{64}$'

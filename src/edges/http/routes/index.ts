@@ -1,20 +1,9 @@
 /** The one list of paths, each with the routes that its methods take. What a route is stands in its own file (route.ts says how). */
-import { dropBucket, listBuckets, putBucket, showBucket } from './buckets.js'
-import { copies, leave, remove, replace, split, weight, zone } from './changes.js'
-import { clearBucket } from './clear.js'
-import { showCluster } from './cluster.js'
-import { showCopy, takeRows } from './copies.js'
-import { explainKey } from './explain.js'
-import { forHaproxy, showLive, showReady } from './health.js'
-import { sendJson } from './json.js'
-import { listKeys } from './listing.js'
-import { showMetrics } from './metrics.js'
-import { openapiDocument } from './openapi.js'
-import { PAGE_ROUTES } from './page.js'
-import { showPlan } from './plan.js'
-import { showRing } from './ring.js'
-import { control, type Route } from './route.js'
-import type { Json } from './schema.js'
+
+import { openapiDocument } from '../openapi.js'
+import { PAGE_ROUTES } from '../page.js'
+import { control, type Route, sendJson } from '../route.js'
+import type { Json } from '../schema.js'
 import {
   BUCKET_PATH,
   BUCKET64_PATH,
@@ -25,7 +14,14 @@ import {
   SOCKET_PATH,
   VALUE_PATH,
   VALUE64_PATH,
-} from './target.js'
+} from '../url.js'
+import { showCopy, takeRows } from './backup.js'
+import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
+import { showCluster, showRing } from './cluster.js'
+import { copies, leave, remove, replace, showPlan, split, weight, zone } from './cluster-changes.js'
+import { explainKey } from './explain.js'
+import { forHaproxy, showLive, showReady } from './health.js'
+import { showMetrics } from './metrics.js'
 import { listTokens, makeToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 

@@ -2,18 +2,17 @@
  * What backups ask of a member: GET /v1/cluster/backup shows a page of its rows, POST /v1/cluster/restore takes rows of a backup into the cluster. Pages are bounded, and each
  * is a request of its own: whoever reads slowly holds nothing here, and whoever was stopped goes on where it was. A request may name the member that is meant: then any node will do.
  */
-import { RotundaError } from '../../errors.js'
-import { checkObject, makeRowKey, splitRowKey } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
-import type { CopiedRange, Restored } from '../../node/administration.js'
-import { WireError } from '../../wire/bytes.js'
-import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../wire/copied-rows.js'
+import { RotundaError } from '../../../errors.js'
+import { checkObject, makeRowKey, splitRowKey } from '../../../kernel/index.js'
+import { limits } from '../../../limits.js'
+import type { CopiedRange, Restored } from '../../../node/administration.js'
+import { WireError } from '../../../wire/bytes.js'
+import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/copied-rows.js'
+import { sendHeld } from '../exchange.js'
+import { control, GIVEN_BY, givenBy, inJson, sendJson } from '../route.js'
+import { COUNT, fits, Named, object, shown } from '../schema.js'
+import { badParameter, MEMBER, type Parameter, rawText, TIMEOUT, word } from '../url.js'
 import { HISTORY } from './cluster.js'
-import { GIVEN_BY, givenBy, inJson, sendJson } from './json.js'
-import { badParameter, MEMBER, type Parameter, rawText, TIMEOUT, word } from './query.js'
-import { control } from './route.js'
-import { COUNT, fits, Named, object, shown } from './schema.js'
-import { sendHeld } from './slow-readers.js'
 
 const OK = 200
 const OBJECT_AT_LEAST = 2

@@ -2,9 +2,9 @@
  * GET /metrics, in Prometheus' text form. Nothing is kept by prom-client between scrapes: a request costs some additions in plain arrays
  * (http-measurements.ts, and the node's own), and only a scrape turns them into metrics. The library is loaded at the first scrape.
  */
-import type { Measurements } from '../../node/administration.js'
-import { METRICS, type MetricName, type Series } from '../../node/metrics.js'
-import type { Edge } from '../edge.js'
+import type { Measurements } from '../../../node/administration.js'
+import { METRICS, type MetricName, type Series } from '../../../node/metrics.js'
+import type { Edge } from '../../edge.js'
 import {
   BUCKETS_SECONDS,
   type HttpMeasurements,
@@ -12,9 +12,9 @@ import {
   type MetricFamily,
   type OperationHistogram,
   type Sample,
-} from './http-measurements.js'
-import { control } from './route.js'
-import { TEXT } from './schema.js'
+} from '../http-measurements.js'
+import { control } from '../route.js'
+import { TEXT } from '../schema.js'
 
 const PREFIX = 'rotunda_'
 const DAY_MS = 86_400_000
