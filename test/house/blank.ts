@@ -7,24 +7,10 @@ export function blanked(source: string): string {
   return new Blanker(source).run()
 }
 
-/** What stands between quotes; `offset` is that of its first character. */
-export interface Quoted {
-  readonly text: string
-  readonly offset: number
-}
-
-/** What the other function leaves out, comments apart. The holes of a template are `…` in its text, and the texts in them go before it. */
-export function quoted(source: string): readonly Quoted[] {
-  const blanker = new Blanker(source)
-  blanker.run()
-  return blanker.quoted
-}
-
 /** Words after which a slash begins a regular expression and not a division. */
 const BEFORE_REGEX = /(?:^|[^\w$.])(?:return|typeof|case|in|of|do|else|void|delete|throw|new|await|yield)$/
 
 class Blanker {
-  readonly quoted: Quoted[] = []
   readonly #source: string
   #out = ''
   #at = 0
@@ -78,28 +64,22 @@ class Blanker {
 
   #quoted(quote: string): void {
     this.#copy()
-    const offset = this.#at
-    let end = offset
+    let end = this.#at
     while (end < this.#source.length && this.#source[end] !== quote && this.#source[end] !== '\n') {
       end += this.#source[end] === '\\' ? 2 : 1
     }
-    this.quoted.push({ text: this.#source.slice(offset, end), offset })
     this.#blankTo(end)
     if (this.#source[this.#at] === quote) this.#copy()
   }
 
   #template(): void {
     this.#copy()
-    const offset = this.#at
-    let text = ''
     while (this.#at < this.#source.length && this.#source[this.#at] !== '`') {
       const from = this.#at
       const isHole = this.#source.startsWith('${', from)
       if (isHole) this.#hole()
       else this.#blankTo(from + (this.#source[from] === '\\' ? 2 : 1))
-      text += isHole ? '…' : this.#source.slice(from, this.#at)
     }
-    this.quoted.push({ text, offset })
     if (this.#at < this.#source.length) this.#copy()
   }
 

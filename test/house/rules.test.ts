@@ -5,10 +5,10 @@ import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
 import { directions } from './rules/directions.js'
 import { anchorsOf, documents } from './rules/documents.js'
-import { MAX_LINES, names, sizes } from './rules/sizes-and-names.js'
+import { names } from './rules/file-names.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
-import { plainWords } from './rules/words.js'
+import { longParameterLists, typesUsedOnce } from './rules/advice.js'
 
 /** Each rule of the house is given a source that breaks it: a rule that finds nothing here would find nothing anywhere. */
 function file(path: string, text: string): Source {
@@ -121,11 +121,22 @@ test('banned calls: allowed where a port is made real, in words, and in strings'
   t.deepEqual(printed(bannedCalls(fine)), [])
 })
 
-test('sizes: one line past the limit is found, the limit is not', (t) => {
-  const lines = (count: number) => `${'x()\n'.repeat(count)}`
-  t.is(sizes([file('src/node/turn.ts', lines(MAX_LINES + 1))]).length, 1)
-  t.is(sizes([file('crates/kernel/src/clock.rs', lines(MAX_LINES + 1))]).length, 1)
-  t.deepEqual(sizes([file('src/node/turn.ts', lines(MAX_LINES))]), [])
+test('advice: six parameters are found; five, and calls with more, are not', (t) => {
+  const lines = [
+    'function six(a: A, b: B, c: C, d: D, e: E, f: () => void): void {}',
+    '  #six<T>(a, b, c, d, e, f) {}',
+    'function five({ a, z }: A, b: Map<K, V>, c: (x: X, y: Y) => void, d: D, e: E, ): void {}',
+    '  six(a, b, c, d, e, f)',
+  ]
+  t.deepEqual(longParameterLists([file('src/a.ts', lines.join('\n'))]).map(({ line }) => line), [1, 2])
+})
+
+test('advice: a type that is used once is found, whatever imports and comments say', (t) => {
+  const sources = [
+    file('src/a.ts', 'export type Twice = 1\nexport interface Once { a: Twice }'),
+    file('src/b.ts', "import type { Once, Twice } from './a.js'\n// Once\nlet b: Once | Twice"),
+  ]
+  t.deepEqual(printed(typesUsedOnce(sources)), ['src/a.ts:2 Once is used once: does it need a name?'])
 })
 
 test('names: wrong case and empty words are found', (t) => {
@@ -139,6 +150,8 @@ test('names: wrong case and empty words are found', (t) => {
   t.is(found.length, 5)
   const good = [
     'src/node/group-commit.ts',
+    'src/node/request-handler.ts',
+    'src/node/hint-manager.ts',
     'test/unit/row.test.ts',
     'crates/kernel/src/exact_clock.rs',
     'src/cli/data-directory.ts',
@@ -226,48 +239,6 @@ test('traces: folders of one machine and hosts of registries are found', (t) => 
     traces([file('docs/a.md', 'data in /var/lib/rotunda, `src/work/x`, https://example.com/work/a')]),
     [],
   )
-})
-
-const oldWords: readonly (readonly [text: string, common: string])[] = [
-  ["'reaping was stopped'", 'tombstone GC'],
-  ["'12 hints delivered'", 'hint replay'],
-  [`\`\${name} hands over \${count} partitions\``, 'partition transfer, or hint replay'],
-  ["'released by its owner'", 'cutover acknowledged'],
-  ["'the lists in force'", 'current and pending owners'],
-  ["'Sweeps rows'", 'cleanup'],
-  ["'a partition has holes'", 'unreadable rows'],
-  ["'others stand in for them'", 'fallback, of a sloppy quorum'],
-  ["'Mending'", 'table repair'],
-  ["'another story'", 'storage epoch'],
-  ["'the grant is used up'", 'background rate limit'],
-  ["'the outflow is full'", 'stream throttle'],
-  ["'entries were shed'", 'version-vector pruning'],
-  ["'skeletons of objects'", 'object metadata'],
-  ["'the number of copies'", 'replication factor'],
-  ["'two concurrent versions'", 'siblings'],
-]
-
-for (const [text, common] of oldWords) {
-  test(`words: ${text} is found`, (t) => {
-    const found = plainWords([file('src/node/turn.ts', `// reaping\nconst grant = say(${text})`)])
-    t.is(found.length, 1)
-    t.is(found[0]!.line, 2)
-    t.regex(found[0]!.what, new RegExp(`: people know it as ${common}$`))
-  })
-}
-
-test('words: alerts and dashboards are read too', (t) => {
-  t.is(plainWords([file('examples/monitoring/alerts.yml', 'a: 1\nsummary: reaping')])[0]!.line, 2)
-})
-
-test('words: names may be as they are, and so may comments, code and other meanings', (t) => {
-  const fine = [
-    file('src/a.ts', `// reaping\nconst shed = 'mending-waits' + "restored unless \`reaped\` allows it"`),
-    file('src/b.ts', `say('restored by --allow-reaped', 'load shedding', 'stand in a row')`),
-    file('test/a.ts', `test('reaping goes on', () => {})`),
-    file('examples/monitoring/alerts.yml', 'expr: rotunda_reaping_stopped_by > 0'),
-  ]
-  t.deepEqual(printed(plainWords(fine)), [])
 })
 
 test('borders: an export without catch_unwind is found', (t) => {

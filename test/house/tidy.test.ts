@@ -1,7 +1,7 @@
 import test from 'ava'
 import { printed, repositorySources } from './repository.js'
 import { RULES } from './rules/index.js'
-import { sizes } from './rules/sizes-and-names.js'
+import { longParameterLists, typesUsedOnce } from './rules/advice.js'
 
 /** Style is a failing test: the whole repository, by each rule of the house. What each rule catches is shown in rules.test.ts. */
 const sources = repositorySources()
@@ -25,8 +25,15 @@ for (const [name, rule] of Object.entries(RULES)) {
   })
 }
 
-test('long files are named, as advice', (t) => {
-  const long = sizes(sources)
-  for (const line of printed(long)) t.log(line)
-  t.true(long.every(({ line }) => line > 1))
-})
+/** A newcomer's first run should not drown in advice: `ADVICE=all` prints every line. */
+const ADVICE_LINES = process.env.ADVICE === 'all' ? undefined : 5
+
+for (const rule of [longParameterLists, typesUsedOnce]) {
+  test(`advice: ${rule.name} points at lines of the source`, (t) => {
+    const found = rule(sources)
+    t.log(`${found.length} places`)
+    for (const line of printed(found).slice(0, ADVICE_LINES)) t.log(line)
+    const lineOf = (path: string, line: number) => sources.find((source) => source.path === path)?.text.split('\n')[line - 1]
+    t.deepEqual(found.filter(({ path, line }) => !/\(|type|interface/.test(lineOf(path, line) ?? '')), [])
+  })
+}

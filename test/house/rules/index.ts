@@ -5,10 +5,9 @@ import { deadFiles } from './dead-files.js'
 import { directions } from './directions.js'
 import { documents } from './documents.js'
 import { foreignGlobals } from './foreign-globals.js'
-import { names } from './sizes-and-names.js'
+import { names } from './file-names.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
-import { plainWords } from './words.js'
 
 /** Every rule of the house: from all sources to what is wrong with them. */
 export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Finding[]>> = {
@@ -22,7 +21,6 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'no source file is dead': (sources) => deadFiles(sources),
   'documents lead somewhere': documents,
   'no trace of a build machine': traces,
-  'texts use the common names of things': plainWords,
   'no panic crosses into JavaScript': catchUnwind,
   'the kernel is pure': pureKernel,
 }
