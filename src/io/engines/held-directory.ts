@@ -5,7 +5,7 @@ import { EngineError } from '../../ports/engine.js'
 import { fileError, makeDirectory } from '../files.js'
 
 /** Whose files are in a directory. */
-export interface Inhabitant {
+interface Inhabitant {
   readonly name: string
   /** Of the names of its files, beside `LOCK`. */
   readonly files: RegExp

@@ -242,7 +242,7 @@ export class LmdbSpace implements Space {
 /** Where LMDB finds the newest state of everything else. */
 const META_PAGES = 2
 
-export interface Pages {
+interface Pages {
   readonly pageSize: number
   readonly all: number
   /** The others are free for later rows. */
@@ -261,7 +261,7 @@ export function pagesOf(database: LmdbDatabase): Pages {
  * Reading a page that the file has lost would end the process. Where pages of rows must be among them, throws `corrupt`; others are given back as a hole, which
  * reads as damage. (Free pages at the end may never have been written.)
  */
-export async function mendLength(database: LmdbDatabase, path: string): Promise<void> {
+async function mendLength(database: LmdbDatabase, path: string): Promise<void> {
   const { pageSize, all, used } = pagesOf(database)
   const { size } = await stat(path)
   if (size < used * pageSize)
@@ -270,14 +270,14 @@ export async function mendLength(database: LmdbDatabase, path: string): Promise<
 }
 
 /** The rows, and the file by which LMDB's readers and writers know of each other. */
-export const DATA_FILE = 'data.mdb'
+const DATA_FILE = 'data.mdb'
 const READERS_FILE = 'lock.mdb'
 /** More than LMDB wants for its 126 readers. */
 const READERS_BYTES = 16 * 1024
 const LMDB = { name: 'LMDB', files: /^(data|lock)\.mdb$/ }
 
 /** Holds the directory: LMDB itself lets several processes write to one database. Gives what lets go of it. Throws EngineError. */
-export function holdLmdbDirectory(directory: string): () => void {
+function holdLmdbDirectory(directory: string): () => void {
   const release = holdDirectory(directory, LMDB)
   try {
     fillReaders(join(directory, READERS_FILE))
@@ -309,7 +309,7 @@ const CODES: Readonly<Record<number, EngineErrorKind>> = {
 }
 
 /** What LMDB has thrown. Never throws. */
-export function lmdbError(cause: unknown): EngineError {
+function lmdbError(cause: unknown): EngineError {
   if (cause instanceof EngineError) return cause
   const { code, message = String(cause) } = cause as { code?: unknown; message?: string }
   if (typeof code !== 'number' || code <= 0)
@@ -318,7 +318,7 @@ export function lmdbError(cause: unknown): EngineError {
 }
 
 /** What the promise of a commit was rejected with: the reason comes after it, and would end the process if nobody took it. */
-export async function commitError(cause: unknown): Promise<EngineError> {
+async function commitError(cause: unknown): Promise<EngineError> {
   const { commitError: reason } = cause as { commitError?: Promise<never> }
   return reason === undefined ? lmdbError(cause) : reason.catch(lmdbError)
 }
@@ -333,7 +333,7 @@ function systemName(code: number): string {
 
 /** The part of npm `lmdb` that we call. Only src/io/engines/lmdb.ts does. */
 
-export interface LmdbOptions {
+interface LmdbOptions {
   readonly path: string
   readonly noSubdir: boolean
   readonly keyEncoding: 'binary'
@@ -344,7 +344,7 @@ export interface LmdbOptions {
   readonly permissionsMode: number
 }
 
-export interface LmdbRow {
+interface LmdbRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
 }
@@ -356,13 +356,13 @@ interface PageCounts {
 }
 
 /** Its own counts are those of the rows, `free` those of the list of free pages. */
-export interface LmdbStats extends PageCounts {
+interface LmdbStats extends PageCounts {
   readonly pageSize: number
   readonly lastPageNumber: number
   readonly free: PageCounts
 }
 
-export interface LmdbDatabase {
+interface LmdbDatabase {
   /** A copy. */
   get(key: Uint8Array): Uint8Array | undefined
   put(key: Uint8Array, value: Uint8Array): unknown

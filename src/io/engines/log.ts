@@ -170,7 +170,7 @@ function rowsOf(page: Buffer): ScanRow[] {
 }
 
 /** The log of the native core (crates/log). Its calls work on other threads; what they are given may change as soon as they have returned. */
-export const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logScan, logTrouble } = binding
+const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logScan, logTrouble } = binding
 
 const KINDS: readonly string[] = [
   'full',
@@ -181,7 +181,7 @@ const KINDS: readonly string[] = [
 ] satisfies EngineErrorKind[]
 
 /** What a call was rejected with: `full: No space left on device (os error 28)`. */
-export function logError(cause: unknown): EngineError {
+function logError(cause: unknown): EngineError {
   if (cause instanceof EngineError) return cause
   const text = cause instanceof Error ? cause.message : String(cause)
   const [, kind, message] = /^(\w+): (.*)$/s.exec(text) ?? []

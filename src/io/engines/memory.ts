@@ -186,7 +186,7 @@ function copyOf(bytes: Uint8Array | undefined): Uint8Array | undefined {
 const SEGMENT_BYTES = 256 * 1024
 const LARGE_BYTES = SEGMENT_BYTES / 8
 /** In front of key and row: the length of the key, that of the row, and whether it is gone. */
-export const HEAD_BYTES = 7
+const HEAD_BYTES = 7
 /** Of the room that there is, what rows may take: the rest are gaps. */
 const ROWS_SHARE = 3 / 4
 /** Segments emptied with each new one; near the bound. */
@@ -377,7 +377,7 @@ const BLOCK_PLACES = 512
 const FEW_PLACES = BLOCK_PLACES / 8
 
 /** What an entry takes, about: blocks are two thirds full. */
-export const PLACE_BYTES = 12
+const PLACE_BYTES = 12
 
 interface Block {
   readonly places: Float64Array

@@ -175,7 +175,7 @@ export function mysqlError(cause: unknown): EngineError {
 
 /** The part of npm `mysql2` that we call. Only src/io/engines/mysql-session.ts does. */
 
-export interface MysqlOptions {
+interface MysqlOptions {
   readonly host?: string
   readonly port?: number
   readonly socketPath?: string
@@ -189,7 +189,7 @@ export interface MysqlOptions {
   readonly ssl?: { readonly ca: Buffer; readonly verifyIdentity: true }
 }
 
-export interface MysqlConnection {
+interface MysqlConnection {
   /** Prepares the statement, once for each text, and sends the parameters as bytes. */
   execute(sql: string, parameters: readonly unknown[], done: MysqlAnswer): void
   query(sql: string, done: MysqlAnswer): void

@@ -217,7 +217,7 @@ function owned(from: Uint8Array): Uint8Array {
 /**
  * A batch as statements. Lists in them are filled up to a power of two by repeating an entry, which changes nothing: so there are few texts, and each is prepared once.
  */
-export interface Statement {
+interface Statement {
   readonly sql: string
   readonly parameters: readonly Uint8Array[]
 }
@@ -229,7 +229,7 @@ const MOST_ENTRIES = 512
 const MOST_BYTES = 4 * 1024 * 1024
 
 /** The last operation on a key is the one that counts. */
-export function statementsOf(table: string, operations: readonly BatchOperation[]): Statement[] {
+function statementsOf(table: string, operations: readonly BatchOperation[]): Statement[] {
   const last = new Map(
     operations.map((operation) => [Buffer.from(operation.key).toString('latin1'), operation]),
   )
@@ -250,7 +250,7 @@ export function statementsOf(table: string, operations: readonly BatchOperation[
   return [...inserts, ...pieces(gone, () => 0).map((keys) => ofKeys(`DELETE FROM ${table}`, keys))]
 }
 
-export function selectOf(table: string, keys: readonly Uint8Array[]): Statement[] {
+function selectOf(table: string, keys: readonly Uint8Array[]): Statement[] {
   return pieces(keys, () => 0).map((piece) => ofKeys(`SELECT k, v FROM ${table}`, piece))
 }
 

@@ -20,7 +20,7 @@ import type { RocksdbTables } from './rocksdb-tables.js'
  * any point before the MANIFEST is told, all that could be read is as it was; what could not may be missing already, and whoever asked for this has recorded
  * before that rows are lost.
  */
-export interface MendingPorts {
+interface MendingPorts {
   /** Of the database. */
   readonly directory: string
   /** For what is kept. */

@@ -11,7 +11,7 @@ import { snappyDecompress, varint } from './snappy.js'
  * Each block is followed by its kind of compression (1 byte) and a masked crc32c over both. The footer (53 bytes) says where the
  * metaindex and the index are; these say where all others are.
  */
-export type TableDamage = string | undefined
+type TableDamage = string | undefined
 
 /** Keys between two others; `undefined`: no end on that side. */
 export interface Between {
@@ -256,7 +256,7 @@ function endOfEntries(block: Buffer): number {
   return block.length - 4 - 4 * block.readUInt32LE(block.length - 4)
 }
 
-export function blockAt(bytes: Buffer, at: number): { block: Block; next: number } {
+function blockAt(bytes: Buffer, at: number): { block: Block; next: number } {
   const offset = number(bytes, at)
   const length = number(bytes, offset.next)
   return { block: { offset: offset.value, length: length.value }, next: length.next }

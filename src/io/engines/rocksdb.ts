@@ -31,7 +31,7 @@ import { RocksdbTables } from './rocksdb-tables.js'
 const KiB = 1024
 const MiB = 1024 * KiB
 
-export interface RocksdbOptions {
+interface RocksdbOptions {
   /** Uncompressed blocks of tables kept in memory. Filled by use; empty at the start. */
   readonly blockCacheBytes?: number
   /** Rows held in memory before they are written to a table; up to two of them at a time. Also what a full disk must still take at a reopen. */
@@ -283,7 +283,7 @@ const BEGINNINGS =
 const CONTENTS = /^(\d+\.(sst|log|blob)|archive)$/
 
 /** Gives `true` where RocksDB may create a database, `false` where one is; makes the directory where there is none. */
-export function examineDirectory(directory: string, done: Completion<boolean>): void {
+function examineDirectory(directory: string, done: Completion<boolean>): void {
   readdir(directory, (error, names) => {
     if (error?.code === 'ENOENT') {
       create(directory, done)
@@ -342,7 +342,7 @@ const SAYINGS: readonly (readonly [RegExp, EngineErrorKind])[] = [
 ]
 
 /** Never throws; what is not known becomes `unknown`. `directory` is named where its text alone would tell nobody what to do. */
-export function rocksdbError(cause: unknown, directory = 'it'): EngineError {
+function rocksdbError(cause: unknown, directory = 'it'): EngineError {
   const text = cause instanceof Error ? cause.message : String(cause)
   const kind = SAYINGS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
   if (kind === 'locked') {
@@ -358,18 +358,18 @@ export function rocksdbError(cause: unknown, directory = 'it'): EngineError {
 
 type Callback<T> = (error: Error | null | undefined, result: T) => void
 
-export interface RocksIterator {
+interface RocksIterator {
   next(callback: (error: Error | null | undefined, key?: Buffer, value?: Buffer) => void): void
   end(callback: Callback<void>): void
 }
 
-export interface RocksBatch {
+interface RocksBatch {
   put(key: Buffer, value: Buffer): void
   del(key: Buffer): void
   write(options: { sync: boolean }, callback: Callback<void>): void
 }
 
-export interface RocksOpenOptions {
+interface RocksOpenOptions {
   readonly createIfMissing: boolean
   readonly readOnly?: boolean
   readonly cacheSize: number
@@ -378,7 +378,7 @@ export interface RocksOpenOptions {
   readonly compression?: boolean
 }
 
-export interface RocksIteratorOptions {
+interface RocksIteratorOptions {
   readonly gte?: Buffer
   readonly lt?: Buffer
   readonly limit: number
@@ -386,7 +386,7 @@ export interface RocksIteratorOptions {
   readonly highWaterMark: number
 }
 
-export interface RocksDatabase {
+interface RocksDatabase {
   open(options: RocksOpenOptions, callback: Callback<void>): void
   close(callback: Callback<void>): void
   getMany(

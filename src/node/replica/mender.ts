@@ -28,7 +28,7 @@ const LONGEST_AGAIN_MS = 3_600_000
 /** Where reads have met damage, tables are looked at as a whole, but not more often than this. */
 const SEARCH_MS = 60_000
 
-export interface MenderParts {
+interface MenderParts {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard

@@ -28,7 +28,7 @@ const ROWS_AT_ONCE = 16
 /** Keys remembered for recovery; beyond it a row stays marked on the disk and is noticed again when it is next read. */
 const SUSPECT_ROWS = 100_000
 
-export interface RebuilderParts {
+interface RebuilderParts {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard

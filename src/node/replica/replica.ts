@@ -39,7 +39,7 @@ export interface LocalRow {
   readonly incomplete: boolean
 }
 
-export interface ReplicaParts {
+interface ReplicaParts {
   readonly guard: StorageGuard
   readonly scheduler: Scheduler
   readonly log: Log
@@ -304,7 +304,7 @@ export function localFault(kind: StorageFault['kind'] | undefined): LocalFault |
   return kind === 'full' || kind === 'overloaded' ? kind : 'unavailable'
 }
 
-export function isLive(object: Uint8Array | undefined): boolean {
+function isLive(object: Uint8Array | undefined): boolean {
   return object !== undefined && liveCount(object) > 0
 }
 
@@ -317,7 +317,7 @@ const FIRST_ROWS = 4
 const MOST_ROWS = 64
 const BYTES_AT_ONCE = 256 * 1024
 
-export interface EachRow {
+interface EachRow {
   readonly kind: SliceKind
   /** In the order of the keys; `false`: that is enough. */
   each(row: LocalRow, index: number): boolean | undefined
@@ -325,7 +325,7 @@ export interface EachRow {
   done(): void
 }
 
-export interface ReadEachParts {
+interface ReadEachParts {
   readonly guard: Pick<StorageGuard, 'slices'>
   readonly replica: Pick<Replica, 'readMany'>
 }

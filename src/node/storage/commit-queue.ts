@@ -41,7 +41,7 @@ export interface Flight {
   readonly writes: readonly QueuedWrite[]
 }
 
-export interface CommitPorts {
+interface CommitPorts {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly stats: GuardStats
@@ -61,7 +61,7 @@ interface Barrier {
 }
 
 /** What the mark of every batch says besides its number. */
-export interface Story {
+interface Story {
   readonly boot: number
   readonly incarnation: string
 }
@@ -285,7 +285,7 @@ export class CommitQueue {
  */
 const DELAY_MS = 150
 
-export interface WatermarkPorts {
+interface WatermarkPorts {
   readonly sideFile: SideFile
   readonly scheduler: Scheduler
   /** What the timed writes record. */

@@ -18,7 +18,7 @@ const INDEX = 0x69
 const SYSTEM = 0x73
 
 /** Key spaces of sealed records other than the node's own. */
-export const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
+const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
 
 /** Bytes of hash in front of a row key; without them a row key is what the index holds. */
 const HASH_BYTES = 2
@@ -32,7 +32,7 @@ export function engineToRowKey(key: Uint8Array): Uint8Array {
 }
 
 /** The index row's key for a row. */
-export function indexKeyOf(rowKey: Uint8Array): Buffer {
+function indexKeyOf(rowKey: Uint8Array): Buffer {
   return tagged(INDEX, rowKey.subarray(HASH_BYTES))
 }
 
@@ -151,7 +151,7 @@ export function sealRecord(name: Uint8Array, payload: Uint8Array): Buffer {
 }
 
 /** The same where the name is always one: `nameSum` is its CRC-32C. */
-export function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
+function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(HEAD_BYTES + payload.length)
   record[0] = VERSION
   record.writeUInt32LE(crc32c(payload, nameSum), 1)
@@ -173,11 +173,7 @@ export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'dama
  */
 const COMMIT_BYTES = 8
 
-export function recordOperation(
-  key: Uint8Array,
-  value: Uint8Array | undefined,
-  commit: number,
-): BatchOperation {
+function recordOperation(key: Uint8Array, value: Uint8Array | undefined, commit: number): BatchOperation {
   if (value === undefined) return { type: 'del', key }
   const payload = Buffer.allocUnsafe(COMMIT_BYTES + value.length)
   payload.writeBigUInt64LE(BigInt(commit))
@@ -359,7 +355,7 @@ export function holdsData(operation: WriteOperation): boolean {
 }
 
 /** Bytes that an operation will take in a batch, about. */
-export function operationBytes(operation: WriteOperation): number {
+function operationBytes(operation: WriteOperation): number {
   switch (operation.type) {
     case 'row':
       return operation.rowKey.length + operation.row.length

@@ -17,7 +17,7 @@ const FOR_REMOVALS = 3 / 4
  * each commit is followed by a measurement, so that nothing is refused for that. The reserve is held while there is room to spare and
  * given up when the engine has run into the end all the same.
  */
-export interface RoomPorts {
+interface RoomPorts {
   readonly space: Space
   readonly scheduler: Scheduler
   readonly log: Log

@@ -462,7 +462,7 @@ export class StorageGuard {
 }
 
 /** Gathers what is to run after the present turn: one call of the scheduler for all of it, in the order of the asking. */
-export class TurnQueue implements Turn {
+class TurnQueue implements Turn {
   readonly #scheduler: Scheduler
   #due: (() => void)[] = []
 
@@ -489,19 +489,19 @@ const SENTENCES: Readonly<Record<StorageFaultKind, string>> = {
   failed: 'the write failed on the disk',
 }
 
-export function fault(kind: StorageFaultKind, cause?: EngineError): StorageFault {
+function fault(kind: StorageFaultKind, cause?: EngineError): StorageFault {
   const sentence = cause === undefined ? SENTENCES[kind] : `${SENTENCES[kind]}: ${cause.message}`
   return new StorageFault(kind, sentence, { cause })
 }
 
 /** A write was refused before anything had begun. */
-export function countRefusal(stats: GuardStats, kind: StorageFaultKind | undefined): void {
+function countRefusal(stats: GuardStats, kind: StorageFaultKind | undefined): void {
   if (kind === 'overloaded') stats.refusedOverloaded++
   else if (kind === 'full') stats.refusedFull++
 }
 
 /** The database was opened again without so many damaged tables. Where one is left, the next scan says so. */
-export function countMended(stats: GuardStats, tables: number): void {
+function countMended(stats: GuardStats, tables: number): void {
   stats.tablesMended += tables
   if (tables > 0) stats.tablesDamaged = 0
 }
@@ -534,7 +534,7 @@ export function newStats(): GuardStats {
 }
 
 /** An engine does not come to the end of its close. All goes on as it is: fenced, or never closed. */
-export function tellStuck({ name }: Engine, log: Log, listener: GuardListener): void {
+function tellStuck({ name }: Engine, log: Log, listener: GuardListener): void {
   const seconds = limits.storageCloseMs / 1_000
   const reason = `The storage engine ${name} does not come to the end of its close, which it began ${seconds} seconds ago, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`
   log.error('storage-not-closed', { reason })

@@ -24,7 +24,7 @@ import type { OwnedEngine } from './owned-engine.js'
  * A new directory is first marked in the side file as being created: if that start is cut off, the next one finds a
  * directory in which nothing was ever acknowledged, and not one that has lost everything.
  */
-export interface OpeningPorts {
+interface OpeningPorts {
   readonly engine: OwnedEngine
   readonly sideFile: SideFile
   readonly watermark: WatermarkWriter
@@ -252,7 +252,7 @@ export interface Found {
 /** One slot of the side file; `undefined` was never written. */
 export type Slot = Watermark | 'damaged' | undefined
 
-export interface Judgement {
+interface Judgement {
   readonly boot: number
   /** `undefined`: a new one is needed. */
   readonly incarnation: string | undefined

@@ -13,7 +13,7 @@ import type { Turn } from './face.js'
 
 const LAST_LOOK_MS = 1_000
 
-export interface OwnedEngineParts {
+interface OwnedEngineParts {
   readonly engine: Engine
   readonly turn: Turn
   readonly scheduler: Scheduler

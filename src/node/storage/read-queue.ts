@@ -42,7 +42,7 @@ interface Sweep {
   overtaken: Set<string> | undefined
 }
 
-export interface ReadPorts {
+interface ReadPorts {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly cache: RowCache
@@ -270,7 +270,7 @@ export class DamageLog {
   }
 }
 
-export interface RecordPorts {
+interface RecordPorts {
   readonly engine: OwnedEngine
   readonly commits: CommitQueue
   readonly turn: Turn

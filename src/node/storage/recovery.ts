@@ -27,7 +27,7 @@ import type { OwnedEngine } from './owned-engine.js'
 /** The reason of a fence that nobody's write has failed for. */
 export const MENDING = new EngineError('corrupt', 'damaged tables are being taken out of the database')
 
-export interface RecoveryPorts {
+interface RecoveryPorts {
   readonly engine: OwnedEngine
   readonly watermark: WatermarkWriter
   readonly room: Room

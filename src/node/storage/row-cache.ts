@@ -291,13 +291,13 @@ export class RowCache implements RowMemory {
  */
 
 /** What the index takes for an entry, about. */
-export const ENTRY_BYTES = 40
+const ENTRY_BYTES = 40
 /** In front of key and row: the lengths of both. */
-export const HEAD_BYTES = 6
+const HEAD_BYTES = 6
 /** In the upper byte of a key's length. */
 const LIVE = 0x80
 
-export class Segment {
+class Segment {
   readonly bytes: Buffer
   readonly memory: ArrayBufferLike
   /** Its number among those that are held. */
@@ -538,7 +538,7 @@ function spread(hash: number): number {
 
 /** The rows last written or read that are too large for the segments of the cache: a few, each as the buffer that it came in, within a budget of bytes. */
 
-export class LargeRows {
+class LargeRows {
   readonly #budgetBytes: number
   /** The one that was used last is the last. */
   readonly #rows = new Map<string, Uint8Array>()

@@ -39,7 +39,7 @@ import type { DamageLog } from './read-queue.js'
  * every row is checked with its key, what fails is reported where it was found, and keys that are out of order or out of the range
  * make the page damaged.
  */
-export interface ScanPorts {
+interface ScanPorts {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly slices: Slices

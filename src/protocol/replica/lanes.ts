@@ -30,14 +30,14 @@ import { limits } from '../../limits.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 
-export interface LaneWrite {
+interface LaneWrite {
   readonly kind: 'write'
   readonly conversation: number
   readonly write: WriteFields
   readonly context: Uint8Array
 }
 
-export interface LaneMerge {
+interface LaneMerge {
   readonly kind: 'merge'
   /** Who waits here (0: nobody), or … */
   readonly conversation: number
@@ -55,7 +55,7 @@ export interface LaneMerge {
  * Lets go of the row, if its object is just this one still: all members have agreed that nothing can bring back what it covers. Of a row with a value that is only
  * what its clock says of actors of whom nothing is left.
  */
-export interface LaneDrop {
+interface LaneDrop {
   readonly kind: 'drop'
   /** 16 bytes, of the object. */
   readonly digest: Uint8Array
