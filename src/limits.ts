@@ -121,7 +121,7 @@ export const limits = {
   /** Bytes of hints that a node keeps for others, counted once for each target: a share of the disk that a long outage cannot pass. */
   hintBytes: 4 * 1024 * MiB,
   /** Operations waiting in one key's lane: a hot key must not hold the memory of all. */
-  laneOperations: 4_096,
+  keyQueueOperations: 4_096,
   /** Values above this are large: their writes take turns. */
   largeValueBytes: 64 * KiB,
   /** Large values that are being written at a time, and those that wait: with the first a disk and a network of a gigabyte a second are busy. */
@@ -248,10 +248,10 @@ export const limits = {
   /** A batch that takes longer than this: the disk stands still, and nothing new is promised until it moves. */
   storageStallMs: 2_000,
   /** One look-up in the engine and how many may be under way: the thread pool has four threads, and the writer needs one. */
-  storageSweepRows: 512,
+  storageLookupRows: 512,
   /** Of the rows of one look-up, about. */
-  storageSweepBytes: 16 * MiB,
-  storageSweeps: 2,
+  storageLookupBytes: 16 * MiB,
+  storageLookups: 2,
   /** Pages of scans: under way, waiting, and the size of one, which a turn of the event loop has to check. */
   storageScans: 1,
   storageQueueScans: 1_024,

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { asked } from '../../src/io/engines/gate.js'
+import { toPromise } from '../../src/io/engines/gate.js'
 import { type Data, Subject } from './subject.js'
 
 const ROWS_AT_ONCE = 1_000
@@ -21,7 +21,7 @@ const RESTING_US = 50_000
 /** Makes the database that is measured later, and leaves it at rest. */
 export async function fill(data: Data): Promise<void> {
   const subject = await Subject.launch(data, { serverFlags: SERVER_FLAGS, durable: false })
-  await asked<void>((done) => subject.engine.open(done))
+  await toPromise<void>((done) => subject.engine.open(done))
   await putAll(subject, data)
   await untilAtRest()
   await subject.end()

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { asked } from '../../src/io/engines/gate.js'
+import { toPromise } from '../../src/io/engines/gate.js'
 import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import type { Engine, ScanResult } from '../../src/ports/engine.js'
 import { median } from '../measure/statistics.js'
@@ -36,12 +36,12 @@ export async function measure(data: Data): Promise<Figures> {
   if (keeps) forget(filesOf(data))
   const subject = await Subject.launch(data, { serverFlags: SERVER_FLAGS, durable: true })
   const { engine } = subject
-  const openMs = await timed(() => asked<void>((done) => engine.open(done)))
+  const openMs = await timed(() => toPromise<void>((done) => engine.open(done)))
   const diskBytes = keeps ? bytesOnDisk(subject, data) / data.keys : null
   if (!keeps) await putAll(subject, data)
 
   const randomKey = (turn: number) => (Math.imul(turn + 1, 1_540_483_477) >>> 0) % data.keys
-  const get = (turn: number) => asked((done) => engine.getMany([keyOf(randomKey(turn))], done))
+  const get = (turn: number) => toPromise((done) => engine.getMany([keyOf(randomKey(turn))], done))
   const coldGetMs = await medianMs(COLD_GETS, (turn) => get(turn + GETS))
   const firstPageMs = await timed(() => page(engine, NOTHING))
   // Once without looking at the clock: these are to be in memory.
@@ -86,7 +86,7 @@ async function listing(engine: Engine): Promise<number> {
 }
 
 function page(engine: Engine, from: Uint8Array): Promise<ScanResult> {
-  return asked((done) => engine.scan({ from, maxRows: 4096, maxBytes: 4 * MiB }, done))
+  return toPromise((done) => engine.scan({ from, maxRows: 4096, maxBytes: 4 * MiB }, done))
 }
 
 async function timed(call: () => Promise<unknown>): Promise<number> {

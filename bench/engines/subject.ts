@@ -2,7 +2,7 @@
 import { randomFillSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { asked } from '../../src/io/engines/gate.js'
+import { toPromise } from '../../src/io/engines/gate.js'
 import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { MemoryEngine } from '../../src/io/engines/memory.js'
@@ -51,7 +51,7 @@ export class Subject {
 
   /** Closes the engine, and ends the server as its operator would. */
   async end(): Promise<void> {
-    await asked<void>((done) => this.engine.close(done))
+    await toPromise<void>((done) => this.engine.close(done))
     await this.#server?.end('SIGTERM')
     await this.#server?.remove()
   }
@@ -65,7 +65,7 @@ export class Subject {
       key: keyOf(one),
       value: values.subarray(index * valueBytes, (index + 1) * valueBytes),
     }))
-    return asked((done) => this.engine.batch(operations, sync, done))
+    return toPromise((done) => this.engine.batch(operations, sync, done))
   }
 
   /** What the system cannot take back, of this process and the server: pages of LMDB's file do not count. */

@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import { asked } from '../../src/io/engines/gate.js'
+import { toPromise } from '../../src/io/engines/gate.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
 import { makeRowKey } from '../../src/kernel/index.js'
@@ -25,7 +25,7 @@ export async function fillBelow(
   { name, keys, valueBytes }: { name: FilledEngine; keys: number; valueBytes: number },
 ): Promise<void> {
   const engine = new ENGINES[name](database)
-  await asked((done) => engine.open(done))
+  await toPromise((done) => engine.open(done))
   await write(engine, [{ type: 'del', key: systemKey('trees') }])
   const template = makeRow(INCARNATION, 'v'.repeat(valueBytes))
   const inOrder = inOrderOfRows(keys)
@@ -46,7 +46,7 @@ export async function fillBelow(
       appendOperations(index, [{ type: 'index', rowKey: rowKeyOf(key) }], COMMIT)
     await write(engine, index)
   }
-  await asked((done) => engine.close(done))
+  await toPromise((done) => engine.close(done))
 }
 
 /** Rows lie by the first two bytes of their keys' hashes, then by their keys. */
@@ -63,5 +63,5 @@ function rowKeyOf(key: number): Uint8Array {
 }
 
 function write(engine: Engine, batch: readonly BatchOperation[]): Promise<void> {
-  return asked((done) => engine.batch(batch, false, done))
+  return toPromise((done) => engine.batch(batch, false, done))
 }

@@ -4,8 +4,8 @@ import type { Means } from '../ports/machine.js'
 import type { VersionsInUse } from '../protocol/membership/versions.js'
 import type { HistoryMark } from '../protocol/reaping/history.js'
 import type { Speaks } from '../wire/versions.js'
-import type { GuardState } from './storage/face.js'
 import type { Shrinking } from './storage/free-space.js'
+import type { GuardState } from './storage/types.js'
 
 export type Liveness = 'self' | 'up' | 'suspected' | 'down'
 

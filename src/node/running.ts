@@ -5,7 +5,7 @@ import { limits } from '../limits.js'
 import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
-import { ActorSource } from '../protocol/replica/lanes.js'
+import { ActorSource } from '../protocol/replica/key-queues.js'
 import { Entropy, exchangePace } from './anti-entropy/entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
@@ -17,9 +17,9 @@ import { Tokens } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
 import type { NodePorts, RunningOptions, StartFailure } from './options.js'
 import { Transfers } from './rebalance/transfers.js'
-import { DiskWatch } from './replica/disk-watch.js'
-import { Mender } from './replica/mender.js'
+import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
+import { TableRepair } from './replica/table-repair.js'
 import { BucketNames, Listing } from './requests/listing.js'
 import { Passing } from './requests/passing.js'
 import { type Neighbours, RequestPath } from './requests/request-path.js'
@@ -134,8 +134,8 @@ export class RunningNode implements Neighbours {
     this.services = new Services(guard.slices, [
       // Who does not answer is known before anybody waits on, or gives up.
       this.#watch,
-      new DiskWatch(guard, ports.log),
-      new Mender({ ...common, canMend: ports.engine.mend !== undefined }),
+      new DiskStallMonitor(guard, ports.log),
+      new TableRepair({ ...common, canRepair: ports.engine.repair !== undefined }),
       requests.underWay,
       this.listing,
       this.bucketNames,

@@ -1,13 +1,13 @@
 /** What only time shows of a node: work that stands still though it should go on by itself (hints, tombstones), room on the disk that shrinks, and a main thread that has no time left. */
 import type { RunningNode } from './running.js'
-import { RoomTrend } from './storage/free-space.js'
+import { FreeSpaceTrend } from './storage/free-space.js'
 
 const LOOK_MS = 1_000
 
 type Watched = Pick<RunningNode, 'peers' | 'requests' | 'reaper'>
 
 export class Trends {
-  readonly room = new RoomTrend()
+  readonly room = new FreeSpaceTrend()
   readonly busy = new BusyTrend()
   readonly #running: Watched
   #nowMs = Number.NEGATIVE_INFINITY
@@ -36,7 +36,7 @@ export class Trends {
   look(nowMs: number, freeBytes: number, busyMs?: () => number): void {
     if (nowMs - this.#nowMs < LOOK_MS) return
     this.#nowMs = nowMs
-    this.room.look(nowMs, freeBytes)
+    this.room.sample(nowMs, freeBytes)
     if (busyMs !== undefined) this.busy.look(nowMs, busyMs())
     const { peers, requests, reaper } = this.#running
     const up = peers.ids.length - peers.suspected

@@ -49,7 +49,7 @@ export interface ScanResult {
 }
 
 /** What became of tables that were damaged. */
-export interface Mended {
+export interface RepairReport {
   /** Names of the tables that the database does without now. */
   readonly tables: readonly string[]
   readonly rowsKept: number
@@ -80,7 +80,7 @@ export interface Engine {
    * While closed: takes the damaged tables that scans have met out of the database. What can be read of them stays in it; what cannot is not there afterwards, nor
    * is any older version of it. All that is taken out is kept aside. Changes nothing that can be read where it fails. Engines without such tables leave it out.
    */
-  mend?(done: Completion<Mended>): void
+  repair?(done: Completion<RepairReport>): void
   /** Before `open`: who is to hear, once for each opening, that the engine can do nothing more until it has been opened again, also while nobody asks it for anything. */
   onBroken?(tell: (error: EngineError) => void): void
   /** Who is to hear that compaction fails, and why, and (null) that it does not any more. It is tried again all the time. */

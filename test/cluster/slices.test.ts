@@ -18,7 +18,7 @@ import type { StorageGuard } from '../../src/node/storage/index.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import { RING_BITS, Trees } from '../../src/protocol/entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/lanes.js'
+import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { StorageNode } from './storage-node.js'
 
 const CPU_TIME = `/proc/self/task/${process.pid}/schedstat`
@@ -75,7 +75,7 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
   const stores = { guard, scheduler: eventLoopScheduler, log, lost: 'nothing' } as const
   const { hintBytes, spareEntries, tombstoneBytes } = limits
   const caps = { hintBytes, spareEntries, tombstoneBytes, unseen: new UnseenRanges(false) }
-  const listener = { laneEffect: quiet, hintEffect: quiet, wake: quiet }
+  const listener = { keyEffect: quiet, hintEffect: quiet, wake: quiet }
   return new Replica({ ...stores, ...caps }, new ActorSource('00'.repeat(8), 1), true, trees, listener)
 }
 

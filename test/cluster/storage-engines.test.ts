@@ -202,7 +202,7 @@ test('log: files that a process writes to are not examined', async (t) => {
   writer.put(keys('k', 500), VALUE_BYTES)
   const engine = new LogEngine(join(directory, 'db'))
   const examine = () =>
-    new Promise((resolve) => engine.examine((error, hasHole) => resolve(error?.kind ?? hasHole)))
+    new Promise((resolve) => engine.examine((error, hasLogGap) => resolve(error?.kind ?? hasLogGap)))
   t.is(await examine(), 'locked')
   await writer.kill()
   t.is(await examine(), false)

@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
-import { logsHaveHole } from '../../src/io/engines/rocksdb-log.js'
+import { walHasGap } from '../../src/io/engines/rocksdb-log.js'
 import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import { verifyTable } from '../../src/io/engines/rocksdb-table.js'
 import type { Completion } from '../../src/ports/engine.js'
@@ -231,7 +231,7 @@ function count(engine: RocksdbEngine): Promise<number> {
 async function holes(...logs: readonly Buffer[]): Promise<boolean> {
   const folder = mkdtempSync(join(directory, 'logs-'))
   for (const [index, log] of logs.entries()) writeFileSync(join(folder, `00000${index + 1}.log`), log)
-  return await logsHaveHole(folder)
+  return await walHasGap(folder)
 }
 
 function saved(name: string, bytes: Buffer): string {

@@ -39,14 +39,14 @@ test('a disk that leaves writes behind holds clients back at once and peers afte
   }
   run(1_000)
   t.is(admission.limit, limits.requestsInFlight)
-  stats.leftWrites = 3
+  stats.backlogWrites = 3
   run(1_000)
   t.true(admission.limit < 500)
   t.false(admission.isFlooded())
   run(limits.diskBehindMs)
   t.true(admission.isFlooded())
   t.is(admission.counts.floods, 1)
-  stats.leftWrites = 0
+  stats.backlogWrites = 0
   run(250)
   t.is(admission.behindMs, 0)
   t.false(admission.isFlooded())

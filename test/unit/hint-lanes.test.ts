@@ -3,7 +3,7 @@ import { makeRowKey, rowObject } from '../../src/kernel/index.js'
 import type { HintCommit, HintEffect, HintOperation } from '../../src/protocol/hints/hint-lanes.js'
 import { HintLanes } from '../../src/protocol/hints/hint-lanes.js'
 import type { FallbackRecord } from '../../src/protocol/hints/record.js'
-import { ActorSource } from '../../src/protocol/replica/lanes.js'
+import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { objectOf, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)

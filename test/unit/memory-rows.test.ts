@@ -1,7 +1,7 @@
 /** What the memory engine is made of: rows in segments, and their places in order. */
 import test from 'ava'
 import fc from 'fast-check'
-import { RowArena, SortedPlaces } from '../../src/io/engines/memory.js'
+import { RowArena, SortedOffsets } from '../../src/io/engines/memory.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -9,11 +9,11 @@ const MiB = 1024 * KiB
 /** Both together, as the engine uses them. */
 class Rows {
   readonly arena: RowArena
-  readonly places: SortedPlaces
+  readonly places: SortedOffsets
 
   constructor(maxBytes: number) {
     this.arena = new RowArena(maxBytes, (key, place) => this.places.set(key, place))
-    this.places = new SortedPlaces((place, key) => this.arena.compare(place, key))
+    this.places = new SortedOffsets((place, key) => this.arena.compare(place, key))
   }
 
   set(key: string, value: Uint8Array): void {
@@ -119,7 +119,7 @@ test('what it takes stays within its bound, however long rows of changing sizes 
   for (let step = 0; step < 150_000; step++) {
     const key = `key ${below(20_000)}`
     const value = Buffer.alloc(below(step % 40_000 < 20_000 ? 300 : 3000), `${step},`)
-    if (rows.arena.roomBytes >= value.length + 100) {
+    if (rows.arena.freeBytes >= value.length + 100) {
       rows.set(key, value)
       model.set(key, digest(value))
     } else {
@@ -135,7 +135,7 @@ test('what it takes stays within its bound, however long rows of changing sizes 
     [...model].sort(([a], [b]) => (a < b ? -1 : 1)),
   )
   for (const key of model.keys()) rows.delete(key)
-  t.is(rows.arena.roomBytes, maxBytes * 0.75)
+  t.is(rows.arena.freeBytes, maxBytes * 0.75)
   t.true(rows.arena.takenBytes <= 512 * KiB)
 })
 

@@ -11,14 +11,14 @@ const BOUNDS: CompactionBounds = {
 }
 
 /** A key space of 10,000 numbers. */
-function compaction({ size = (_from: number): number => 1, hasRoom = true } = {}) {
+function compaction({ size = (_from: number): number => 1, hasFreeSpace = true } = {}) {
   const compacted: [number, number][] = []
   const number = (key: Buffer) => Number(key.subarray(0, 4).toString())
   const made = new RocksdbCompaction(
     {
       size: async (from) => size(number(from)),
       compact: async (from, to) => void compacted.push([number(from), number(to)]),
-      hasRoom: async () => hasRoom,
+      hasFreeSpace: async () => hasFreeSpace,
     },
     BOUNDS,
   )
@@ -62,7 +62,7 @@ test('a call compacts only so much, and none is made without room for it', async
     [0, 50],
     [50, 99],
   ])
-  const full = compaction({ hasRoom: false })
+  const full = compaction({ hasFreeSpace: false })
   full.remove(0, 100)
   await later()
   t.deepEqual(full.compacted, [])

@@ -4,7 +4,7 @@ import {
   type Engine,
   EngineError,
   type EngineErrorKind,
-  type Mended,
+  type RepairReport,
   type ScanRange,
   type ScanResult,
 } from '../../src/ports/engine.js'
@@ -94,7 +94,7 @@ export class ScriptedEngine implements Engine {
   eager = false
   mostBatchesUnderWay = 0
   openReadOnly?: (done: Completion<void>) => void
-  mend?: (done: Completion<Mended>) => void
+  repair?: (done: Completion<RepairReport>) => void
   readonly #timeline: Timeline
   readonly #disk: Disk
   #mode: 'closed' | 'writing' | 'reading' = 'closed'
@@ -121,8 +121,8 @@ export class ScriptedEngine implements Engine {
   }
 
   /** As RocksDB can; with a kind of error it fails. */
-  canMend(kind?: EngineErrorKind): void {
-    this.mend = (done) => {
+  canRepair(kind?: EngineErrorKind): void {
+    this.repair = (done) => {
       this.calls.push('mend')
       if (this.#mode !== 'closed') throw new Error('mended while open')
       const mended = { tables: ['7'], rowsKept: 3, rowsSetAside: 1, aside: 'beside' }

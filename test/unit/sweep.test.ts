@@ -5,7 +5,7 @@ import { Replica } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import type { Machine } from '../../src/protocol/effects.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/lanes.js'
+import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { objectOf } from '../model/objects.js'
 import { Disk } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
@@ -38,7 +38,7 @@ class Node {
     }
     const stores = { guard, scheduler, log, ...caps, lost: 'nothing' } as const
     this.replica = new Replica(stores, new ActorSource('00'.repeat(8), 1), true, this.trees, {
-      laneEffect: (effect) => {
+      keyEffect: (effect) => {
         if (effect.kind === 'settled' && effect.operation.kind === 'drop')
           this.sweep.settled(effect.operation.ticket, effect.fault === undefined)
       },

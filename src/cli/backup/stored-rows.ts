@@ -1,7 +1,7 @@
 /** The database of one process of a stopped node, read without starting the node. */
 import { cp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { asked } from '../../io/engines/gate.js'
+import { toPromise } from '../../io/engines/gate.js'
 import { RocksdbEngine } from '../../io/engines/rocksdb.js'
 import { checkRow, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -16,7 +16,13 @@ import {
   successor,
   systemKey,
 } from '../../node/storage/format.js'
-import { type Engine, EngineError, type Mended, type ScanResult, type ScanRow } from '../../ports/engine.js'
+import {
+  type Engine,
+  EngineError,
+  type RepairReport,
+  type ScanResult,
+  type ScanRow,
+} from '../../ports/engine.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { decodeState } from '../../protocol/membership/state-codec.js'
 import type { CopiedRow } from '../../wire/copied-rows.js'
@@ -40,7 +46,8 @@ export class StoredRows {
   /** `scratch`: a free path, for a copy of a damaged database. Throws EngineError or Fault. */
   async open(scratch: string): Promise<void> {
     const engine = this.#engine
-    if (engine.examine !== undefined) this.isDamaged = await asked<boolean>((done) => engine.examine?.(done))
+    if (engine.examine !== undefined)
+      this.isDamaged = await toPromise<boolean>((done) => engine.examine?.(done))
     try {
       await this.#openAndProbe()
     } catch (error) {
@@ -86,7 +93,7 @@ export class StoredRows {
       maxBytes: limits.copiedPageBytes,
     }
     for (let from = prefix; ; ) {
-      const page = await asked<ScanResult>((done) => this.#engine.scan({ ...bounds, from }, done))
+      const page = await toPromise<ScanResult>((done) => this.#engine.scan({ ...bounds, from }, done))
       for (const row of page.rows) {
         const object = objectOf(row)
         if (object === undefined) this.isDamaged = true
@@ -103,8 +110,10 @@ export class StoredRows {
   /** The first scan finds damaged tables. */
   async #openAndProbe(): Promise<void> {
     const engine = this.#engine
-    await asked<void>((done) => (engine.openReadOnly ?? engine.open).call(engine, done))
-    await asked<ScanResult>((done) => engine.scan({ from: Uint8Array.of(0), maxRows: 1, maxBytes: 1 }, done))
+    await toPromise<void>((done) => (engine.openReadOnly ?? engine.open).call(engine, done))
+    await toPromise<ScanResult>((done) =>
+      engine.scan({ from: Uint8Array.of(0), maxRows: 1, maxBytes: 1 }, done),
+    )
   }
 
   /** RocksDB scans nothing while a table is damaged. Table repair writes, so it works on a copy. */
@@ -119,13 +128,13 @@ export class StoredRows {
     // Fails again, and tells this engine which tables to repair.
     await this.#openAndProbe().catch(() => {})
     await new Promise((resolve) => engine.close(resolve))
-    await asked<Mended>((done) => engine.mend(done))
+    await toPromise<RepairReport>((done) => engine.repair(done))
     await this.#openAndProbe()
   }
 
   async #record(name: string): Promise<Uint8Array | undefined> {
     const key = systemKey(name)
-    const [record] = await asked<readonly (Uint8Array | undefined)[]>((done) =>
+    const [record] = await toPromise<readonly (Uint8Array | undefined)[]>((done) =>
       this.#engine.getMany([key], done),
     )
     const payload = record && openPayload(key, record)

@@ -10,7 +10,7 @@ import { setImmediate } from '../../real-timers.js'
  */
 export class Gate {
   #open = false
-  #underWay = 0
+  #inFlight = 0
   #whenIdle: (() => void) | undefined
   #lastCommit: Promise<EngineError | undefined> = Promise.resolve(undefined)
 
@@ -25,13 +25,13 @@ export class Gate {
 
   /** True: the call may begin and must end with one `leave`. False: closed. */
   enter(): boolean {
-    if (this.#open) this.#underWay++
+    if (this.#open) this.#inFlight++
     return this.#open
   }
 
   leave(): void {
-    this.#underWay--
-    if (this.#underWay > 0 || this.#whenIdle === undefined) return
+    this.#inFlight--
+    if (this.#inFlight > 0 || this.#whenIdle === undefined) return
     const whenIdle = this.#whenIdle
     this.#whenIdle = undefined
     whenIdle()
@@ -56,7 +56,7 @@ export class Gate {
   /** Lets nothing more in; `whenIdle` runs once, when nothing is under way (at once if nothing is now). */
   shut(whenIdle: () => void): void {
     this.#open = false
-    if (this.#underWay === 0) whenIdle()
+    if (this.#inFlight === 0) whenIdle()
     else this.#whenIdle = whenIdle
   }
 }
@@ -66,7 +66,7 @@ export function refuse<T>(done: Completion<T>): void {
   setImmediate(() => done(new EngineError('closed', 'the database is not open'), undefined as T))
 }
 
-export function asked<T>(call: (done: Completion<T>) => void): Promise<T> {
+export function toPromise<T>(call: (done: Completion<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     call((error, result) => (error === undefined ? resolve(result) : reject(error)))
   })

@@ -16,8 +16,8 @@ import {
 import { performance, setImmediate } from '../../real-timers.js'
 import { fileError, settle } from '../files.js'
 import { DiskSpace } from '../space.js'
+import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
-import { holdDirectory } from './held-directory.js'
 
 /**
  * LMDB through npm `lmdb`: a B+tree in one file that is mapped into memory. Rows are read on this thread, without a hop to another; a commit writes
@@ -47,7 +47,7 @@ export class LmdbEngine implements Engine {
   readonly #space: DiskSpace
   readonly #gate = new Gate()
   #database: LmdbDatabase | undefined
-  #letGo = () => {}
+  #unlock = () => {}
   #coldUntilMs = 0
 
   constructor(directory: string) {
@@ -74,7 +74,7 @@ export class LmdbEngine implements Engine {
     const database = this.#enter(done)
     if (database === undefined) return
     const look = () => {
-      const found = this.#look(database, keys)
+      const found = this.#lookUp(database, keys)
       this.#gate.leave()
       if (found instanceof EngineError) done(found, [])
       else done(undefined, found)
@@ -105,7 +105,7 @@ export class LmdbEngine implements Engine {
 
   async #open(): Promise<void> {
     const open = await loadLmdb()
-    this.#letGo = holdLmdbDirectory(this.#directory)
+    this.#unlock = lockLmdbDirectory(this.#directory)
     try {
       this.#database = open({
         path: this.#directory,
@@ -118,7 +118,7 @@ export class LmdbEngine implements Engine {
         noReadAhead: true,
         permissionsMode: 0o600,
       })
-      await mendLength(this.#database, this.#file)
+      await repairFileLength(this.#database, this.#file)
     } catch (cause) {
       await this.#close()
       throw lmdbError(cause)
@@ -134,11 +134,11 @@ export class LmdbEngine implements Engine {
     try {
       await database?.close()
     } finally {
-      this.#letGo()
+      this.#unlock()
     }
   }
 
-  #look(database: LmdbDatabase, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | EngineError {
+  #lookUp(database: LmdbDatabase, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | EngineError {
     const startMs = performance.now()
     try {
       const values = keys.map((key) => database.get(key))
@@ -261,7 +261,7 @@ export function pagesOf(database: LmdbDatabase): Pages {
  * Reading a page that the file has lost would end the process. Where pages of rows must be among them, throws `corrupt`; others are given back as a hole, which
  * reads as damage. (Free pages at the end may never have been written.)
  */
-async function mendLength(database: LmdbDatabase, path: string): Promise<void> {
+async function repairFileLength(database: LmdbDatabase, path: string): Promise<void> {
   const { pageSize, all, used } = pagesOf(database)
   const { size } = await stat(path)
   if (size < used * pageSize)
@@ -277,8 +277,8 @@ const READERS_BYTES = 16 * 1024
 const LMDB = { name: 'LMDB', files: /^(data|lock)\.mdb$/ }
 
 /** Holds the directory: LMDB itself lets several processes write to one database. Gives what lets go of it. Throws EngineError. */
-function holdLmdbDirectory(directory: string): () => void {
-  const release = holdDirectory(directory, LMDB)
+function lockLmdbDirectory(directory: string): () => void {
+  const release = lockDirectory(directory, LMDB)
   try {
     fillReaders(join(directory, READERS_FILE))
   } catch (error) {

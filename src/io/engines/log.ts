@@ -13,14 +13,14 @@ import {
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
 import { settle } from '../files.js'
+import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
-import { holdDirectory } from './held-directory.js'
 
 /**
  * Rotunda's own engine, for writes that cost little: a batch is one call into the core, one write to the end of a file and one sync. All keys are in memory
  * (crates/log has the rest).
  */
-const OURS = { name: 'the log engine', files: /^\d{10}-\d{10}-\d{10}\.(log|keys)(-new)?$/ }
+const LOG_FILES = { name: 'the log engine', files: /^\d{10}-\d{10}-\d{10}\.(log|keys)(-new)?$/ }
 
 const NOTHING = new Uint8Array(0)
 
@@ -29,7 +29,7 @@ export class LogEngine implements Engine {
   readonly #directory: string
   readonly #gate = new Gate()
   #log = 0
-  #letGo = () => {}
+  #unlock = () => {}
   #trouble: string | null = null
   #tellTrouble: (reason: string | null) => void = () => {}
 
@@ -84,23 +84,25 @@ export class LogEngine implements Engine {
 
   /** A log that another process writes to would look damaged. */
   async #examine(): Promise<boolean> {
-    const letGo = existsSync(join(this.#directory, 'LOCK')) ? holdDirectory(this.#directory, OURS) : () => {}
+    const unlock = existsSync(join(this.#directory, 'LOCK'))
+      ? lockDirectory(this.#directory, LOG_FILES)
+      : () => {}
     try {
       return (await native(logExamine(this.#directory))) !== 0
     } finally {
-      letGo()
+      unlock()
     }
   }
 
   async #open(readOnly: boolean): Promise<void> {
-    const letGo = holdDirectory(this.#directory, OURS)
+    const unlock = lockDirectory(this.#directory, LOG_FILES)
     try {
       this.#log = await native(logOpen(this.#directory, readOnly))
     } catch (error) {
-      letGo()
+      unlock()
       throw error
     }
-    this.#letGo = letGo
+    this.#unlock = unlock
     this.#trouble = null
     this.#gate.open()
   }
@@ -109,7 +111,7 @@ export class LogEngine implements Engine {
     try {
       await native(logClose(this.#log))
     } finally {
-      this.#letGo()
+      this.#unlock()
     }
   }
 
@@ -128,12 +130,12 @@ export class LogEngine implements Engine {
     } catch (cause) {
       return logError(cause)
     }
-    this.#look()
+    this.#checkCompaction()
     return undefined
   }
 
   /** While nothing is written, nothing is lost by a compaction that fails. */
-  #look(): void {
+  #checkCompaction(): void {
     const trouble = logTrouble(this.#log)
     if ((trouble === null) !== (this.#trouble === null)) this.#tellTrouble(trouble)
     this.#trouble = trouble

@@ -20,14 +20,14 @@ export class MemoryEngine implements Engine, Space {
   readonly #maxBytes: number
   readonly #gate = new Gate()
   readonly #rows: RowArena
-  readonly #places: SortedPlaces
+  readonly #offsets: SortedOffsets
   #count = 0
   #due: (() => void)[] = []
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes
-    this.#rows = new RowArena(maxBytes, (key, place) => this.#places.set(key, place))
-    this.#places = new SortedPlaces((place, key) => this.#rows.compare(place, key))
+    this.#rows = new RowArena(maxBytes, (key, offset) => this.#offsets.set(key, offset))
+    this.#offsets = new SortedOffsets((offset, key) => this.#rows.compare(offset, key))
   }
 
   open(done: Completion<void>): void {
@@ -48,7 +48,7 @@ export class MemoryEngine implements Engine, Space {
 
   batch(operations: readonly BatchOperation[], _sync: boolean, done: Completion<void>): void {
     this.#run(done, () => {
-      if (growth(operations) > this.#roomBytes) {
+      if (growth(operations) > this.#freeBytes) {
         throw new EngineError('full', `the memory engine is full (${this.#maxBytes} bytes)`)
       }
       for (const operation of operations) {
@@ -63,7 +63,7 @@ export class MemoryEngine implements Engine, Space {
   }
 
   measure(done: Completion<number>): void {
-    this.#later(() => done(undefined, this.#roomBytes))
+    this.#later(() => done(undefined, this.#freeBytes))
   }
 
   holdReserve(done: Completion<void>): void {
@@ -74,24 +74,24 @@ export class MemoryEngine implements Engine, Space {
     this.#later(() => done(undefined))
   }
 
-  get #roomBytes(): number {
-    return Math.max(0, this.#rows.roomBytes - this.#count * PLACE_BYTES)
+  get #freeBytes(): number {
+    return Math.max(0, this.#rows.freeBytes - this.#count * OFFSET_BYTES)
   }
 
   #get(key: Uint8Array): Uint8Array | undefined {
-    const place = this.#places.get(key)
-    return place < 0 ? undefined : new Uint8Array(this.#rows.value(place))
+    const offset = this.#offsets.get(key)
+    return offset < 0 ? undefined : new Uint8Array(this.#rows.value(offset))
   }
 
   /** The new row first: it may move the one that it replaces. */
   #put(key: Uint8Array, value: Uint8Array): void {
-    const before = this.#places.set(key, this.#rows.add(key, value))
+    const before = this.#offsets.set(key, this.#rows.add(key, value))
     if (before < 0) this.#count++
     else this.#rows.remove(before)
   }
 
   #delete(key: Uint8Array): void {
-    const before = this.#places.delete(key)
+    const before = this.#offsets.delete(key)
     if (before < 0) return
     this.#count--
     this.#rows.remove(before)
@@ -100,11 +100,11 @@ export class MemoryEngine implements Engine, Space {
   #collect(range: ScanRange): ScanResult {
     const rows: ScanRow[] = []
     let bytes = 0
-    for (const place of this.#places.from(range.from)) {
-      if (range.to !== undefined && this.#rows.compare(place, range.to) >= 0) break
+    for (const offset of this.#offsets.from(range.from)) {
+      if (range.to !== undefined && this.#rows.compare(offset, range.to) >= 0) break
       if (rows.length === range.maxRows || bytes >= range.maxBytes) return { rows, done: false }
-      const key = new Uint8Array(this.#rows.key(place))
-      const value = new Uint8Array(this.#rows.value(place))
+      const key = new Uint8Array(this.#rows.key(offset))
+      const value = new Uint8Array(this.#rows.value(offset))
       rows.push({ key, value })
       bytes += key.length + value.length
     }
@@ -164,7 +164,7 @@ function growth(operations: readonly BatchOperation[]): number {
   let bytes = 0
   for (const operation of operations) {
     if (operation.type === 'put')
-      bytes += HEAD_BYTES + operation.key.length + operation.value.length + PLACE_BYTES
+      bytes += HEAD_BYTES + operation.key.length + operation.value.length + OFFSET_BYTES
   }
   return bytes
 }
@@ -206,20 +206,20 @@ interface Segment {
 export class RowArena {
   readonly #maxBytes: number
   /** A row has another place now. */
-  readonly #moved: (key: Uint8Array, place: number) => void
+  readonly #moved: (key: Uint8Array, offset: number) => void
   readonly #segments: (Segment | undefined)[] = []
   readonly #emptySlots: number[] = []
   #filling = -1
   #taken = 0
   #held = 0
 
-  constructor(maxBytes: number, moved: (key: Uint8Array, place: number) => void) {
+  constructor(maxBytes: number, moved: (key: Uint8Array, offset: number) => void) {
     this.#maxBytes = maxBytes
     this.#moved = moved
   }
 
   /** Bytes of rows, keys and heads that may still be put in. */
-  get roomBytes(): number {
+  get freeBytes(): number {
     return Math.max(0, Math.floor(this.#maxBytes * ROWS_SHARE) - this.#held)
   }
 
@@ -245,10 +245,10 @@ export class RowArena {
     return slot * SEGMENT_BYTES + at
   }
 
-  remove(place: number): void {
-    const slot = Math.floor(place / SEGMENT_BYTES)
+  remove(offset: number): void {
+    const slot = Math.floor(offset / SEGMENT_BYTES)
     const segment = this.#segments[slot]!
-    const at = place % SEGMENT_BYTES
+    const at = offset % SEGMENT_BYTES
     const bytes = entryBytes(segment.bytes, at)
     segment.bytes[at + 6] = 1
     segment.held -= bytes
@@ -257,20 +257,20 @@ export class RowArena {
   }
 
   /** These bytes and those of `value` are the arena's, until the next call that changes it. */
-  key(place: number): Uint8Array {
-    const { bytes } = this.#segments[Math.floor(place / SEGMENT_BYTES)]!
-    return keyAt(bytes, place % SEGMENT_BYTES)
+  key(offset: number): Uint8Array {
+    const { bytes } = this.#segments[Math.floor(offset / SEGMENT_BYTES)]!
+    return keyAt(bytes, offset % SEGMENT_BYTES)
   }
 
-  value(place: number): Uint8Array {
-    const { bytes } = this.#segments[Math.floor(place / SEGMENT_BYTES)]!
-    return valueAt(bytes, place % SEGMENT_BYTES)
+  value(offset: number): Uint8Array {
+    const { bytes } = this.#segments[Math.floor(offset / SEGMENT_BYTES)]!
+    return valueAt(bytes, offset % SEGMENT_BYTES)
   }
 
   /** Below 0 where the key there comes before this one. */
-  compare(place: number, key: Uint8Array): number {
-    const { bytes } = this.#segments[Math.floor(place / SEGMENT_BYTES)]!
-    const at = place % SEGMENT_BYTES
+  compare(offset: number, key: Uint8Array): number {
+    const { bytes } = this.#segments[Math.floor(offset / SEGMENT_BYTES)]!
+    const at = offset % SEGMENT_BYTES
     const length = bytes[at]! | (bytes[at + 1]! << 8)
     const from = at + HEAD_BYTES
     const shared = Math.min(length, key.length)
@@ -372,24 +372,24 @@ function valueAt(bytes: Buffer, at: number): Uint8Array {
  * The blocks are flat arrays of numbers outside of V8's heap, so that millions of rows are nothing that a garbage collector has to go through. The keys stay where
  * the rows are: `compare` looks at them.
  */
-const BLOCK_PLACES = 512
+const BLOCK_OFFSETS = 512
 /** A block with fewer is joined to the next one where both fit into half of one. */
-const FEW_PLACES = BLOCK_PLACES / 8
+const FEW_OFFSETS = BLOCK_OFFSETS / 8
 
 /** What an entry takes, about: blocks are two thirds full. */
-const PLACE_BYTES = 12
+const OFFSET_BYTES = 12
 
 interface Block {
-  readonly places: Float64Array
+  readonly offsets: Float64Array
   count: number
 }
 
-export class SortedPlaces {
+export class SortedOffsets {
   /** Below 0 where the key at the place comes before this one. */
-  readonly #compare: (place: number, key: Uint8Array) => number
+  readonly #compare: (offset: number, key: Uint8Array) => number
   readonly #blocks: Block[] = [newBlock()]
 
-  constructor(compare: (place: number, key: Uint8Array) => number) {
+  constructor(compare: (offset: number, key: Uint8Array) => number) {
     this.#compare = compare
   }
 
@@ -397,24 +397,24 @@ export class SortedPlaces {
   get(key: Uint8Array): number {
     const block = this.#blocks[this.#blockOf(key)]!
     const at = this.#position(block, key)
-    return this.#isAt(block, at, key) ? block.places[at]! : -1
+    return this.#isAt(block, at, key) ? block.offsets[at]! : -1
   }
 
   /** Where it was before; -1 where there was none. */
-  set(key: Uint8Array, place: number): number {
+  set(key: Uint8Array, offset: number): number {
     const index = this.#blockOf(key)
     const block = this.#blocks[index]!
-    const { places } = block
+    const { offsets } = block
     const at = this.#position(block, key)
     if (this.#isAt(block, at, key)) {
-      const before = places[at]!
-      places[at] = place
+      const before = offsets[at]!
+      offsets[at] = offset
       return before
     }
-    places.copyWithin(at + 1, at, block.count)
-    places[at] = place
+    offsets.copyWithin(at + 1, at, block.count)
+    offsets[at] = offset
     block.count++
-    if (block.count === BLOCK_PLACES) this.#split(index)
+    if (block.count === BLOCK_OFFSETS) this.#split(index)
     return -1
   }
 
@@ -422,14 +422,14 @@ export class SortedPlaces {
   delete(key: Uint8Array): number {
     const index = this.#blockOf(key)
     const block = this.#blocks[index]!
-    const { places } = block
+    const { offsets } = block
     const at = this.#position(block, key)
     if (!this.#isAt(block, at, key)) return -1
-    const place = places[at]!
-    places.copyWithin(at, at + 1, block.count)
+    const offset = offsets[at]!
+    offsets.copyWithin(at, at + 1, block.count)
     block.count--
-    if (block.count < FEW_PLACES) this.#join(index)
-    return place
+    if (block.count < FEW_OFFSETS) this.#join(index)
+    return offset
   }
 
   /** The places of the keys from `key` (included) on. The set must not change meanwhile. */
@@ -437,8 +437,8 @@ export class SortedPlaces {
     let index = this.#blockOf(key)
     let at = this.#position(this.#blocks[index]!, key)
     for (; index < this.#blocks.length; index++, at = 0) {
-      const { places, count } = this.#blocks[index]!
-      for (; at < count; at++) yield places[at]!
+      const { offsets, count } = this.#blocks[index]!
+      for (; at < count; at++) yield offsets[at]!
     }
   }
 
@@ -448,33 +448,33 @@ export class SortedPlaces {
     let high = this.#blocks.length - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
-      if (this.#compare(this.#blocks[middle]!.places[0]!, key) <= 0) low = middle
+      if (this.#compare(this.#blocks[middle]!.offsets[0]!, key) <= 0) low = middle
       else high = middle - 1
     }
     return low
   }
 
   /** Where the key is in the block, or where it would go. */
-  #position({ places, count }: Block, key: Uint8Array): number {
+  #position({ offsets, count }: Block, key: Uint8Array): number {
     let low = 0
     let high = count
     while (low < high) {
       const middle = (low + high) >> 1
-      if (this.#compare(places[middle]!, key) < 0) low = middle + 1
+      if (this.#compare(offsets[middle]!, key) < 0) low = middle + 1
       else high = middle
     }
     return low
   }
 
-  #isAt({ places, count }: Block, at: number, key: Uint8Array): boolean {
-    return at < count && this.#compare(places[at]!, key) === 0
+  #isAt({ offsets, count }: Block, at: number, key: Uint8Array): boolean {
+    return at < count && this.#compare(offsets[at]!, key) === 0
   }
 
   #split(index: number): void {
     const block = this.#blocks[index]!
-    const half = BLOCK_PLACES / 2
+    const half = BLOCK_OFFSETS / 2
     const next = newBlock()
-    next.places.set(block.places.subarray(half))
+    next.offsets.set(block.offsets.subarray(half))
     next.count = block.count - half
     block.count = half
     this.#blocks.splice(index + 1, 0, next)
@@ -486,13 +486,13 @@ export class SortedPlaces {
     const [one, other] = [this.#blocks[first], this.#blocks[first + 1]]
     if (one === undefined || other === undefined) return
     const isOneEmpty = one.count === 0 || other.count === 0
-    if (!isOneEmpty && one.count + other.count > BLOCK_PLACES / 2) return
-    one.places.set(other.places.subarray(0, other.count), one.count)
+    if (!isOneEmpty && one.count + other.count > BLOCK_OFFSETS / 2) return
+    one.offsets.set(other.offsets.subarray(0, other.count), one.count)
     one.count += other.count
     this.#blocks.splice(first + 1, 1)
   }
 }
 
 function newBlock(): Block {
-  return { places: new Float64Array(BLOCK_PLACES), count: 0 }
+  return { offsets: new Float64Array(BLOCK_OFFSETS), count: 0 }
 }

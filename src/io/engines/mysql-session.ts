@@ -17,7 +17,7 @@ const CONNECT_MS = 10_000
 /** A server that has not answered by then is not waited for. */
 const ANSWER_MS = 30_000
 /** How often a session that has nothing to do shows that it lives, and after how long without that the server ends it, with its locks. */
-const SIGN_OF_LIFE_MS = 10_000
+const KEEPALIVE_MS = 10_000
 const IDLE_SECONDS = 30
 
 const LOOPBACK = /^(127(\.\d+){3}|::1)$/
@@ -42,14 +42,14 @@ export class MysqlSession {
   readonly #connection: MysqlConnection
   readonly #broken: (error: EngineError) => void
   readonly #pending = new Set<(error: EngineError) => void>()
-  readonly #signs: NodeJS.Timeout
+  readonly #keepalive: NodeJS.Timeout
   #failure: EngineError | undefined
 
   private constructor(connection: MysqlConnection, broken: (error: EngineError) => void) {
     this.#connection = connection
     this.#broken = broken
     connection.on('error', (error) => this.#break(mysqlError(error)))
-    this.#signs = setInterval(() => void this.#showLife(), SIGN_OF_LIFE_MS).unref()
+    this.#keepalive = setInterval(() => void this.#ping(), KEEPALIVE_MS).unref()
   }
 
   /** Rejects with `unavailable` where the server is not to be reached. `broken`: the session has ended without having been asked to. */
@@ -126,7 +126,7 @@ export class MysqlSession {
     })
   }
 
-  async #showLife(): Promise<void> {
+  async #ping(): Promise<void> {
     if (this.#pending.size === 0) await this.query('DO 1').catch(() => {})
   }
 
@@ -139,7 +139,7 @@ export class MysqlSession {
   #fail(error: EngineError): void {
     if (this.#failure !== undefined) return
     this.#failure = error
-    clearInterval(this.#signs)
+    clearInterval(this.#keepalive)
     this.#connection.destroy()
     for (const refuse of [...this.#pending]) refuse(error)
   }

@@ -23,7 +23,7 @@ import { type MysqlTable, quoted, takeTable } from './mysql-table.js'
 
 /** A server without room is not tried again before that: nobody can ask it how much it has. */
 const FULL_MS = 30_000
-const ROOM = Number.MAX_SAFE_INTEGER
+const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER
 
 /** Of the first piece of a scan; then as many as fit by what they had on average. */
 const FIRST_ROWS = 8
@@ -73,7 +73,7 @@ export class MysqlEngine implements Engine, Space {
   }
 
   getMany(keys: readonly Uint8Array[], done: Completion<readonly (Uint8Array | undefined)[]>): void {
-    this.#use(done, ({ reader }) => this.#look(reader, keys))
+    this.#use(done, ({ reader }) => this.#lookUp(reader, keys))
   }
 
   batch(operations: readonly BatchOperation[], _sync: boolean, done: Completion<void>): void {
@@ -89,7 +89,7 @@ export class MysqlEngine implements Engine, Space {
   }
 
   measure(done: Completion<number>): void {
-    setImmediate(done, undefined, performance.now() < this.#fullUntilMs ? 0 : ROOM)
+    setImmediate(done, undefined, performance.now() < this.#fullUntilMs ? 0 : UNLIMITED_BYTES)
   }
 
   holdReserve(done: Completion<void>): void {
@@ -135,7 +135,7 @@ export class MysqlEngine implements Engine, Space {
     this.#tellBroken(error)
   }
 
-  async #look(reader: MysqlSession, keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+  async #lookUp(reader: MysqlSession, keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     const found = new Map<string, Uint8Array>()
     for (const { sql, parameters } of selectOf(this.#table, keys))
       for (const { key, value } of rowsOf(await reader.execute(sql, parameters)))
@@ -224,9 +224,9 @@ interface Statement {
 
 type Put = Extract<BatchOperation, { type: 'put' }>
 
-const MOST_ENTRIES = 512
+const MAX_ENTRIES = 512
 /** A statement's rows beyond the first have no more bytes than this together; the first may be as large as the server takes. */
-const MOST_BYTES = 4 * 1024 * 1024
+const MAX_BYTES = 4 * 1024 * 1024
 
 /** The last operation on a key is the one that counts. */
 function statementsOf(table: string, operations: readonly BatchOperation[]): Statement[] {
@@ -266,13 +266,13 @@ function ofKeys(verb: string, keys: readonly Uint8Array[]): Statement {
 
 function pieces<T>(all: readonly T[], bytesOf: (one: T) => number): T[][] {
   const found: T[][] = []
-  let room = 0
+  let bytesLeft = 0
   for (const one of all) {
     const piece = found.at(-1)
-    room -= bytesOf(one)
-    if (piece === undefined || piece.length === MOST_ENTRIES || room < 0) {
+    bytesLeft -= bytesOf(one)
+    if (piece === undefined || piece.length === MAX_ENTRIES || bytesLeft < 0) {
       found.push([one])
-      room = MOST_BYTES - bytesOf(one)
+      bytesLeft = MAX_BYTES - bytesOf(one)
     } else piece.push(one)
   }
   return found

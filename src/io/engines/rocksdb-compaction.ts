@@ -11,12 +11,12 @@ import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
  *     keys       a····b·············cdefghijklmnop····q········r
  *     slices     [--- large: left --][-small-][-small-][- large -]
  */
-export interface CompactionPorts {
+export interface CompactionDeps {
   /** Bytes that a range takes on the disk. */
   size(from: Buffer, to: Buffer): Promise<number>
   compact(from: Buffer, to: Buffer): Promise<void>
   /** True: there is room on the disk to write so many bytes anew before the old ones go. */
-  hasRoom(bytes: number): Promise<boolean>
+  hasFreeSpace(bytes: number): Promise<boolean>
 }
 
 export interface CompactionBounds {
@@ -54,31 +54,31 @@ interface Range {
 }
 
 export class RocksdbCompaction {
-  readonly #ports: CompactionPorts
+  readonly #deps: CompactionDeps
   readonly #bounds: CompactionBounds
   /** One of so many deleted keys is remembered. */
   #oneOf = 1
   #sample: Buffer[] = []
-  #sinceLook = 0
+  #sinceRun = 0
   #sinceKept = 0
   #working = false
   #timer: NodeJS.Timeout | undefined
   #stopped = false
 
-  constructor(ports: CompactionPorts, bounds: Partial<CompactionBounds> = {}) {
-    this.#ports = ports
+  constructor(deps: CompactionDeps, bounds: Partial<CompactionBounds> = {}) {
+    this.#deps = deps
     this.#bounds = { ...BOUNDS, ...bounds }
   }
 
   /** This key is deleted now. */
   deleted(key: Buffer): void {
-    this.#sinceLook++
+    this.#sinceRun++
     if (++this.#sinceKept >= this.#oneOf) {
       this.#sinceKept = 0
       this.#sample.push(Buffer.from(key))
       if (this.#sample.length > this.#bounds.sample) this.#thin()
     }
-    if (this.#sinceLook >= this.#bounds.deletions) void this.#look()
+    if (this.#sinceRun >= this.#bounds.deletions) void this.#compact()
   }
 
   stop(): void {
@@ -91,15 +91,15 @@ export class RocksdbCompaction {
     this.#oneOf *= 2
   }
 
-  async #look(): Promise<void> {
+  async #compact(): Promise<void> {
     if (this.#working || this.#timer !== undefined || this.#stopped) return
     this.#working = true
-    this.#sinceLook = 0
+    this.#sinceRun = 0
     const begunMs = performance.now()
     try {
       for (const { from, to, bytes } of await this.#crowded()) {
-        if (this.#stopped || !(await this.#ports.hasRoom(bytes + BESIDE_BYTES))) break
-        await this.#ports.compact(from, to)
+        if (this.#stopped || !(await this.#deps.hasFreeSpace(bytes + BESIDE_BYTES))) break
+        await this.#deps.compact(from, to)
       }
     } catch {
       // The database has closed or failed: whoever writes to it hears why.
@@ -113,7 +113,7 @@ export class RocksdbCompaction {
     if (this.#stopped) return
     this.#timer = setTimeout(() => {
       this.#timer = undefined
-      if (this.#sinceLook >= this.#bounds.deletions) void this.#look()
+      if (this.#sinceRun >= this.#bounds.deletions) void this.#compact()
     }, ms)
     this.#timer.unref()
   }
@@ -134,7 +134,7 @@ export class RocksdbCompaction {
         from: slice[0]!,
         to: keys[at + perSlice] ?? Buffer.concat([slice.at(-1)!, Buffer.of(0)]),
       }
-      const bytes = await this.#ports.size(range.from, range.to)
+      const bytes = await this.#deps.size(range.from, range.to)
       if (bytes > slice.length * oneOf * bytesPerDeletion) left.push(...slice)
       else add(ranges, { ...range, bytes }, bytesAtOnce)
     }

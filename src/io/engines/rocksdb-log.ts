@@ -76,12 +76,12 @@ function recordOf(part: Buffer, kind: number): Buffer {
 const READ_BLOCKS = 32
 
 /** True where a replay would leave out writes from the middle. Rejects with an EngineError where a log cannot be read. */
-export async function logsHaveHole(directory: string): Promise<boolean> {
+export async function walHasGap(directory: string): Promise<boolean> {
   try {
     const reader = new LogReader()
     for (const name of await logNames(directory)) {
       await reader.read(join(directory, name))
-      if (reader.hasHole) return true
+      if (reader.hasLogGap) return true
     }
     return false
   } catch (error) {
@@ -101,13 +101,13 @@ async function logNames(directory: string): Promise<string[]> {
 /** Goes through all logs, one after the other. */
 class LogReader {
   #damaged = false
-  hasHole = false
+  hasLogGap = false
 
   async read(path: string): Promise<void> {
     const file = await open(path, 'r')
     try {
       const chunk = Buffer.allocUnsafe(READ_BLOCKS * LOG_BLOCK_BYTES)
-      for (let at = 0; !this.hasHole; at += chunk.length) {
+      for (let at = 0; !this.hasLogGap; at += chunk.length) {
         const { bytesRead } = await file.read(chunk, 0, chunk.length, at)
         for (let block = 0; block < bytesRead; block += LOG_BLOCK_BYTES) {
           this.#block(chunk.subarray(block, Math.min(block + LOG_BLOCK_BYTES, bytesRead)))
@@ -124,7 +124,7 @@ class LogReader {
       const end = endOfRecord(block, at)
       const kind = block[at + 6]
       const begins = kind === RECORD_KIND.full || kind === RECORD_KIND.first
-      if (end !== undefined && this.#damaged && begins) this.hasHole = true
+      if (end !== undefined && this.#damaged && begins) this.hasLogGap = true
       if (end === undefined) this.#damaged = true
       // The length of a damaged record may be what is wrong: look for the next sound one at every byte.
       at = end ?? at + 1

@@ -16,7 +16,7 @@ import { varint } from './snappy.js'
 const READ_BLOCKS = 8
 
 /** RocksDB may replace the MANIFEST between the look at CURRENT and the one at what it names. */
-const LOOKS = 3
+const ATTEMPTS = 3
 
 export class RocksdbManifest {
   readonly #directory: string
@@ -36,14 +36,14 @@ export class RocksdbManifest {
    * refuses such a database when it opens it. So it does where a damaged record has others behind it, which are not read. Rejects where a file cannot be read.
    */
   async tables(): Promise<ReadonlyMap<number, number> | undefined> {
-    for (let look = 1; ; look++) {
+    for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#look()
+        return await this.#read()
       } catch (error) {
         this.#begin('')
         const isGone = (error as NodeJS.ErrnoException).code === 'ENOENT'
-        if (isGone && look < LOOKS) continue
-        if (isGone || error instanceof NotUnderstood) return undefined
+        if (isGone && attempt < ATTEMPTS) continue
+        if (isGone || error instanceof ManifestFormatError) return undefined
         throw error
       }
     }
@@ -62,16 +62,17 @@ export class RocksdbManifest {
 
   /** Says in the MANIFEST that the database does without these tables; only while it is closed, after an opening that left no torn record behind. */
   async remove(numbers: readonly number[]): Promise<void> {
-    const inForce = await this.tables()
+    const live = await this.tables()
     const removed = numbers.map((number) => {
-      const level = inForce?.get(number)
-      if (level === undefined) throw new NotUnderstood(`the MANIFEST does not list table ${number}`)
+      const level = live?.get(number)
+      if (level === undefined) throw new ManifestFormatError(`the MANIFEST does not list table ${number}`)
       return { level, number }
     })
     const records = recordsOf(editWithout(removed), this.#at)
     const file = await open(join(this.#directory, this.#name), 'r+')
     try {
-      if ((await file.stat()).size !== this.#at) throw new NotUnderstood('something follows its last record')
+      if ((await file.stat()).size !== this.#at)
+        throw new ManifestFormatError('something follows its last record')
       await file.write(records, 0, records.length, this.#at)
       await syncFile(file)
     } finally {
@@ -79,10 +80,10 @@ export class RocksdbManifest {
     }
   }
 
-  async #look(): Promise<ReadonlyMap<number, number>> {
+  async #read(): Promise<ReadonlyMap<number, number>> {
     const current = await statOf(join(this.#directory, 'CURRENT'))
     const name = (await readFile(join(this.#directory, 'CURRENT'), 'latin1')).trimEnd()
-    if (!/^MANIFEST-\d+$/.test(name)) throw new NotUnderstood('CURRENT names no MANIFEST')
+    if (!/^MANIFEST-\d+$/.test(name)) throw new ManifestFormatError('CURRENT names no MANIFEST')
     if (name !== this.#name) this.#begin(name)
     const file = await open(join(this.#directory, name), 'r')
     try {
@@ -127,7 +128,7 @@ export class RocksdbManifest {
       if (kind === RECORD_KIND.full) applyEdit(piece, this.#tables)
       else {
         if (kind === RECORD_KIND.first) begun.length = 0
-        else if (begun.length === 0) throw new NotUnderstood('a record without its beginning')
+        else if (begun.length === 0) throw new ManifestFormatError('a record without its beginning')
         begun.push(Buffer.from(piece))
         if (kind !== RECORD_KIND.last) continue
         applyEdit(Buffer.concat(begun), this.#tables)
@@ -190,9 +191,9 @@ const END_OF_FIELDS = 1
 const MAY_BE_IGNORED = 1 << 13
 
 /** It is not said in a way that is known here. */
-export class NotUnderstood extends Error {}
+export class ManifestFormatError extends Error {}
 
-/** Makes the change in `tables`: numbers, each with its level. Throws `NotUnderstood`, and may have made a part of it then. */
+/** Makes the change in `tables`: numbers, each with its level. Throws `ManifestFormatError`, and may have made a part of it then. */
 export function applyEdit(edit: Uint8Array, tables: Map<number, number>): void {
   const reader = new Fields(edit)
   while (!reader.atEnd) {
@@ -205,7 +206,7 @@ export function applyEdit(edit: Uint8Array, tables: Map<number, number>): void {
 }
 
 function ignorable(tag: number): string {
-  if ((tag & MAY_BE_IGNORED) === 0) throw new NotUnderstood(`tag ${tag}`)
+  if ((tag & MAY_BE_IGNORED) === 0) throw new ManifestFormatError(`tag ${tag}`)
   return 's'
 }
 
@@ -240,7 +241,7 @@ class Fields {
       return first
     }
     const read = varint(this.#bytes, this.#at)
-    if (read === undefined) throw new NotUnderstood('a number without an end')
+    if (read === undefined) throw new ManifestFormatError('a number without an end')
     this.#at = read.next
     return read.value
   }
@@ -256,7 +257,7 @@ class Fields {
         const length = this.varint()
         this.#at += length
       } else while ((this.#bytes[this.#at++] ?? 0) >= 0x80);
-      if (this.#at > this.#bytes.length) throw new NotUnderstood('a field beyond the end')
+      if (this.#at > this.#bytes.length) throw new ManifestFormatError('a field beyond the end')
     }
   }
 }

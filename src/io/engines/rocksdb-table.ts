@@ -209,7 +209,7 @@ const PUT = 1
 const DELETIONS: readonly number[] = [0, 7]
 
 /** Keys of ours are shorter. Without a bound each entry of a few bytes could repeat a key as long as its block. */
-const MOST_SHARED_BYTES = 4096
+const MAX_SHARED_BYTES = 4096
 
 /** Where the data blocks are, by an index block. One at a time: a large table has tens of thousands. */
 export function* indexEntries(index: Buffer): Generator<{ readonly key: Buffer; readonly block: Block }> {
@@ -234,7 +234,7 @@ export function* entries(block: Buffer, hasLength: boolean): Generator<Entry> {
     const length = hasLength ? number(block, unshared.next) : undefined
     const keyAt = (length ?? unshared).next
     const valueAt = keyAt + unshared.value
-    if (shared.value > Math.min(before.length, MOST_SHARED_BYTES) || valueAt > end) throw new Damage('entry')
+    if (shared.value > Math.min(before.length, MAX_SHARED_BYTES) || valueAt > end) throw new Damage('entry')
     const next = valueAt + (length?.value ?? blockAt(block, valueAt).next - valueAt)
     if (next > end) throw new Damage('entry')
     const rest = block.subarray(keyAt, valueAt)

@@ -61,12 +61,12 @@ export class RocksdbTables {
   }
 
   /** Damaged tables that the database can be opened with, so that what is sound of them can be read. */
-  async mendable(): Promise<string[]> {
-    const names = new Set(await this.inForce())
-    const mendable: string[] = []
+  async repairable(): Promise<string[]> {
+    const names = new Set(await this.live())
+    const repairable: string[] = []
     for (const name of this.#damaged.keys())
-      if (names.has(name) && (await this.#verify(name, 'ends')) === undefined) mendable.push(name)
-    return mendable
+      if (names.has(name) && (await this.#verify(name, 'ends')) === undefined) repairable.push(name)
+    return repairable
   }
 
   /** The database is closed, and does without these from now on. */
@@ -101,7 +101,7 @@ export class RocksdbTables {
   }
 
   /** Those in force; none where that cannot be told. */
-  async inForce(): Promise<string[]> {
+  async live(): Promise<string[]> {
     return (await this.#named()) ?? []
   }
 
@@ -110,10 +110,10 @@ export class RocksdbTables {
     this.#allSound = false
     this.#readings++
     try {
-      const inForce = await this.#manifest.tables()
+      const live = await this.#manifest.tables()
       // Afterwards, so that none is overlooked that has just come into force.
       const names = await readdir(this.#directory)
-      return inForce && names.filter((name) => name.endsWith('.sst') && inForce.has(numberOf(name)))
+      return live && names.filter((name) => name.endsWith('.sst') && live.has(numberOf(name)))
     } catch (error) {
       throw fileError(error as NodeJS.ErrnoException)
     }

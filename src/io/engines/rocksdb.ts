@@ -7,7 +7,7 @@ import {
   type Engine,
   EngineError,
   type EngineErrorKind,
-  type Mended,
+  type RepairReport,
   type ScanRange,
   type ScanResult,
   type ScanRow,
@@ -15,10 +15,10 @@ import {
 import { setImmediate } from '../../real-timers.js'
 import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, settle } from '../files.js'
 import { DiskSpace } from '../space.js'
-import { asked, Gate, refuse } from './gate.js'
-import { type CompactionPorts, RocksdbCompaction } from './rocksdb-compaction.js'
-import { logsHaveHole } from './rocksdb-log.js'
-import { mendTables } from './rocksdb-mending.js'
+import { Gate, refuse, toPromise } from './gate.js'
+import { type CompactionDeps, RocksdbCompaction } from './rocksdb-compaction.js'
+import { walHasGap } from './rocksdb-log.js'
+import { repairTables } from './rocksdb-repair.js'
 import { RocksdbTables } from './rocksdb-tables.js'
 
 /**
@@ -77,7 +77,7 @@ export class RocksdbEngine implements Engine {
   }
 
   examine(done: Completion<boolean>): void {
-    settle(logsHaveHole(this.#directory), done)
+    settle(walHasGap(this.#directory), done)
   }
 
   open(done: Completion<void>): void {
@@ -111,7 +111,7 @@ export class RocksdbEngine implements Engine {
     database?.open(settings, (error) => {
       if (!error) {
         this.#database = database
-        this.#compaction = new RocksdbCompaction(this.#compactionPorts())
+        this.#compaction = new RocksdbCompaction(this.#compactionDeps())
         this.#gate.open()
       }
       done(error ? rocksdbError(error, this.#directory) : undefined)
@@ -119,12 +119,12 @@ export class RocksdbEngine implements Engine {
   }
 
   /** Its own calls serve it: nobody else is there. */
-  mend(done: Completion<Mended>): void {
+  repair(done: Completion<RepairReport>): void {
     const directory = this.#directory
     const aside = `${directory}-damaged`
     // Past the check of the tables: the damaged ones would not pass it.
-    const open = () => asked<void>((opened) => this.#openDatabase(false, false, opened))
-    settle(mendTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
+    const open = () => toPromise<void>((opened) => this.#openDatabase(false, false, opened))
+    settle(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
   }
 
   close(done: Completion<void>): void {
@@ -184,7 +184,7 @@ export class RocksdbEngine implements Engine {
     })
   }
 
-  #compactionPorts(): CompactionPorts {
+  #compactionDeps(): CompactionDeps {
     const size = (from: Buffer, to: Buffer) =>
       this.#call<number>((database, done) => database.approximateSize(from, to, done))
     return {
@@ -194,9 +194,9 @@ export class RocksdbEngine implements Engine {
         await this.#tables.checkAll()
         await this.#call<void>((database, done) => database.compactRange(from, to, done))
       },
-      hasRoom: async (bytes) => {
+      hasFreeSpace: async (bytes) => {
         const anew = Math.min(bytes, await size(FIRST_KEY, LAST_KEY))
-        const freeBytes = await asked<number>((done) => this.#space.measure(done))
+        const freeBytes = await toPromise<number>((done) => this.#space.measure(done))
         return freeBytes > 2 * anew + 2 * this.#options.writeBufferBytes
       },
     }
@@ -205,7 +205,7 @@ export class RocksdbEngine implements Engine {
   #call<T>(
     run: (database: RocksDatabase, done: (error: Error | null | undefined, result: T) => void) => void,
   ) {
-    return asked<T>((done) => {
+    return toPromise<T>((done) => {
       const database = this.#enter(done)
       if (database === undefined) return
       run(database, (error, result) => {
@@ -277,10 +277,10 @@ function asBuffer(bytes: Uint8Array): Buffer {
  */
 
 /** What the first start of a database leaves behind if it is cut off before anything was stored. */
-const BEGINNINGS =
+const SETUP_FILES =
   /^(LOCK|LOG(\.old\..*)?|IDENTITY|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
 
-const CONTENTS = /^(\d+\.(sst|log|blob)|archive)$/
+const DATA_FILES = /^(\d+\.(sst|log|blob)|archive)$/
 
 /** Gives `true` where RocksDB may create a database, `false` where one is; makes the directory where there is none. */
 function examineDirectory(directory: string, done: Completion<boolean>): void {
@@ -290,7 +290,7 @@ function examineDirectory(directory: string, done: Completion<boolean>): void {
     } else if (error !== null) {
       done(fileError(error), false)
     } else {
-      judge(directory, names, done)
+      classifyFiles(directory, names, done)
     }
   })
 }
@@ -305,17 +305,17 @@ function create(directory: string, done: Completion<boolean>): void {
   done(undefined, true)
 }
 
-function judge(directory: string, names: readonly string[], done: Completion<boolean>): void {
+function classifyFiles(directory: string, names: readonly string[], done: Completion<boolean>): void {
   if (names.includes('CURRENT')) {
     done(undefined, false)
-  } else if (names.some((name) => CONTENTS.test(name))) {
+  } else if (names.some((name) => DATA_FILES.test(name))) {
     done(new EngineError('corrupt', `${directory} holds a database that has lost its CURRENT file`), false)
   } else {
-    const stranger = names.find((name) => !BEGINNINGS.test(name))
-    if (stranger === undefined) done(undefined, true)
+    const foreignFile = names.find((name) => !SETUP_FILES.test(name))
+    if (foreignFile === undefined) done(undefined, true)
     else
       done(
-        new EngineError('unavailable', `${directory} is not empty and holds no database (${stranger})`),
+        new EngineError('unavailable', `${directory} is not empty and holds no database (${foreignFile})`),
         false,
       )
   }
@@ -325,7 +325,7 @@ function judge(directory: string, names: readonly string[], done: Completion<boo
  * What RocksDB 6.17 and its binding say, and what we take it for. Its errors carry no code, only a text such as
  * "IO error: No space left on deviceWhile appending to file: …/000007.log: No space left on device". First match wins.
  */
-const SAYINGS: readonly (readonly [RegExp, EngineErrorKind])[] = [
+const ERROR_PATTERNS: readonly (readonly [RegExp, EngineErrorKind])[] = [
   [/no space left|disk quota exceeded|ENOSPC|EDQUOT/i, 'full'],
   [/database is not open|cannot call .* before open|after end\(\)/i, 'closed'],
   [/lock file.*(temporarily unavailable|used by another process)/is, 'locked'],
@@ -344,7 +344,7 @@ const SAYINGS: readonly (readonly [RegExp, EngineErrorKind])[] = [
 /** Never throws; what is not known becomes `unknown`. `directory` is named where its text alone would tell nobody what to do. */
 function rocksdbError(cause: unknown, directory = 'it'): EngineError {
   const text = cause instanceof Error ? cause.message : String(cause)
-  const kind = SAYINGS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
+  const kind = ERROR_PATTERNS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
   if (kind === 'locked') {
     const locked = `${directory} is locked: stop that process, or name another directory with --data`
     return new EngineError(kind, locked, { cause })

@@ -1,5 +1,5 @@
 /** What an element gives for each of its bytes, at the most: a copy of 64 bytes takes three. */
-const MOST_GAIN = 22
+const MAX_EXPANSION = 22
 
 /**
  * Decompresses raw Snappy (google/snappy, format_description.txt), which RocksDB uses for its blocks. Total: `undefined` for bytes that are
@@ -10,7 +10,7 @@ const MOST_GAIN = 22
  */
 export function snappyDecompress(input: Uint8Array, maxBytes: number): Buffer | undefined {
   const head = varint(input, 0)
-  if (head === undefined || head.value > Math.min(maxBytes, input.length * MOST_GAIN)) return undefined
+  if (head === undefined || head.value > Math.min(maxBytes, input.length * MAX_EXPANSION)) return undefined
   const output = Buffer.allocUnsafe(head.value)
   let at = head.next
   let filled = 0

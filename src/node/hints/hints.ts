@@ -25,12 +25,12 @@ import {
   hintsOf,
   splitHintKey,
 } from '../../protocol/hints/record.js'
-import type { ActorSource } from '../../protocol/replica/lanes.js'
+import type { ActorSource } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
 import { localFault } from '../replica/replica.js'
 import { afterPrefix } from '../storage/format.js'
-import { keepPromise, promise } from '../storage/free-space.js'
+import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
   Lost,
   RecordPage,
@@ -146,7 +146,7 @@ export class Hints {
 
   submit(rowKey: Uint8Array, operation: HintOperation): void {
     this.#parts.touched?.(rowKey)
-    promise(this.#parts.guard, operation)
+    reserveBytes(this.#parts.guard, operation)
     this.#lanes.submit(rowKey, operation, this.#effects)
     this.#drain()
   }
@@ -235,7 +235,7 @@ export class Hints {
     this.#draining = true
     for (let i = 0; i < this.#effects.length; i++) {
       const effect = this.#effects[i]!
-      keepPromise(this.#parts.guard, effect)
+      releaseBytes(this.#parts.guard, effect)
       if (effect.kind === 'read-record') this.#readRecord(effect)
       else this.#listener.hintEffect(effect)
     }

@@ -113,7 +113,7 @@ export class Transfers implements Service {
     this.sweep.look()
     if (!isNew) return
     this.#barrier++
-    this.#landing = replica.landing()
+    this.#landing = replica.submitBarrier()
   }
 
   tick(nowMs: number): void {

@@ -28,7 +28,7 @@ const ROWS_AT_ONCE = 16
 /** Keys remembered for recovery; beyond it a row stays marked on the disk and is noticed again when it is next read. */
 const SUSPECT_ROWS = 100_000
 
-interface RebuilderParts {
+interface RebuilderDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
@@ -48,7 +48,7 @@ export class Rebuilder implements Service {
   readonly task = 'rebuild'
   /** Rows that could not be read, or were written over such, and are whole again. */
   rowsRecovered = 0
-  readonly #parts: RebuilderParts
+  readonly #deps: RebuilderDeps
   readonly #suspects = new Map<string, Uint8Array>()
   #recovering = 0
   #rowsAgainMs = 0
@@ -57,11 +57,11 @@ export class Rebuilder implements Service {
   /** Most of the rows are here: only the end of the log was lost. */
   #byTrees: boolean
 
-  constructor(parts: RebuilderParts, { rebuild: progress, report, forgotOthers }: Started) {
-    this.#parts = parts
+  constructor(deps: RebuilderDeps, { rebuild: progress, report, forgotOthers }: Started) {
+    this.#deps = deps
     this.#byTrees = report.lost === 'tail' || isByTrees(progress)
     // Before the membership is known again there is nobody to ask.
-    if (parts.membership.own.incomplete && !forgotOthers) this.#begin(progress)
+    if (deps.membership.own.incomplete && !forgotOthers) this.#begin(progress)
   }
 
   get isBusy(): boolean {
@@ -79,18 +79,18 @@ export class Rebuilder implements Service {
 
   /** Where rows were lost and there is somebody who has them. */
   reopened({ lost }: ReopenReport): void {
-    if (lost === 'nothing' || this.#parts.membership.ring.members.length < 2) return
+    if (lost === 'nothing' || this.#deps.membership.ring.members.length < 2) return
     this.#byTrees = lost === 'tail'
     this.#begin(undefined)
   }
 
   /** Where the owners are others now: all over again. */
   adopted(ringChanged: boolean): void {
-    if (ringChanged && this.#parts.membership.own.incomplete) this.#begin(undefined)
+    if (ringChanged && this.#deps.membership.own.incomplete) this.#begin(undefined)
   }
 
   #begin(progress: Uint8Array | undefined): void {
-    const { membership, conversations, log, mayCompare } = this.#parts
+    const { membership, conversations, log, mayCompare } = this.#deps
     const { ring, self } = membership
     // Whoever holds a partition is filled from those who are read.
     const mine = ring.owners.filter((_, partition) => ring.holders[partition]!.includes(self))
@@ -99,7 +99,7 @@ export class Rebuilder implements Service {
     this.#refill = undefined
     if (this.#byTrees && mayCompare()) {
       this.#refill = new TreeRefill(self, ring, sharedPartitions(ring.holders, self))
-      this.#keep(BY_TREES)
+      this.#saveProgress(BY_TREES)
     } else
       this.#rebuild = new Rebuild(conversations.nextId(), self, mine, readProgress(progress), ring.digest)
     const by = this.#refill === undefined ? 'scans' : 'trees'
@@ -108,7 +108,7 @@ export class Rebuilder implements Service {
 
   /** The row cannot be read, or was written over one that could not. */
   suspect(rowKey: Uint8Array): void {
-    const { ring, self } = this.#parts.membership
+    const { ring, self } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self)) return
     if (this.#suspects.size < SUSPECT_ROWS) this.#suspects.set(Buffer.from(rowKey).toString('latin1'), rowKey)
   }
@@ -118,37 +118,37 @@ export class Rebuilder implements Service {
   }
 
   step(_: number, input: Input): void {
-    this.#hear(input)
+    this.#onInput(input)
   }
 
   away(input: Away): void {
-    this.#hear(input)
+    this.#onInput(input)
   }
 
-  #hear(input: Input): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+  #onInput(input: Input): void {
+    const nowMs = this.#deps.clock.monotonicMs()
     this.#run((out) => this.#rebuild?.step(input, nowMs, out))
-    this.#askOn(nowMs)
+    this.#requestNextPage(nowMs)
   }
 
   tick(nowMs: number): void {
-    this.#lookAtRefill()
-    this.#askOn(nowMs)
+    this.#checkRefill()
+    this.#requestNextPage(nowMs)
     if (this.#suspects.size > 0 && nowMs >= this.#rowsAgainMs) this.#recoverRows(nowMs)
   }
 
   /** For the next page, where the one before it is done: pages are small, so that nobody waits long for one. */
-  #askOn(nowMs: number): void {
-    const { peers, governor } = this.#parts
+  #requestNextPage(nowMs: number): void {
+    const { peers, governor } = this.#deps
     if (this.#rebuild === undefined || !governor.may('rebuild')) return
     const up = peers.ids.filter((id) => peers.isUp(id))
     this.#run((out) => this.#rebuild?.tick(nowMs, up, out))
   }
 
-  #lookAtRefill(): void {
+  #checkRefill(): void {
     if (this.#refill === undefined) return
     if (this.#refill.isComplete) this.#complete()
-    else if (!this.#parts.mayCompare()) this.#begin(undefined)
+    else if (!this.#deps.mayCompare()) this.#begin(undefined)
   }
 
   #run(step: (out: RebuildEffect[]) => void): void {
@@ -158,33 +158,33 @@ export class Rebuilder implements Service {
   }
 
   #perform(effect: RebuildEffect): void {
-    if (effect.kind === 'progress') this.#keep(effect.bytes)
+    if (effect.kind === 'progress') this.#saveProgress(effect.bytes)
     else if (effect.kind === 'complete') this.#complete()
     else if (effect.kind === 'send') this.#ask(effect)
-    else if (effect.kind !== 'done' && effect.kind !== 'close') this.#parts.perform(effect)
+    else if (effect.kind !== 'done' && effect.kind !== 'close') this.#deps.perform(effect)
   }
 
   #ask(effect: Effect & { kind: 'send' }): void {
-    this.#parts.governor.spend('rebuild', REFILL_PAGE_UNITS)
-    this.#parts.perform(effect)
+    this.#deps.governor.spend('rebuild', REFILL_PAGE_UNITS)
+    this.#deps.perform(effect)
   }
 
   /** Not waited for: a cursor that is behind only costs a page read twice. */
-  #keep(value: Uint8Array | undefined): void {
-    this.#parts.guard.write([{ type: 'system', name: RECORDS.rebuild, value }], () => {})
+  #saveProgress(value: Uint8Array | undefined): void {
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.rebuild, value }], () => {})
   }
 
   #complete(): void {
     this.#rebuild = undefined
     this.#refill = undefined
     this.#byTrees = false
-    this.#keep(undefined)
-    this.#parts.log.info('rebuild-complete')
-    this.#parts.completed()
+    this.#saveProgress(undefined)
+    this.#deps.log.info('rebuild-complete')
+    this.#deps.completed()
   }
 
   #recoverRows(nowMs: number): void {
-    const { conversations, coordination, membership } = this.#parts
+    const { conversations, coordination, membership } = this.#deps
     this.#rowsAgainMs = nowMs + ROW_RETRY_MS
     for (const [name, rowKey] of this.#suspects) {
       if (this.#recovering >= ROWS_AT_ONCE) break
@@ -201,7 +201,7 @@ export class Rebuilder implements Service {
         this.#recovering--
         if (outcome === 'later') return
         if (outcome === 'recovered') this.rowsRecovered++
-        else this.#hide(rowKey)
+        else this.#invalidateTree(rowKey)
         this.#suspects.delete(name)
         this.#rowsAgainMs = 0
       })
@@ -209,8 +209,8 @@ export class Rebuilder implements Service {
   }
 
   /** Nobody has it, and it is in a tree. Others could not compare soundly with this node while that tells of a row which cannot be read: built anew, it has a hole (holes.ts). */
-  #hide(rowKey: Uint8Array): void {
-    const { membership, trees } = this.#parts
+  #invalidateTree(rowKey: Uint8Array): void {
+    const { membership, trees } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)
     const isTold = trees.isReady(partition) && !trees.hasHole(partition)
     if (membership.ring.moving.has(partition) && isTold) trees.doubt(rowKey)

@@ -20,15 +20,15 @@ import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
 import { ReapMarks } from '../../protocol/reaping/marks.js'
 import {
   type ActorSource,
-  type LaneCommit,
-  type LaneEffect,
-  type LaneOperation,
-  Lanes,
-} from '../../protocol/replica/lanes.js'
+  type KeyCommit,
+  type KeyEffect,
+  type KeyOperation,
+  KeyQueues,
+} from '../../protocol/replica/key-queues.js'
 import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { Hints } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
-import { keepPromise, promise } from '../storage/free-space.js'
+import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones, type UnseenRanges } from '../tombstones/tombstones.js'
 
@@ -39,7 +39,7 @@ export interface LocalRow {
   readonly incomplete: boolean
 }
 
-interface ReplicaParts {
+interface ReplicaDeps {
   readonly guard: StorageGuard
   readonly scheduler: Scheduler
   readonly log: Log
@@ -57,13 +57,13 @@ interface ReplicaParts {
 
 export interface ReplicaListener {
   hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void
-  laneEffect(effect: Exclude<LaneEffect, { kind: 'read-row' }>): void
+  keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void
   /** Something is to be flushed at the end of this turn. */
   wake(): void
 }
 
 /** Rows that share one write of the guard, and so one fate. */
-const COMMITS_OF_A_WRITE = 32
+const COMMITS_PER_WRITE = 32
 
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const UNKNOWN: LocalRow = { object: undefined, known: false, incomplete: false }
@@ -78,34 +78,34 @@ export class Replica {
   /** A row is on the disk, or may be, where there was none that could be read; the trees have heard of it. */
   onAppeared: (rowKey: Uint8Array) => void = () => {}
   readonly #guard: StorageGuard
-  readonly #lanes: Lanes
+  readonly #queues: KeyQueues
   readonly #trees: Trees
   #actors: ActorSource
   readonly #listener: ReplicaListener
   readonly #cached: (rowKey: Uint8Array) => Uint8Array | undefined
-  readonly #effects: LaneEffect[] = []
+  readonly #effects: KeyEffect[] = []
   #draining = false
   #isRetired = false
   #hasRows: boolean
   /** Operations that are done when the disk has them, where rows are acknowledged from memory. */
-  readonly #lasting = new Set<LaneOperation>()
+  readonly #awaitingDisk = new Set<KeyOperation>()
 
   constructor(
-    parts: ReplicaParts,
+    deps: ReplicaDeps,
     actors: ActorSource,
     hasRows: boolean,
     trees: Trees,
     listener: ReplicaListener,
   ) {
-    const { guard } = parts
+    const { guard } = deps
     const { marks } = this
-    this.hints = new Hints({ ...parts, touched: (rowKey) => marks.touched(rowKey) }, actors, listener)
-    this.tombstones = new Tombstones(guard, parts.unseen, parts.spareEntries, parts.tombstoneBytes)
+    this.hints = new Hints({ ...deps, touched: (rowKey) => marks.touched(rowKey) }, actors, listener)
+    this.tombstones = new Tombstones(guard, deps.unseen, deps.spareEntries, deps.tombstoneBytes)
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
-    this.#lanes = new Lanes(actors, guard.rowMemory, (rowKey, object) => marks.isReaped(rowKey, object))
+    this.#queues = new KeyQueues(actors, guard.rowMemory, (rowKey, object) => marks.isReaped(rowKey, object))
     this.#listener = listener
     this.#hasRows = hasRows
     this.#cached = (rowKey) => guard.readCached(rowKey, true)
@@ -117,25 +117,25 @@ export class Replica {
   }
 
   get isIdle(): boolean {
-    return this.#lanes.size === 0 && this.hints.isIdle
+    return this.#queues.size === 0 && this.hints.isIdle
   }
 
   /** Operations waiting for the disk or for their row. */
   get operations(): number {
-    return this.#lanes.operations
+    return this.#queues.operations
   }
 
   /** A source like the one in use goes on counting: after a fence, a node that its peers then confirm is still the one that reopened. */
   renew(actors: ActorSource): void {
     if (actors.repeats(this.#actors)) return
     this.#actors = actors
-    this.#lanes.renew(actors)
+    this.#queues.renew(actors)
     this.hints.renew(actors)
   }
 
   /** True, in a later turn, from when everything that was asked of this replica until now has been given to the disk. */
-  landing(): () => boolean {
-    return this.#lanes.allRead()
+  submitBarrier(): () => boolean {
+    return this.#queues.allRead()
   }
 
   /** Shows a durable row, with what is kept here for others; `done` is called at once when it is in memory. */
@@ -180,7 +180,7 @@ export class Replica {
 
   /** Something of this key is being written, here or for others. */
   isBusy(rowKey: Uint8Array): boolean {
-    return this.#lanes.has(rowKey) || this.hints.isBusy(rowKey)
+    return this.#queues.has(rowKey) || this.hints.isBusy(rowKey)
   }
 
   /** Rows are acknowledged from memory here: an operation is settled before the disk has it, unless it is to be durable. */
@@ -193,11 +193,11 @@ export class Replica {
     return this.#guard.isDurable(rowKey)
   }
 
-  submit(rowKey: Uint8Array, operation: LaneOperation): void {
+  submit(rowKey: Uint8Array, operation: KeyOperation): void {
     this.marks.touched(rowKey)
-    promise(this.#guard, operation)
-    if (this.isBuffered && isLasting(operation)) this.#lasting.add(operation)
-    this.#lanes.submit(rowKey, operation, this.#cached, this.#effects)
+    reserveBytes(this.#guard, operation)
+    if (this.isBuffered && needsDisk(operation)) this.#awaitingDisk.add(operation)
+    this.#queues.submit(rowKey, operation, this.#cached, this.#effects)
     this.#drain()
   }
 
@@ -210,22 +210,22 @@ export class Replica {
   }
 
   #flushRows(): void {
-    const commits = this.#lanes.flush()
-    if (commits.length > 0 && commits.length <= COMMITS_OF_A_WRITE) {
+    const commits = this.#queues.flush()
+    if (commits.length > 0 && commits.length <= COMMITS_PER_WRITE) {
       this.#write(commits)
       return
     }
-    for (let from = 0; from < commits.length; from += COMMITS_OF_A_WRITE) {
-      this.#write(commits.slice(from, from + COMMITS_OF_A_WRITE))
+    for (let from = 0; from < commits.length; from += COMMITS_PER_WRITE) {
+      this.#write(commits.slice(from, from + COMMITS_PER_WRITE))
     }
   }
 
-  #write(commits: readonly LaneCommit[]): void {
+  #write(commits: readonly KeyCommit[]): void {
     this.#hasRows = true
     this.#guard.write(commits, (fault) => this.#committed(commits, fault), true)
   }
 
-  #committed(commits: readonly LaneCommit[], fault: StorageFault | undefined): void {
+  #committed(commits: readonly KeyCommit[], fault: StorageFault | undefined): void {
     const reason = fault === undefined ? undefined : (localFault(fault.kind) ?? 'unavailable')
     if (fault === undefined)
       for (const { rowKey, before, row } of commits) {
@@ -236,7 +236,7 @@ export class Replica {
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
     for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)
-    for (const commit of commits) this.#lanes.committed(commit, reason, this.#effects)
+    for (const commit of commits) this.#queues.committed(commit, reason, this.#effects)
     this.#drain()
   }
 
@@ -246,40 +246,41 @@ export class Replica {
     this.#draining = true
     for (let i = 0; i < this.#effects.length; i++) {
       const effect = this.#effects[i]!
-      keepPromise(this.#guard, effect)
+      releaseBytes(this.#guard, effect)
       if (effect.kind === 'read-row') this.#readRow(effect)
-      else if (effect.kind === 'settled' && this.#isLasting(effect.operation)) this.#settle(effect)
-      else this.#listener.laneEffect(effect)
+      else if (effect.kind === 'settled' && this.#takeAwaitingDisk(effect.operation))
+        this.#reportWhenDurable(effect)
+      else this.#listener.keyEffect(effect)
     }
     empty(this.#effects)
     this.#draining = false
   }
 
   /** Once for each. */
-  #isLasting(operation: LaneOperation): boolean {
-    return this.#lasting.size > 0 && this.#lasting.delete(operation)
+  #takeAwaitingDisk(operation: KeyOperation): boolean {
+    return this.#awaitingDisk.size > 0 && this.#awaitingDisk.delete(operation)
   }
 
   /** What it rests on is acknowledged, and perhaps nowhere but in memory. */
-  #settle(effect: LaneEffect & { kind: 'settled' }): void {
-    if (effect.fault !== undefined) this.#listener.laneEffect(effect)
+  #reportWhenDurable(effect: KeyEffect & { kind: 'settled' }): void {
+    if (effect.fault !== undefined) this.#listener.keyEffect(effect)
     else
       this.#guard.whenDurable((durable) => {
-        this.#listener.laneEffect(durable ? effect : { ...effect, fault: 'unavailable' })
+        this.#listener.keyEffect(durable ? effect : { ...effect, fault: 'unavailable' })
         this.#listener.wake()
       })
   }
 
-  #readRow({ rowKey, lane }: LaneEffect & { kind: 'read-row' }): void {
+  #readRow({ rowKey, queue }: KeyEffect & { kind: 'read-row' }): void {
     this.#guard.read([rowKey], ([row]) => {
-      this.#lanes.rowRead(lane, row, this.#effects)
+      this.#queues.rowRead(queue, row, this.#effects)
       this.#drain()
     })
   }
 }
 
 /** Done only when the disk has it. Of a row that was let go of by agreement nobody else may know any more: it must not come back from here. */
-export function isLasting(operation: LaneOperation): boolean {
+export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
 }
 
@@ -314,10 +315,10 @@ function isLive(object: Uint8Array | undefined): boolean {
  */
 
 const FIRST_ROWS = 4
-const MOST_ROWS = 64
+const MAX_ROWS = 64
 const BYTES_AT_ONCE = 256 * 1024
 
-interface EachRow {
+interface RowVisitor {
   readonly kind: SliceKind
   /** In the order of the keys; `false`: that is enough. */
   each(row: LocalRow, index: number): boolean | undefined
@@ -325,27 +326,27 @@ interface EachRow {
   done(): void
 }
 
-interface ReadEachParts {
+interface ReadEachDeps {
   readonly guard: Pick<StorageGuard, 'slices'>
   readonly replica: Pick<Replica, 'readMany'>
 }
 
 /** No row is kept here. Later ones may be younger than earlier ones. */
-export function readEach(parts: ReadEachParts, rowKeys: readonly Uint8Array[], wish: EachRow): void {
-  const { guard, replica } = parts
+export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
+  const { guard, replica } = deps
   let [read, bytes] = [0, 0]
   const next = (count: number): void => {
     const first = read
     replica.readMany(rowKeys.slice(first, first + count), (rows) => {
-      const goesOn = guard.slices.run(wish.kind, () =>
+      const goesOn = guard.slices.run(visitor.kind, () =>
         rows.every((row, index) => {
           read++
           bytes += row.object?.length ?? 0
-          return wish.each(row, first + index) !== false
+          return visitor.each(row, first + index) !== false
         }),
       )
-      if (!goesOn || read === rowKeys.length) guard.slices.run(wish.kind, wish.done)
-      else next(Math.min(MOST_ROWS, Math.max(1, Math.floor((BYTES_AT_ONCE * read) / Math.max(1, bytes)))))
+      if (!goesOn || read === rowKeys.length) guard.slices.run(visitor.kind, visitor.done)
+      else next(Math.min(MAX_ROWS, Math.max(1, Math.floor((BYTES_AT_ONCE * read) / Math.max(1, bytes)))))
     })
   }
   next(FIRST_ROWS)

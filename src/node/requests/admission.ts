@@ -77,8 +77,8 @@ export class Admission {
   }
 
   #lookAtDisk(nowMs: number): void {
-    const { leftWrites, queuedReads } = this.#stats
-    if (leftWrites === 0 && queuedReads <= limits.storageSweepRows) this.#behindSinceMs = undefined
+    const { backlogWrites, queuedReads } = this.#stats
+    if (backlogWrites === 0 && queuedReads <= limits.storageLookupRows) this.#behindSinceMs = undefined
     else this.#behindSinceMs ??= nowMs
     this.#behindMs = this.#behindSinceMs === undefined ? 0 : nowMs - this.#behindSinceMs
   }

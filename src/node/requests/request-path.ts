@@ -13,7 +13,7 @@ import type { Effect, Input } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { ActorSource, type LaneEffect } from '../../protocol/replica/lanes.js'
+import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message, type MessageType } from '../../wire/messages.js'
 import type { Company, Keeper } from '../membership/keeper.js'
@@ -23,7 +23,7 @@ import type { NodePorts, RunningOptions } from '../options.js'
 import { Outflow } from '../rebalance/outflow.js'
 import type { Transfers } from '../rebalance/transfers.js'
 import type { Rebuilder } from '../replica/rebuilder.js'
-import { isLasting, Replica } from '../replica/replica.js'
+import { needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services, Taker } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -125,7 +125,7 @@ export class RequestPath {
     const stores = { guard, scheduler, log, hintBytes, ...ofTombstones, lost: report.lost }
     const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
     return new Replica(stores, provisional, hasRows, trees, {
-      laneEffect: (effect) => this.#performer.laneEffect(effect),
+      keyEffect: (effect) => this.#performer.keyEffect(effect),
       hintEffect: (effect) => this.#performer.hintEffect(effect),
       wake: this.wake,
     })
@@ -289,7 +289,7 @@ function isRemoval(effect: Effect & { kind: 'write' | 'merge' }): boolean {
   return effect.kind === 'write' ? effect.write.tombstone : liveCount(effect.object) === 0
 }
 
-function settled(fault: (LaneEffect & { kind: 'settled' })['fault'], buffered: boolean): Input {
+function settled(fault: (KeyEffect & { kind: 'settled' })['fault'], buffered: boolean): Input {
   if (fault === undefined) return buffered ? BUFFERED : DURABLE
   return { kind: 'settled', fault: fault === 'refused' ? 'unavailable' : fault }
 }
@@ -314,7 +314,7 @@ export interface PerformerParts {
   stored(
     peer: string,
     messageId: number,
-    fault: (LaneEffect & { kind: 'settled' })['fault'],
+    fault: (KeyEffect & { kind: 'settled' })['fault'],
     buffered: boolean,
   ): void
   suspect(rowKey: Uint8Array): void
@@ -469,7 +469,7 @@ export class Performer {
     else this.#parts.route(operation.conversation, settled(effect.fault, false))
   }
 
-  laneEffect(effect: Exclude<LaneEffect, { kind: 'read-row' }>): void {
+  keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void {
     switch (effect.kind) {
       case 'applied': {
         const { code, object, actor } = effect
@@ -478,7 +478,7 @@ export class Performer {
       }
       case 'settled': {
         const { operation, fault } = effect
-        const buffered = this.#parts.replica.isBuffered && !isLasting(operation)
+        const buffered = this.#parts.replica.isBuffered && !needsDisk(operation)
         if (operation.kind === 'drop') this.#parts.dropped(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.peer !== '')
           this.#parts.stored(operation.peer, operation.messageId, fault, buffered)

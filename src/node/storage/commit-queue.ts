@@ -3,7 +3,6 @@ import type { Clock } from '../../ports/clock.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { BatchOperation, EngineError } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { GuardStats, Lost, StorageFault, Turn, WriteOperation } from './face.js'
 import {
   appendOperations,
   bytesOf,
@@ -13,6 +12,7 @@ import {
   type Position,
 } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { GuardStats, Lost, StorageFault, Turn, WriteOperation } from './types.js'
 
 /**
  * Group commit. One batch is under way at a time, with one sync; all that is asked meanwhile waits and is the next batch. So
@@ -31,17 +31,17 @@ export interface QueuedWrite {
   readonly operations: readonly WriteOperation[]
   readonly bytes: number
   /** It was acknowledged when it came, and waits here to be written out. */
-  readonly isHeld: boolean
+  readonly isBuffered: boolean
   readonly done: (fault: StorageFault | undefined) => void
 }
 
 /** The batch that is under way, or that failed. */
-export interface Flight {
+export interface InFlightBatch {
   readonly commit: number
   readonly writes: readonly QueuedWrite[]
 }
 
-interface CommitPorts {
+interface CommitQueueDeps {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly stats: GuardStats
@@ -49,44 +49,44 @@ interface CommitPorts {
   readonly scheduler: Scheduler
   readonly sync: boolean
   /** The batch is durable; called before its writes are acknowledged. */
-  committed(flight: Flight): void
+  committed(flight: InFlightBatch): void
   /** Nothing more is committed until `resume`. The flight's writes are still unanswered. */
-  failed(error: EngineError, flight: Flight): void
+  failed(error: EngineError, flight: InFlightBatch): void
 }
 
 /** Waits until so many writes have landed. */
 interface Barrier {
   readonly at: number
-  readonly done: (landed: boolean) => void
+  readonly done: (committed: boolean) => void
 }
 
 /** What the mark of every batch says besides its number. */
-interface Story {
+interface StorageEpoch {
   readonly boot: number
   readonly incarnation: string
 }
 
 export class CommitQueue {
-  readonly #ports: CommitPorts
+  readonly #deps: CommitQueueDeps
   #queue: QueuedWrite[] = []
-  #flight: Flight | undefined
+  #flight: InFlightBatch | undefined
   #flightMs = 0
   #flightBytes = 0
-  #story: Story | undefined
+  #epoch: StorageEpoch | undefined
   #lastCommit = 0
   #hasRows = false
   #flushDue = false
   /** Somebody waits for what is in the queue, or it has waited long enough. */
-  #hurried = false
+  #flushWanted = false
   #cancelPause: (() => void) | undefined
-  #settled: (() => void)[] = []
+  #afterBatch: (() => void)[] = []
   /** Writes ever queued, and those of them that wait for the disk no more: they are on it, or it has failed. */
   #added = 0
-  #landed = 0
+  #finished = 0
   #barriers: Barrier[] = []
 
-  constructor(ports: CommitPorts) {
-    this.#ports = ports
+  constructor(deps: CommitQueueDeps) {
+    this.#deps = deps
   }
 
   /** The number of the last batch that is durable. */
@@ -110,25 +110,25 @@ export class CommitQueue {
   /** How long the disk has been standing still, in ms: 0 while it is not longer than a disk may take for a batch. */
   get stalledMs(): number {
     if (this.#flight === undefined) return 0
-    const forMs = this.#ports.clock.monotonicMs() - this.#flightMs
+    const forMs = this.#deps.clock.monotonicMs() - this.#flightMs
     return forMs > limits.storageStallMs ? forMs : 0
   }
 
   /** True while what waits is within its bounds. */
-  get hasRoom(): boolean {
-    const { queuedWrites, queuedBytes } = this.#ports.stats
+  get hasCapacity(): boolean {
+    const { queuedWrites, queuedBytes } = this.#deps.stats
     return queuedWrites < limits.storageQueueWrites && queuedBytes < limits.storageQueueBytes
   }
 
   /** Taken, and not on the disk yet. */
   get bytesAhead(): number {
-    return this.#ports.stats.queuedBytes + this.#flightBytes
+    return this.#deps.stats.queuedBytes + this.#flightBytes
   }
 
   /** Commits go on from `lastCommit`, marked with this start and incarnation. */
-  resume(lastCommit: number, story: Story, hasRows = this.#hasRows): void {
+  resume(lastCommit: number, epoch: StorageEpoch, hasRows = this.#hasRows): void {
     this.#lastCommit = lastCommit
-    this.#story = { boot: story.boot, incarnation: story.incarnation }
+    this.#epoch = { boot: epoch.boot, incarnation: epoch.incarnation }
     this.#hasRows = hasRows
   }
 
@@ -136,71 +136,71 @@ export class CommitQueue {
   halt(): readonly QueuedWrite[] {
     const queue = this.#queue
     this.#queue = []
-    this.#ports.stats.leftWrites = 0
-    this.#story = undefined
-    this.#hurried = false
+    this.#deps.stats.backlogWrites = 0
+    this.#epoch = undefined
+    this.#flushWanted = false
     this.#endPause()
     this.#count()
     // What is under way may still land.
-    this.#landed = this.#added - (this.#flight?.writes.length ?? 0)
+    this.#finished = this.#added - (this.#flight?.writes.length ?? 0)
     const barriers = this.#barriers
     this.#barriers = []
     for (const { done } of barriers) done(false)
     return queue
   }
 
-  /** `isHeld`: it has been acknowledged, and may wait for others. */
-  add(operations: readonly WriteOperation[], done: QueuedWrite['done'], isHeld = false): void {
-    this.#push({ operations, bytes: bytesOf(operations), isHeld, done })
-    if (isHeld && this.#ports.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
-    else this.hurry()
+  /** `isBuffered`: it has been acknowledged, and may wait for others. */
+  add(operations: readonly WriteOperation[], done: QueuedWrite['done'], isBuffered = false): void {
+    this.#push({ operations, bytes: bytesOf(operations), isBuffered, done })
+    if (isBuffered && this.#deps.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
+    else this.flushSoon()
   }
 
   /** Writes that `halt` or a failure gave back, before any others. */
   restore(writes: readonly QueuedWrite[]): void {
     for (const write of writes) this.#push(write)
-    if (writes.length > 0) this.hurry()
+    if (writes.length > 0) this.flushSoon()
   }
 
   #push(write: QueuedWrite): void {
     this.#queue.push(write)
     this.#added++
-    this.#ports.stats.queuedWrites++
-    this.#ports.stats.queuedBytes += write.bytes
+    this.#deps.stats.queuedWrites++
+    this.#deps.stats.queuedBytes += write.bytes
   }
 
   /** All that has been written so far is durable, or (false) will not be before the storage is opened again. At once if nothing waits. */
-  whenLanded(done: Barrier['done']): void {
-    if (this.#landed === this.#added) done(true)
+  whenCommitted(done: Barrier['done']): void {
+    if (this.#finished === this.#added) done(true)
     else {
       this.#barriers.push({ at: this.#added, done })
-      this.hurry()
+      this.flushSoon()
     }
   }
 
   /** What waits leaves now. */
-  hurry(): void {
+  flushSoon(): void {
     if (this.#queue.length === 0) return
-    this.#hurried = true
+    this.#flushWanted = true
     if (this.#flight !== undefined || this.#flushDue) return
     this.#flushDue = true
-    this.#ports.turn.after(() => {
+    this.#deps.turn.after(() => {
       this.#flushDue = false
       this.#flush()
     })
   }
 
   /** Runs `run` when the batch that is under way now has ended, either way; at once if none is. */
-  whenSettled(run: () => void): void {
+  afterBatch(run: () => void): void {
     if (this.#flight === undefined) run()
-    else this.#settled.push(run)
+    else this.#afterBatch.push(run)
   }
 
   #pause(): void {
-    if (this.#hurried || this.#cancelPause !== undefined) return
-    this.#cancelPause = this.#ports.scheduler.after(limits.bufferMs, () => {
+    if (this.#flushWanted || this.#cancelPause !== undefined) return
+    this.#cancelPause = this.#deps.scheduler.after(limits.bufferMs, () => {
       this.#cancelPause = undefined
-      this.hurry()
+      this.flushSoon()
     })
   }
 
@@ -210,21 +210,21 @@ export class CommitQueue {
   }
 
   #flush(): void {
-    if (!this.#hurried || this.#flight !== undefined) return
-    if (this.#queue.length === 0 || this.#story === undefined) return
+    if (!this.#flushWanted || this.#flight !== undefined) return
+    if (this.#queue.length === 0 || this.#epoch === undefined) return
     const flight = { commit: this.#lastCommit + 1, writes: this.#take() }
     const batch: BatchOperation[] = []
     for (const { operations } of flight.writes) {
       appendOperations(batch, operations, flight.commit)
       this.#hasRows ||= operations.some(holdsData)
     }
-    const { boot, incarnation } = this.#story
+    const { boot, incarnation } = this.#epoch
     batch.push(markOperation({ boot, incarnation, commit: flight.commit, hasRows: this.#hasRows }))
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
-    this.#flightMs = this.#ports.clock.monotonicMs()
-    this.#ports.stats.largestBatch = Math.max(this.#ports.stats.largestBatch, batch.length)
-    this.#ports.engine.batch(batch, this.#ports.sync, (error) => this.#land(flight, error))
+    this.#flightMs = this.#deps.clock.monotonicMs()
+    this.#deps.stats.largestBatch = Math.max(this.#deps.stats.largestBatch, batch.length)
+    this.#deps.engine.batch(batch, this.#deps.sync, (error) => this.#batchEnded(flight, error))
   }
 
   /** As many of the waiting writes as one batch may hold, at least one. */
@@ -240,42 +240,42 @@ export class CommitQueue {
       count++
     }
     this.#queue = queue.slice(count)
-    this.#ports.stats.leftWrites = queue.length - count
+    this.#deps.stats.backlogWrites = queue.length - count
     this.#count()
-    this.#hurried = count < queue.length
+    this.#flushWanted = count < queue.length
     this.#endPause()
     return count === queue.length ? queue : queue.slice(0, count)
   }
 
   /** The next batch goes to the disk before the writes of this one are acknowledged: what follows from those takes its time. */
-  #land(flight: Flight, error: EngineError | undefined): void {
+  #batchEnded(flight: InFlightBatch, error: EngineError | undefined): void {
     this.#flight = undefined
     this.#flightBytes = 0
-    this.#landed += flight.writes.length
-    const settled = this.#settled
-    this.#settled = []
+    this.#finished += flight.writes.length
+    const callbacks = this.#afterBatch
+    this.#afterBatch = []
     if (error === undefined) {
       this.#lastCommit = flight.commit
-      this.#ports.committed(flight)
+      this.#deps.committed(flight)
       this.#flush()
       for (const write of flight.writes) write.done(undefined)
       this.#passBarriers()
     } else {
-      this.#ports.failed(error, flight)
+      this.#deps.failed(error, flight)
     }
-    for (const run of settled) run()
+    for (const run of callbacks) run()
   }
 
   #passBarriers(): void {
     if (this.#barriers.length === 0) return
-    const passed = this.#barriers.filter(({ at }) => at <= this.#landed)
-    this.#barriers = this.#barriers.filter(({ at }) => at > this.#landed)
+    const passed = this.#barriers.filter(({ at }) => at <= this.#finished)
+    this.#barriers = this.#barriers.filter(({ at }) => at > this.#finished)
     for (const { done } of passed) done(true)
   }
 
   #count(): void {
-    this.#ports.stats.queuedWrites = this.#queue.length
-    this.#ports.stats.queuedBytes = this.#queue.reduce((sum, write) => sum + write.bytes, 0)
+    this.#deps.stats.queuedWrites = this.#queue.length
+    this.#deps.stats.queuedBytes = this.#queue.reduce((sum, write) => sum + write.bytes, 0)
   }
 }
 
@@ -285,7 +285,7 @@ export class CommitQueue {
  */
 const DELAY_MS = 150
 
-interface WatermarkPorts {
+interface WatermarkDeps {
   readonly sideFile: SideFile
   readonly scheduler: Scheduler
   /** What the timed writes record. */
@@ -300,7 +300,7 @@ export interface RecordedPosition extends Position {
 type Flags = { readonly clean?: boolean; readonly creating?: boolean }
 
 export class WatermarkWriter {
-  readonly #ports: WatermarkPorts
+  readonly #deps: WatermarkDeps
   /** Of the last write that succeeded. One that failed is repeated in its own slot: the other slot holds what is still good. */
   #sequence = 0
   #recorded = 0
@@ -310,8 +310,8 @@ export class WatermarkWriter {
   #writing = false
   #whenIdle: (() => void) | undefined
 
-  constructor(ports: WatermarkPorts) {
-    this.#ports = ports
+  constructor(deps: WatermarkDeps) {
+    this.#deps = deps
   }
 
   /** Goes on from what the side file says: its last record, who it belongs to, and in which mode that start wrote. */
@@ -336,7 +336,7 @@ export class WatermarkWriter {
   /** There are commits that the side file does not know of. */
   follow(): void {
     if (this.#cancel !== undefined || this.#writing) return
-    this.#cancel = this.#ports.scheduler.after(DELAY_MS, () => {
+    this.#cancel = this.#deps.scheduler.after(DELAY_MS, () => {
       this.#cancel = undefined
       this.#catchUp()
     })
@@ -362,7 +362,7 @@ export class WatermarkWriter {
       buffered: this.#buffered,
     })
     this.#writing = true
-    this.#ports.sideFile.write(sequence % 2 === 0 ? 0 : 1, slot, (error) => {
+    this.#deps.sideFile.write(sequence % 2 === 0 ? 0 : 1, slot, (error) => {
       this.#writing = false
       if (error === undefined) {
         this.#sequence = sequence
@@ -373,12 +373,12 @@ export class WatermarkWriter {
   }
 
   #catchUp(): void {
-    this.record(this.#ports.position(), {}, (error) => {
+    this.record(this.#deps.position(), {}, (error) => {
       const whenIdle = this.#whenIdle
       this.#whenIdle = undefined
       if (whenIdle !== undefined) whenIdle()
-      else if (error !== undefined) this.#ports.failed(error)
-      else if (this.#ports.position().commit > this.#recorded) this.follow()
+      else if (error !== undefined) this.#deps.failed(error)
+      else if (this.#deps.position().commit > this.#recorded) this.follow()
     })
   }
 }

@@ -1,6 +1,6 @@
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
-import type { Lost, RecordSpace, WriteOperation } from './face.js'
+import type { Lost, RecordSpace, WriteOperation } from './types.js'
 
 /**
  * Everything is in one database, and so in one batch with one sync; the first byte of a key says what it is.
@@ -205,7 +205,7 @@ export interface Position {
   readonly incarnation: string
 }
 
-export interface Mark extends Position {
+export interface CommitMark extends Position {
   /** Rows have been written here. */
   readonly hasRows: boolean
 }
@@ -238,13 +238,13 @@ const BUFFERED = 32
 const SLOT_NAME = Buffer.from('rotunda side file')
 
 /** `nameSum`: the CRC-32C of its name. */
-export function encodeMark(nameSum: number, mark: Mark): Buffer {
+export function encodeMark(nameSum: number, mark: CommitMark): Buffer {
   const payload = writePosition(Buffer.allocUnsafe(MARK_BYTES), mark)
   payload[POSITION_BYTES] = mark.hasRows ? HAS_ROWS : 0
   return sealNamed(nameSum, payload)
 }
 
-export function decodeMark(name: Uint8Array, record: Uint8Array): Mark | 'damaged' {
+export function decodeMark(name: Uint8Array, record: Uint8Array): CommitMark | 'damaged' {
   const payload = openRecord(name, record)
   if (payload === 'damaged' || payload.length !== MARK_BYTES) return 'damaged'
   return { ...readPosition(payload), hasRows: (payload[POSITION_BYTES]! & HAS_ROWS) !== 0 }
@@ -344,7 +344,7 @@ export function appendOperations(
   }
 }
 
-export function markOperation(mark: Mark): BatchOperation {
+export function markOperation(mark: CommitMark): BatchOperation {
   return { type: 'put', key: MARK_KEY, value: encodeMark(MARK_NAME_SUM, mark) }
 }
 

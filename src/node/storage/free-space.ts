@@ -5,8 +5,8 @@ import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { HintEffect, HintOperation } from '../../protocol/hints/hint-lanes.js'
-import type { LaneEffect, LaneOperation } from '../../protocol/replica/lanes.js'
-import type { GuardStats } from './face.js'
+import type { KeyEffect, KeyOperation } from '../../protocol/replica/key-queues.js'
+import type { GuardStats } from './types.js'
 
 /** Of the floor, what is left for the engine itself: below that tombstones are refused, too. */
 const FOR_REMOVALS = 3 / 4
@@ -17,7 +17,7 @@ const FOR_REMOVALS = 3 / 4
  * each commit is followed by a measurement, so that nothing is refused for that. The reserve is held while there is room to spare and
  * given up when the engine has run into the end all the same.
  */
-interface RoomPorts {
+interface FreeSpaceDeps {
   readonly space: Space
   readonly scheduler: Scheduler
   readonly log: Log
@@ -25,8 +25,8 @@ interface RoomPorts {
   readonly floorBytes: number
 }
 
-export class Room {
-  readonly #ports: RoomPorts
+export class FreeSpace {
+  readonly #deps: FreeSpaceDeps
   #freeBytes = Number.POSITIVE_INFINITY
   #low = false
   #held = false
@@ -35,18 +35,18 @@ export class Room {
   #running = false
   #cancel: (() => void) | undefined
 
-  constructor(ports: RoomPorts) {
-    this.#ports = ports
+  constructor(deps: FreeSpaceDeps) {
+    this.#deps = deps
   }
 
   /** True: rows are to be refused. `bytesAhead`: taken already, and not written yet. */
   isLow(bytesAhead: number): boolean {
-    return this.#low || this.#freeBytes - bytesAhead < this.#ports.floorBytes
+    return this.#low || this.#freeBytes - bytesAhead < this.#deps.floorBytes
   }
 
   /** True: so little is left that not even a delete is taken. */
   get exhausted(): boolean {
-    return this.#low && this.#freeBytes < this.#ports.floorBytes * (1 - FOR_REMOVALS)
+    return this.#low && this.#freeBytes < this.#deps.floorBytes * (1 - FOR_REMOVALS)
   }
 
   /** Measures now, and from then on at intervals until `stop`. `done` after the first measurement. */
@@ -63,12 +63,12 @@ export class Room {
 
   wrote(bytes: number): void {
     if (!this.#running) return
-    this.#take(this.#freeBytes - bytes)
-    if (this.#isNear) this.look()
+    this.#setFreeBytes(this.#freeBytes - bytes)
+    if (this.#isNear) this.measureNow()
   }
 
   /** Measures now instead of at the end of the interval. */
-  look(): void {
+  measureNow(): void {
     if (this.#measuring || !this.#running) return
     this.#cancel?.()
     this.#measure(() => {})
@@ -76,38 +76,38 @@ export class Room {
 
   /** The engine says that there is no room at all, whatever was last measured. */
   ranOut(): void {
-    this.#take(0)
+    this.#setFreeBytes(0)
   }
 
   get #isNear(): boolean {
-    return this.#freeBytes < 2 * this.#ports.floorBytes
+    return this.#freeBytes < 2 * this.#deps.floorBytes
   }
 
   /** Gives the reserve up, if there is one. */
   release(done: () => void): void {
     this.#held = false
-    this.#ports.space.releaseReserve((error) => {
-      if (error !== undefined) this.#ports.log.warn('storage-reserve-stuck', { reason: error.message })
+    this.#deps.space.releaseReserve((error) => {
+      if (error !== undefined) this.#deps.log.warn('storage-reserve-stuck', { reason: error.message })
       done()
     })
   }
 
   #measure(done: () => void): void {
     this.#measuring = true
-    this.#ports.space.measure((error, freeBytes) => {
+    this.#deps.space.measure((error, freeBytes) => {
       this.#measuring = false
       this.#measured++
-      if (error === undefined) this.#take(freeBytes)
+      if (error === undefined) this.#setFreeBytes(freeBytes)
       if (this.#running)
-        this.#cancel = this.#ports.scheduler.after(limits.storageMeasureMs, () => this.#measure(() => {}))
+        this.#cancel = this.#deps.scheduler.after(limits.storageMeasureMs, () => this.#measure(() => {}))
       this.#holdReserve()
       done()
     })
   }
 
   /** A little above the floor is needed to get out of it, so that the store does not flutter. */
-  #take(freeBytes: number): void {
-    const { floorBytes, log, stats } = this.#ports
+  #setFreeBytes(freeBytes: number): void {
+    const { floorBytes, log, stats } = this.#deps
     this.#freeBytes = freeBytes
     stats.freeBytes = freeBytes
     const low = freeBytes < (this.#low ? floorBytes + floorBytes / 8 : floorBytes)
@@ -122,13 +122,13 @@ export class Room {
     const early = this.#measured < limits.storageReserveAfter
     if (this.#held || early || this.#isNear || !this.#running) return
     this.#held = true
-    this.#ports.space.holdReserve((error) => this.#reserveTried(error))
+    this.#deps.space.holdReserve((error) => this.#reserveTried(error))
   }
 
   #reserveTried(error: EngineError | undefined): void {
     if (error === undefined) return
     this.#held = false
-    this.#ports.log.warn('storage-no-reserve', { reason: error.message })
+    this.#deps.log.warn('storage-no-reserve', { reason: error.message })
   }
 }
 
@@ -137,18 +137,18 @@ export class Room {
  * whoever comes next that the room is promised.
  */
 
-type Operation = LaneOperation | HintOperation
+type Operation = KeyOperation | HintOperation
 
-export function promise(guard: { promisedBytes: number }, operation: Operation): void {
-  guard.promisedBytes += bytesOf(operation)
+export function reserveBytes(guard: { reservedBytes: number }, operation: Operation): void {
+  guard.reservedBytes += bytesOf(operation)
 }
 
 /** Takes back what was promised to an operation that ends with this effect: a write refused by its row is only applied, never settled. */
-export function keepPromise(guard: { promisedBytes: number }, effect: LaneEffect | HintEffect): void {
+export function releaseBytes(guard: { reservedBytes: number }, effect: KeyEffect | HintEffect): void {
   const isOver =
     effect.kind === 'settled' ||
     (effect.kind === 'applied' && effect.code <= 0 && effect.code !== CODES.ALREADY)
-  if (isOver) guard.promisedBytes -= bytesOf(effect.operation)
+  if (isOver) guard.reservedBytes -= bytesOf(effect.operation)
 }
 
 function bytesOf(operation: Operation): number {
@@ -167,9 +167,9 @@ function bytesOf(operation: Operation): number {
  *                          ╲▁╱▔
  */
 const EVERY_MS = 60_000
-const LOOKS = 60
+const MAX_SAMPLES = 60
 /** Before, nothing can be told from noise. */
-const LEAST_LOOKS = 15
+const MIN_SAMPLES = 15
 
 export interface Shrinking {
   /** So much less was free after so many seconds; 0: it does not shrink steadily. */
@@ -177,24 +177,24 @@ export interface Shrinking {
   readonly seconds: number
 }
 
-export class RoomTrend {
-  #looks: number[] = []
+export class FreeSpaceTrend {
+  #samples: number[] = []
   #nextMs = Number.NEGATIVE_INFINITY
 
   /** May be called as often as one likes. `freeBytes` below 0: not known yet. */
-  look(nowMs: number, freeBytes: number): void {
+  sample(nowMs: number, freeBytes: number): void {
     if (nowMs < this.#nextMs || freeBytes < 0) return
     this.#nextMs = nowMs + EVERY_MS
-    this.#looks.push(freeBytes)
-    if (this.#looks.length > LOOKS) this.#looks.shift()
+    this.#samples.push(freeBytes)
+    if (this.#samples.length > MAX_SAMPLES) this.#samples.shift()
   }
 
   /** Undefined: it is too early to tell. */
   get shrinking(): Shrinking | undefined {
-    if (this.#looks.length < LEAST_LOOKS) return undefined
-    const third = Math.floor(this.#looks.length / 3)
+    if (this.#samples.length < MIN_SAMPLES) return undefined
+    const third = Math.floor(this.#samples.length / 3)
     const [first, second, last] = [-3 * third, -2 * third, -third].map((from) =>
-      Math.max(...this.#looks.slice(from, from + third || undefined)),
+      Math.max(...this.#samples.slice(from, from + third || undefined)),
     ) as [number, number, number]
     const bytes = 2 * Math.max(0, Math.min(first - second, second - last))
     return { bytes, seconds: (2 * third * EVERY_MS) / 1_000 }

@@ -2,10 +2,18 @@ import { limits } from '../../limits.js'
 import type { Engine, EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { RowMemory } from '../../protocol/replica/lanes.js'
+import type { RowMemory } from '../../protocol/replica/key-queues.js'
 import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
-import { CommitQueue, type Flight, type RecordedPosition, WatermarkWriter } from './commit-queue.js'
+import { CommitQueue, type InFlightBatch, type RecordedPosition, WatermarkWriter } from './commit-queue.js'
+import { holdsData, recordKey, systemKey } from './format.js'
+import { FreeSpace } from './free-space.js'
+import { openStorage, rowKeysOf } from './opening.js'
+import { OwnedEngine } from './owned-engine.js'
+import { DamageLog, ReadQueue, RecordReads } from './read-queue.js'
+import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
+import { RowCache } from './row-cache.js'
+import { ScanQueue } from './scan-queue.js'
 import {
   type GuardListener,
   type GuardOptions,
@@ -29,19 +37,11 @@ import {
   type StorageFaultKind,
   type Turn,
   type WriteOperation,
-} from './face.js'
-import { holdsData, recordKey, systemKey } from './format.js'
-import { Room } from './free-space.js'
-import { openStorage, rowKeysOf } from './opening.js'
-import { OwnedEngine } from './owned-engine.js'
-import { DamageLog, ReadQueue, RecordReads } from './read-queue.js'
-import { MENDING, Recovery, type Standing } from './recovery.js'
-import { RowCache } from './row-cache.js'
-import { ScanQueue } from './scan-queue.js'
+} from './types.js'
 import { WriteBuffer } from './write-buffer.js'
 
 /** Those who wrote it have their answer. */
-const HELD = () => {}
+const ALREADY_ACKNOWLEDGED = () => {}
 
 /**
  * The storage guard: one node's only way to its storage. It trusts the engine below it in nothing and promises upwards:
@@ -61,7 +61,7 @@ export class StorageGuard {
   /** Of this node's work in the background, scans here among it. */
   readonly slices: Slices
   /** Of writes that were admitted and have not reached this guard yet, or not the disk; see free-space.ts. */
-  promisedBytes = 0
+  reservedBytes = 0
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
   readonly #turn: TurnQueue
@@ -74,11 +74,11 @@ export class StorageGuard {
   readonly #scans: ScanQueue
   readonly #records: RecordReads
   readonly #watermark: WatermarkWriter
-  readonly #room: Room
+  readonly #freeSpace: FreeSpace
   readonly #recovery: Recovery
   #state: GuardState = 'closed'
-  #story = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
-  #failedFlight: Flight | undefined
+  #epoch = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
+  #failedFlight: InFlightBatch | undefined
   #whenClosed: (() => void)[] = []
 
   constructor(ports: GuardPorts, options: GuardOptions, listener: GuardListener) {
@@ -88,7 +88,7 @@ export class StorageGuard {
     this.#listener = listener
     const turn = new TurnQueue(scheduler)
     const slices = new Slices(clock, scheduler)
-    const stuck = () => tellStuck(ports.engine, log, listener)
+    const stuck = () => reportStuck(ports.engine, log, listener)
     const engine = new OwnedEngine({ engine: ports.engine, turn, scheduler, stuck })
     const cache = new RowCache(options.cacheBytes)
     const isBuffered = options.durability === 'buffered' || options.durability === 'memory'
@@ -121,7 +121,7 @@ export class StorageGuard {
       position: () => this.#position(),
       failed: (error) => this.#fence(error),
     })
-    this.#room = new Room({ space, scheduler, log, stats, floorBytes: options.freeSpaceFloorBytes })
+    this.#freeSpace = new FreeSpace({ space, scheduler, log, stats, floorBytes: options.freeSpaceFloorBytes })
     this.#recovery = new Recovery({
       engine,
       random,
@@ -129,8 +129,8 @@ export class StorageGuard {
       clock,
       log,
       watermark: this.#watermark,
-      room: this.#room,
-      standing: () => this.#standing(),
+      freeSpace: this.#freeSpace,
+      commitState: () => this.#commitState(),
       reopened: (report, lastCommit) => this.#reopened(report, lastCommit),
     })
     ports.engine.onBroken?.((error) => {
@@ -153,11 +153,11 @@ export class StorageGuard {
 
   /** 16 hex digits; valid once `open` has reported. */
   get incarnation(): string {
-    return this.#story.incarnation
+    return this.#epoch.incarnation
   }
 
   get boot(): number {
-    return this.#story.boot
+    return this.#epoch.boot
   }
 
   /** Opens the directory and judges it. Only on a guard that is `closed`. */
@@ -165,17 +165,17 @@ export class StorageGuard {
     if (this.#state !== 'closed') throw new Error(`the storage is ${this.#state}`)
     this.#state = 'opening'
     const { sideFile, random } = this.#ports
-    const parts = {
+    const deps = {
       engine: this.#engine,
       sideFile,
       watermark: this.#watermark,
-      room: this.#room,
+      freeSpace: this.#freeSpace,
       random,
       buffered: this.isBuffered,
     }
-    openStorage(parts, (failure, report) => {
+    openStorage(deps, (failure, report) => {
       if (report === undefined) this.#notOpened(() => done(failure, undefined))
-      else this.#room.start(() => this.#opened(report, done))
+      else this.#freeSpace.start(() => this.#opened(report, done))
     })
   }
 
@@ -186,13 +186,13 @@ export class StorageGuard {
 
   /** The node has recorded, durably, what was lost here: later starts need not tell it again. */
   lossRecorded(): void {
-    this.#story = { ...this.#story, lost: 'nothing' }
+    this.#epoch = { ...this.#epoch, lost: 'nothing' }
     if (this.#state === 'open') this.#watermark.follow()
   }
 
   /** Takes damaged tables out of the database. It is fenced meanwhile, and what it cannot read any more is lost here; the report of the reopening says so. */
-  mend(): void {
-    if (this.#state === 'open' && this.#engine.canMend) this.#fence(MENDING)
+  repair(): void {
+    if (this.#state === 'open' && this.#engine.canRepair) this.#fence(TABLE_REPAIR)
   }
 
   /** Writes out what waits, then closes, with a clean mark if nothing failed. `done` once closed; may be called in any state. */
@@ -243,7 +243,7 @@ export class StorageGuard {
    */
   refusal(counts = true, removes: () => boolean = () => false): StorageFaultKind | undefined {
     const refusal = this.#refusal(true)
-    const kind = refusal === 'full' && !this.#room.exhausted && removes() ? undefined : refusal
+    const kind = refusal === 'full' && !this.#freeSpace.exhausted && removes() ? undefined : refusal
     if (counts) countRefusal(this.stats, kind)
     return kind
   }
@@ -262,7 +262,7 @@ export class StorageGuard {
     if (refusal !== undefined) this.#turn.after(() => done(fault(refusal)))
     else if (this.#buffer?.take(operations) !== true) this.#commits.add(operations, done)
     else {
-      this.#commits.add(operations, HELD, true)
+      this.#commits.add(operations, ALREADY_ACKNOWLEDGED, true)
       this.#turn.after(() => done(undefined))
     }
   }
@@ -279,14 +279,14 @@ export class StorageGuard {
 
   /** What was acknowledged from memory goes to the disk now, and not in some milliseconds. */
   writeOut(): void {
-    this.#commits.hurry()
+    this.#commits.flushSoon()
   }
 
   /** Everything acknowledged so far is on the disk: `done(true)`, at once if nothing waits for it. `false`: a fence fell first. */
   whenDurable(done: (durable: boolean) => void): void {
     if (this.#buffer === undefined || this.#buffer.isEmpty) done(true)
     else if (this.#state === 'fenced') done(false)
-    else this.#commits.whenLanded(done)
+    else this.#commits.whenCommitted(done)
   }
 
   /** A page of rows in order of their keys. */
@@ -325,16 +325,16 @@ export class StorageGuard {
     const gate = this.#writeGate()
     if (gate !== undefined) return gate
     if (holdsRow && this.#commits.stalledMs > 0) return 'stalled'
-    if (!this.#commits.hasRoom) return 'overloaded'
+    if (!this.#commits.hasCapacity) return 'overloaded'
     // Where the disk is waited for, what is promised waits there as well; what was acknowledged from memory is promised no more.
-    const bytesAhead = Math.max(this.#commits.bytesAhead, this.promisedBytes + this.stats.bufferedBytes)
-    return holdsRow && this.#room.isLow(bytesAhead) ? 'full' : undefined
+    const bytesAhead = Math.max(this.#commits.bytesAhead, this.reservedBytes + this.stats.bufferedBytes)
+    return holdsRow && this.#freeSpace.isLow(bytesAhead) ? 'full' : undefined
   }
 
   #opened(report: OpenReport, done: (failure: undefined, report: OpenReport) => void): void {
     const { boot, incarnation, lost } = report
-    this.#story = { boot, incarnation, lost }
-    this.#commits.resume(report.lastCommit, this.#story, report.hasRows)
+    this.#epoch = { boot, incarnation, lost }
+    this.#commits.resume(report.lastCommit, this.#epoch, report.hasRows)
     this.#cache.begin(Number.parseInt(incarnation.slice(0, 8), 16))
     this.#state = 'open'
     this.#watermark.follow()
@@ -349,25 +349,25 @@ export class StorageGuard {
     if (this.#whenClosed.length > 0) this.#beginClose()
   }
 
-  #committed({ writes }: Flight): void {
+  #committed({ writes }: InFlightBatch): void {
     const { stats } = this
     stats.commits++
     let bytes = 0
     for (const write of writes) {
       bytes += write.bytes
       for (const operation of write.operations) this.#applyToCache(operation)
-      this.#buffer?.landed(write)
+      this.#buffer?.committed(write)
     }
     stats.bytesWritten += bytes
     stats.cacheBytes = this.#cache.bytes
-    this.#room.wrote(bytes)
+    this.#freeSpace.wrote(bytes)
     // While a recovery or a clean stop is writing the side file, nobody else does.
     if (this.#state === 'open') this.#watermark.follow()
   }
 
   #applyToCache(operation: WriteOperation): void {
     if (operation.type !== 'row' && operation.type !== 'drop') return
-    this.#reads.overtake(operation.rowKey)
+    this.#reads.invalidate(operation.rowKey)
     if (operation.type === 'drop') this.#cache.delete(operation.rowKey)
     else {
       this.#cache.set(operation.rowKey, operation.row)
@@ -375,7 +375,7 @@ export class StorageGuard {
     }
   }
 
-  #failed(error: EngineError, flight: Flight): void {
+  #failed(error: EngineError, flight: InFlightBatch): void {
     this.#failedFlight = flight
     for (const rowKey of rowKeysOf(flight)) this.#cache.delete(rowKey)
     const alreadyFenced = this.#state === 'fenced'
@@ -391,7 +391,7 @@ export class StorageGuard {
     if (!closing) this.#state = 'fenced'
     this.stats.fences++
     this.#ports.log.error('storage-fenced', { kind: error.kind, reason: error.message })
-    if (error.kind === 'full') this.#room.ranOut()
+    if (error.kind === 'full') this.#freeSpace.ranOut()
     const halted = this.#commits.halt()
     const waiting = this.#buffer?.keep(halted, false) ?? halted
     const refused = fault(closing ? 'closed' : 'fenced', error)
@@ -403,27 +403,27 @@ export class StorageGuard {
 
   #reopened(report: ReopenReport, lastCommit: number): void {
     const { boot, incarnation, lost } = report
-    countMended(this.stats, report.mended)
-    this.#story = { boot, incarnation, lost }
+    countRepaired(this.stats, report.mended)
+    this.#epoch = { boot, incarnation, lost }
     this.#failedFlight = undefined
     this.#cache.clear()
-    this.#commits.resume(lastCommit, this.#story)
+    this.#commits.resume(lastCommit, this.#epoch)
     this.#state = 'open'
     this.#commits.restore(this.#buffer?.takeKept() ?? [])
     this.#watermark.follow()
-    this.#room.look()
+    this.#freeSpace.measureNow()
     this.#ports.log.warn('storage-reopened', { ...report })
     this.#listener.reopened(report)
   }
 
-  #standing(): Standing {
+  #commitState(): CommitState {
     const { lastCommit, hasRows } = this.#commits
-    return { ...this.#story, lastCommit, hasRows, flight: this.#failedFlight }
+    return { ...this.#epoch, lastCommit, hasRows, flight: this.#failedFlight }
   }
 
   #beginClose(): void {
     const before = this.#state
-    this.#room.stop()
+    this.#freeSpace.stop()
     if (before === 'closed' || before === 'failed') return this.#turn.after(() => this.#closed(before))
     this.#state = 'closing'
     if (before === 'fenced') this.#recovery.stop(() => this.#closed('closed'))
@@ -433,8 +433,8 @@ export class StorageGuard {
   /** Commits all queued writes, then closes the engine. */
   #drain(fencesBefore: number): void {
     const commits = this.#commits
-    if (commits.busy) commits.hurry()
-    if (commits.inFlight) commits.whenSettled(() => this.#drain(fencesBefore))
+    if (commits.busy) commits.flushSoon()
+    if (commits.inFlight) commits.afterBatch(() => this.#drain(fencesBefore))
     else if (commits.busy) this.#turn.after(() => this.#drain(fencesBefore))
     else this.#watermark.stop(() => this.#closeEngine(fencesBefore))
   }
@@ -449,7 +449,7 @@ export class StorageGuard {
   }
 
   #position(): RecordedPosition {
-    return { ...this.#story, commit: this.#commits.lastCommit }
+    return { ...this.#epoch, commit: this.#commits.lastCommit }
   }
 
   #closed(state: GuardState): void {
@@ -480,7 +480,7 @@ class TurnQueue implements Turn {
   }
 }
 
-const SENTENCES: Readonly<Record<StorageFaultKind, string>> = {
+const MESSAGES: Readonly<Record<StorageFaultKind, string>> = {
   overloaded: 'too many writes wait for the disk',
   full: 'the disk has less room left than the floor',
   stalled: 'the disk does not move',
@@ -490,7 +490,7 @@ const SENTENCES: Readonly<Record<StorageFaultKind, string>> = {
 }
 
 function fault(kind: StorageFaultKind, cause?: EngineError): StorageFault {
-  const sentence = cause === undefined ? SENTENCES[kind] : `${SENTENCES[kind]}: ${cause.message}`
+  const sentence = cause === undefined ? MESSAGES[kind] : `${MESSAGES[kind]}: ${cause.message}`
   return new StorageFault(kind, sentence, { cause })
 }
 
@@ -501,8 +501,8 @@ function countRefusal(stats: GuardStats, kind: StorageFaultKind | undefined): vo
 }
 
 /** The database was opened again without so many damaged tables. Where one is left, the next scan says so. */
-function countMended(stats: GuardStats, tables: number): void {
-  stats.tablesMended += tables
+function countRepaired(stats: GuardStats, tables: number): void {
+  stats.tablesRepaired += tables
   if (tables > 0) stats.tablesDamaged = 0
 }
 
@@ -516,13 +516,13 @@ export function newStats(): GuardStats {
     cacheHits: 0,
     rowsDamaged: 0,
     tablesDamaged: 0,
-    tablesMended: 0,
+    tablesRepaired: 0,
     fences: 0,
     refusedFull: 0,
     refusedOverloaded: 0,
     queuedWrites: 0,
     queuedBytes: 0,
-    leftWrites: 0,
+    backlogWrites: 0,
     rowsBuffered: 0,
     bufferedRows: 0,
     bufferedBytes: 0,
@@ -534,7 +534,7 @@ export function newStats(): GuardStats {
 }
 
 /** An engine does not come to the end of its close. All goes on as it is: fenced, or never closed. */
-function tellStuck({ name }: Engine, log: Log, listener: GuardListener): void {
+function reportStuck({ name }: Engine, log: Log, listener: GuardListener): void {
   const seconds = limits.storageCloseMs / 1_000
   const reason = `The storage engine ${name} does not come to the end of its close, which it began ${seconds} seconds ago, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`
   log.error('storage-not-closed', { reason })

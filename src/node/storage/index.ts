@@ -1,2 +1,2 @@
-export * from './face.js'
 export { StorageGuard } from './guard.js'
+export * from './types.js'

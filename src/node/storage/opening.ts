@@ -2,20 +2,20 @@ import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'
 import type { Random } from '../../ports/random.js'
-import type { Flight, WatermarkWriter } from './commit-queue.js'
-import { type Lost, OpenFailure, type OpenReport, type ReopenReport } from './face.js'
+import type { InFlightBatch, WatermarkWriter } from './commit-queue.js'
 import {
+  type CommitMark,
   decodeMark,
   decodeWatermark,
   keyText,
   MARK_KEY,
-  type Mark,
   markOperation,
   rowKeyToEngine,
   type Watermark,
 } from './format.js'
-import type { Room } from './free-space.js'
+import type { FreeSpace } from './free-space.js'
 import type { OwnedEngine } from './owned-engine.js'
+import { type Lost, OpenFailure, type OpenReport, type ReopenReport } from './types.js'
 
 /**
  * The start: read the side file, open the engine, look, judge, and record the new start in both places before anything is
@@ -24,11 +24,11 @@ import type { OwnedEngine } from './owned-engine.js'
  * A new directory is first marked in the side file as being created: if that start is cut off, the next one finds a
  * directory in which nothing was ever acknowledged, and not one that has lost everything.
  */
-interface OpeningPorts {
+interface OpeningDeps {
   readonly engine: OwnedEngine
   readonly sideFile: SideFile
   readonly watermark: WatermarkWriter
-  readonly room: Room
+  readonly freeSpace: FreeSpace
   readonly random: Random
   /** Rows will be acknowledged before they are on the disk. */
   readonly buffered: boolean
@@ -36,7 +36,7 @@ interface OpeningPorts {
 
 export type Opened = (failure: OpenFailure | undefined, report: OpenReport | undefined) => void
 
-const SENTENCES: Readonly<Record<EngineErrorKind, string>> = {
+const MESSAGES: Readonly<Record<EngineErrorKind, string>> = {
   full: 'There is no room on the disk to open the database',
   io: 'The disk failed while the database was being opened',
   corrupt: 'The database is damaged and cannot be opened',
@@ -46,8 +46,8 @@ const SENTENCES: Readonly<Record<EngineErrorKind, string>> = {
   unknown: 'The database cannot be opened',
 }
 
-export function openStorage(ports: OpeningPorts, done: Opened): void {
-  new Opening(ports, done).readSlots()
+export function openStorage(deps: OpeningDeps, done: Opened): void {
+  new Opening(deps, done).readSlots()
 }
 
 export function newIncarnation(random: Random): string {
@@ -55,46 +55,46 @@ export function newIncarnation(random: Random): string {
 }
 
 class Opening {
-  readonly #ports: OpeningPorts
+  readonly #deps: OpeningDeps
   readonly #done: Opened
   #slots: readonly [Slot, Slot] = [undefined, undefined]
-  #hasHole = false
+  #hasLogGap = false
 
-  constructor(ports: OpeningPorts, done: Opened) {
-    this.#ports = ports
+  constructor(deps: OpeningDeps, done: Opened) {
+    this.#deps = deps
     this.#done = done
   }
 
   readSlots(): void {
-    this.#ports.sideFile.read((error, slots) => {
+    this.#deps.sideFile.read((error, slots) => {
       if (error !== undefined) {
         this.#fail(error)
         return
       }
       this.#slots = [decodeSlot(slots[0]), decodeSlot(slots[1])]
       const last = newest(this.#slots)
-      this.#ports.watermark.resume(last?.sequence ?? 0, last?.shared === true, last?.buffered === true)
+      this.#deps.watermark.resume(last?.sequence ?? 0, last?.shared === true, last?.buffered === true)
       this.#examine()
     })
   }
 
   #examine(): void {
-    this.#ports.engine.examine((error, hasHole) => {
-      this.#hasHole = hasHole
+    this.#deps.engine.examine((error, hasLogGap) => {
+      this.#hasLogGap = hasLogGap
       if (error !== undefined) this.#fail(error)
-      else if (hasHole) this.#recordHole()
+      else if (hasLogGap) this.#recordLogGap()
       else this.#openEngine(true)
     })
   }
 
   /** The opening will remove the evidence. (Without a side file, its absence is evidence enough.) */
-  #recordHole(): void {
+  #recordLogGap(): void {
     const last = newest(this.#slots)
     if (last === undefined) {
       this.#openEngine(true)
       return
     }
-    this.#ports.watermark.record({ ...last, lost: worse('tail', last.lost) }, {}, (error) => {
+    this.#deps.watermark.record({ ...last, lost: worse('tail', last.lost) }, {}, (error) => {
       if (error !== undefined) this.#fail(error)
       else this.#openEngine(true)
     })
@@ -102,35 +102,36 @@ class Opening {
 
   /** RocksDB needs room to open after an unclean stop: on a full disk, the reserve is for that. */
   #openEngine(mayRelease: boolean): void {
-    this.#ports.engine.open((error) => {
+    this.#deps.engine.open((error) => {
       if (error === undefined) this.#inspect()
-      else if (error.kind === 'full' && mayRelease) this.#ports.room.release(() => this.#openEngine(false))
+      else if (error.kind === 'full' && mayRelease)
+        this.#deps.freeSpace.release(() => this.#openEngine(false))
       else this.#fail(error)
     })
   }
 
   #inspect(): void {
-    inspect(this.#ports.engine, (error, inspection) => {
+    inspect(this.#deps.engine, (error, inspection) => {
       if (error !== undefined) this.#giveUp(error)
-      else this.#record(judge({ slots: this.#slots, hasHole: this.#hasHole, ...inspection }))
+      else this.#record(assessDirectory({ slots: this.#slots, hasLogGap: this.#hasLogGap, ...inspection }))
     })
   }
 
-  #record(judgement: Judgement): void {
-    const { watermark, random } = this.#ports
-    const incarnation = judgement.incarnation ?? newIncarnation(random)
-    const { lastCommit, boot, lost, fresh } = judgement
-    watermark.writesAs(this.#ports.buffered)
+  #record(assessment: Assessment): void {
+    const { watermark, random } = this.#deps
+    const incarnation = assessment.incarnation ?? newIncarnation(random)
+    const { lastCommit, boot, lost, fresh } = assessment
+    watermark.writesAs(this.#deps.buffered)
     watermark.record({ commit: lastCommit, boot, incarnation, lost }, { creating: fresh }, (error) => {
       if (error !== undefined) this.#giveUp(error)
-      else this.#mark(judgement, incarnation)
+      else this.#mark(assessment, incarnation)
     })
   }
 
-  #mark(judgement: Judgement, incarnation: string): void {
-    const { boot, clean, fresh, shared, lost, hasRows } = judgement
-    const lastCommit = judgement.lastCommit + 1
-    this.#ports.engine.batch(
+  #mark(assessment: Assessment, incarnation: string): void {
+    const { boot, clean, fresh, shared, lost, hasRows } = assessment
+    const lastCommit = assessment.lastCommit + 1
+    this.#deps.engine.batch(
       [markOperation({ commit: lastCommit, boot, incarnation, hasRows })],
       true,
       (error) => {
@@ -147,19 +148,19 @@ class Opening {
       this.#done(undefined, report)
       return
     }
-    this.#ports.watermark.record({ boot, incarnation, commit: lastCommit, lost }, {}, (error) => {
+    this.#deps.watermark.record({ boot, incarnation, commit: lastCommit, lost }, {}, (error) => {
       if (error !== undefined) this.#giveUp(error)
       else this.#done(undefined, report)
     })
   }
 
   #giveUp(error: EngineError): void {
-    this.#ports.engine.close(() => this.#fail(error))
+    this.#deps.engine.close(() => this.#fail(error))
   }
 
   #fail(error: EngineError): void {
     const reason = error.message.replaceAll(/\s+/g, ' ').trim()
-    const sentence = `${SENTENCES[error.kind]}; it was left as it is (${reason}).`
+    const sentence = `${MESSAGES[error.kind]}; it was left as it is (${reason}).`
     this.#done(new OpenFailure(error.kind, sentence, { cause: error }), undefined)
   }
 }
@@ -173,7 +174,7 @@ const NOTHING = new Uint8Array(0)
 /** Looks at a database that has just been opened: how far it says it has come, and whether there is anything in it. */
 
 export interface Inspection {
-  readonly mark: Mark | 'damaged' | undefined
+  readonly mark: CommitMark | 'damaged' | undefined
   /** There is nothing in it at all. */
   readonly empty: boolean
 }
@@ -200,7 +201,7 @@ function lookForRows(engine: OwnedEngine, done: Inspected): void {
 /** How much of a batch that failed is in the reopened database. Batches are atomic; an engine that kept a part has broken that. */
 export function findBatch(
   engine: OwnedEngine,
-  flight: Flight | undefined,
+  flight: InFlightBatch | undefined,
   mark: Inspection['mark'],
   done: (found: ReopenReport['failedBatch']) => void,
 ): void {
@@ -220,7 +221,7 @@ export function findBatch(
 }
 
 /** The keys that hold a row once this batch has been applied. */
-export function rowKeysOf(flight: Flight): readonly Uint8Array[] {
+export function rowKeysOf(flight: InFlightBatch): readonly Uint8Array[] {
   const rowKeys = new Map<string, Uint8Array>()
   for (const { operations } of flight.writes) {
     for (const operation of operations) {
@@ -240,19 +241,19 @@ function isOfCommit(rowKey: Uint8Array, row: Uint8Array | undefined, commit: num
  * incarnation is kept only where the database, its mark and its watermark tell one story of a clean stop. In every other case
  * the node takes a new one, and so mints no dot that it may have minted before and forgotten.
  */
-export interface Found {
+export interface DirectoryState {
   readonly slots: readonly [Slot, Slot]
-  readonly mark: Mark | 'damaged' | undefined
+  readonly mark: CommitMark | 'damaged' | undefined
   /** The database holds nothing at all. */
   readonly empty: boolean
   /** The engine has left out writes from the middle of its log. */
-  readonly hasHole: boolean
+  readonly hasLogGap: boolean
 }
 
 /** One slot of the side file; `undefined` was never written. */
 export type Slot = Watermark | 'damaged' | undefined
 
-interface Judgement {
+interface Assessment {
   readonly boot: number
   /** `undefined`: a new one is needed. */
   readonly incarnation: string | undefined
@@ -275,11 +276,12 @@ const UNKNOWN_COMMITS = 1_000_000
 /** Actors carry the boot number modulo this: an incarnation must not outlive one round of it. */
 const BOOTS_OF_AN_INCARNATION = 4096
 
-export function judge(found: Found): Judgement {
+export function assessDirectory(found: DirectoryState): Assessment {
   const watermark = newest(found.slots)
   const mark = found.mark === 'damaged' ? undefined : found.mark
   const fresh = isFresh(found, watermark)
-  const clean = watermark !== undefined && mark !== undefined && watermark.clean && sameStory(watermark, mark)
+  const clean =
+    watermark !== undefined && mark !== undefined && watermark.clean && samePosition(watermark, mark)
   const lostNow = fresh ? 'nothing' : lostIn(found, watermark, clean)
   const known = Math.max(watermark?.commit ?? 0, mark?.commit ?? 0)
   const boot = Math.max(watermark?.boot ?? 0, mark?.boot ?? 0) + 1
@@ -297,16 +299,16 @@ export function judge(found: Found): Judgement {
 }
 
 /** An empty database with no side file; or one whose first start was cut off, with nothing in it but perhaps its first mark. */
-function isFresh({ slots, mark, empty }: Found, watermark: Watermark | undefined): boolean {
+function isFresh({ slots, mark, empty }: DirectoryState, watermark: Watermark | undefined): boolean {
   if (watermark === undefined) return empty && slots[0] === undefined && slots[1] === undefined
   if (!watermark.creating) return false
   return empty || (mark !== undefined && mark !== 'damaged' && mark.commit === watermark.commit + 1)
 }
 
 /** What was acknowledged from memory is only there after a clean stop, whatever the disk and its side file say. */
-function lostIn(found: Found, watermark: Watermark | undefined, clean: boolean): Lost {
+function lostIn(found: DirectoryState, watermark: Watermark | undefined, clean: boolean): Lost {
   if (found.empty) return 'everything'
-  if (found.hasHole || watermark === undefined || found.mark === undefined || found.mark === 'damaged')
+  if (found.hasLogGap || watermark === undefined || found.mark === undefined || found.mark === 'damaged')
     return 'tail'
   if (watermark.buffered && !clean) return 'tail'
   return found.mark.commit < watermark.commit ? 'tail' : 'nothing'
@@ -325,7 +327,7 @@ export function newest(slots: readonly [Slot, Slot]): Watermark | undefined {
 }
 
 /** A slot that went bad leaves an older one behind, which may say `clean`; the mark of a later start gives it away. */
-function sameStory(watermark: Watermark, mark: Mark): boolean {
+function samePosition(watermark: Watermark, mark: CommitMark): boolean {
   return (
     watermark.boot === mark.boot &&
     watermark.commit === mark.commit &&

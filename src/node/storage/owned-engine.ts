@@ -4,16 +4,16 @@ import {
   type Completion,
   type Engine,
   EngineError,
-  type Mended,
+  type RepairReport,
   type ScanRange,
   type ScanResult,
 } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { Turn } from './face.js'
+import type { Turn } from './types.js'
 
-const LAST_LOOK_MS = 1_000
+const GRACE_MS = 1_000
 
-interface OwnedEngineParts {
+interface OwnedEngineDeps {
   readonly engine: Engine
   readonly turn: Turn
   readonly scheduler: Scheduler
@@ -26,17 +26,17 @@ interface OwnedEngineParts {
  * What an engine throws becomes a completion like any other.
  */
 export class OwnedEngine {
-  readonly #parts: OwnedEngineParts
+  readonly #deps: OwnedEngineDeps
   readonly #engine: Engine
   readonly #turn: Turn
   #mode: 'closed' | 'reading' | 'writing' = 'closed'
-  #underWay = 0
+  #inFlight = 0
   #whenIdle: (() => void) | undefined
 
-  constructor(parts: OwnedEngineParts) {
-    this.#parts = parts
-    this.#engine = parts.engine
-    this.#turn = parts.turn
+  constructor(deps: OwnedEngineDeps) {
+    this.#deps = deps
+    this.#engine = deps.engine
+    this.#turn = deps.turn
   }
 
   get readable(): boolean {
@@ -48,7 +48,7 @@ export class OwnedEngine {
   }
 
   /** Whether opening would leave out writes from the middle; false for an engine that cannot tell. */
-  examine(done: (error: EngineError | undefined, hasHole: boolean) => void): void {
+  examine(done: (error: EngineError | undefined, hasLogGap: boolean) => void): void {
     this.#call<boolean>(done, (completion) => {
       if (this.#engine.examine !== undefined) this.#engine.examine(completion)
       else this.#turn.after(() => completion(undefined, false))
@@ -79,14 +79,14 @@ export class OwnedEngine {
     )
   }
 
-  get canMend(): boolean {
-    return this.#engine.mend !== undefined
+  get canRepair(): boolean {
+    return this.#engine.repair !== undefined
   }
 
   /** While closed. */
-  mend(done: Completion<Mended>): void {
-    this.#call<Mended>(done, (completion) => {
-      if (this.#engine.mend !== undefined) this.#engine.mend(completion)
+  repair(done: Completion<RepairReport>): void {
+    this.#call<RepairReport>(done, (completion) => {
+      if (this.#engine.repair !== undefined) this.#engine.repair(completion)
       else throw new EngineError('unavailable', 'this engine has no table repair')
     })
   }
@@ -106,15 +106,15 @@ export class OwnedEngine {
       }
       this.#call<void>(closed, (completion) => this.#engine.close(completion))
     }
-    if (this.#underWay === 0) close()
+    if (this.#inFlight === 0) close()
     else this.#whenIdle = close
   }
 
   /** Where the process stood still for long, its first timer comes before what happened meanwhile: so there is another one. */
   #watchClose(): () => void {
-    const { scheduler, stuck } = this.#parts
-    let cancel = scheduler.after(limits.storageCloseMs - LAST_LOOK_MS, () => {
-      cancel = scheduler.after(LAST_LOOK_MS, stuck)
+    const { scheduler, stuck } = this.#deps
+    let cancel = scheduler.after(limits.storageCloseMs - GRACE_MS, () => {
+      cancel = scheduler.after(GRACE_MS, stuck)
     })
     return () => cancel()
   }
@@ -140,11 +140,11 @@ export class OwnedEngine {
       this.#turn.after(() => done(new EngineError('closed', 'the storage is closed'), undefined as T))
       return
     }
-    this.#underWay++
+    this.#inFlight++
     this.#call<T>((error, result) => {
-      this.#underWay--
+      this.#inFlight--
       done(error, result)
-      if (this.#underWay === 0) this.#idle()
+      if (this.#inFlight === 0) this.#idle()
     }, call)
   }
 

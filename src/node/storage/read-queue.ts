@@ -4,10 +4,10 @@ import type { Clock } from '../../ports/clock.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { CommitQueue } from './commit-queue.js'
-import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './face.js'
 import { engineToRowKey, isTreePage, keyText, openPayload, rowKeyToEngine } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
 import { hashOf, type RowCache } from './row-cache.js'
+import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './types.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 /**
@@ -18,7 +18,7 @@ import type { WriteBuffer } from './write-buffer.js'
  * A row that belongs to the batch now under way is not shown: if that batch fails, it may never have been. Such a read waits
  * until the batch has ended.
  */
-interface RowsAsked {
+interface RowRequest {
   readonly rowKeys: readonly Uint8Array[]
   readonly rows: RowRead[]
   left: number
@@ -27,22 +27,22 @@ interface RowsAsked {
 
 /** One slot of one question. */
 interface Miss {
-  readonly asked: RowsAsked
+  readonly asked: RowRequest
   readonly slot: number
   /** Asked of the engine in a call of its own, after one with others had failed. */
   readonly alone: boolean
 }
 
 /** One getMany under way. */
-interface Sweep {
+interface Lookup {
   readonly misses: readonly Miss[]
   /** Which of the values found is whose: a row that many ask for at once is fetched once. */
   readonly places: readonly number[]
   /** Keys written since it was issued: what it found of them is older than what the cache holds. */
-  overtaken: Set<string> | undefined
+  invalidated: Set<string> | undefined
 }
 
-interface ReadPorts {
+interface ReadQueueDeps {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly cache: RowCache
@@ -61,67 +61,68 @@ const WEIGHT = 1 / 8
 const FIRST_ROW_BYTES = 512 * 1024
 
 export class ReadQueue {
-  readonly #ports: ReadPorts
+  readonly #deps: ReadQueueDeps
   /** Of a row, in the mean of the last ones. */
   #rowBytes = FIRST_ROW_BYTES
   /** Under way: a few. */
-  readonly #sweeps: Sweep[] = []
+  readonly #lookups: Lookup[] = []
   #misses: Miss[] = []
   #due = false
 
-  constructor(ports: ReadPorts) {
-    this.#ports = ports
+  constructor(deps: ReadQueueDeps) {
+    this.#deps = deps
   }
 
   read(rowKeys: readonly Uint8Array[], done: (rows: readonly RowRead[]) => void): void {
-    const asked: RowsAsked = { rowKeys, rows: new Array<RowRead>(rowKeys.length), left: 0, done }
+    const asked: RowRequest = { rowKeys, rows: new Array<RowRead>(rowKeys.length), left: 0, done }
     for (let slot = 0; slot < rowKeys.length; slot++) {
-      const held = this.#ports.buffer?.get(rowKeys[slot]!)
+      const held = this.#deps.buffer?.get(rowKeys[slot]!)
       if (held === 'dropped') continue
-      const cached = held ?? this.#ports.cache.get(rowKeys[slot]!)
+      const cached = held ?? this.#deps.cache.get(rowKeys[slot]!)
       asked.rows[slot] = cached
       if (cached === undefined) this.#miss({ asked, slot, alone: false })
-      else this.#ports.stats.cacheHits++
+      else this.#deps.stats.cacheHits++
     }
-    if (asked.left === 0) this.#ports.turn.after(() => done(asked.rows))
-    else this.#sweepSoon()
+    if (asked.left === 0) this.#deps.turn.after(() => done(asked.rows))
+    else this.#scheduleFlush()
   }
 
   /** These keys have a new durable row; what is under way must not put an older one into the cache. */
-  overtake(rowKey: Uint8Array): void {
-    for (const sweep of this.#sweeps) {
-      sweep.overtaken ??= new Set()
-      sweep.overtaken.add(keyText(rowKey))
+  invalidate(rowKey: Uint8Array): void {
+    for (const lookup of this.#lookups) {
+      lookup.invalidated ??= new Set()
+      lookup.invalidated.add(keyText(rowKey))
     }
   }
 
   #miss(miss: Miss): void {
     miss.asked.left++
-    if (this.#misses.length < limits.storageQueueReads)
-      this.#ports.stats.queuedReads = this.#misses.push(miss)
-    else this.#ports.turn.after(() => this.#answer(miss, 'unreadable'))
+    if (this.#misses.length < limits.storageQueueReads) this.#deps.stats.queuedReads = this.#misses.push(miss)
+    else this.#deps.turn.after(() => this.#answer(miss, 'unreadable'))
   }
 
-  #sweepSoon(): void {
+  #scheduleFlush(): void {
     if (this.#due) return
     this.#due = true
-    this.#ports.turn.after(() => {
+    this.#deps.turn.after(() => {
       this.#due = false
-      this.#sweep()
+      this.#flush()
     })
   }
 
-  #sweep(): void {
-    while (this.#misses.length > 0 && this.#sweeps.length < limits.storageSweeps) {
-      const misses = this.#misses.splice(0, this.#reach()).filter((miss) => !this.#isAtHand(miss))
+  #flush(): void {
+    while (this.#misses.length > 0 && this.#lookups.length < limits.storageLookups) {
+      const misses = this.#misses
+        .splice(0, this.#nextLookupSize())
+        .filter((miss) => !this.#answerFromMemory(miss))
       if (misses.length > 0) this.#start(misses)
     }
-    this.#ports.stats.queuedReads = this.#misses.length
+    this.#deps.stats.queuedReads = this.#misses.length
   }
 
   /** Somebody else has fetched the row, or written it, while this one waited. */
-  #isAtHand(miss: Miss): boolean {
-    const { buffer, cache } = this.#ports
+  #answerFromMemory(miss: Miss): boolean {
+    const { buffer, cache } = this.#deps
     const rowKey = miss.asked.rowKeys[miss.slot]!
     const row = buffer?.get(rowKey) ?? cache.get(rowKey)
     if (row !== undefined) this.#answer(miss, row === 'dropped' ? undefined : row)
@@ -129,66 +130,66 @@ export class ReadQueue {
   }
 
   /** How many of the waiting misses the next getMany takes. */
-  #reach(): number {
+  #nextLookupSize(): number {
     const alone = this.#misses.findIndex((miss) => miss.alone)
     if (alone === 0) return 1
-    const fitting = Math.max(1, Math.floor(limits.storageSweepBytes / this.#rowBytes))
-    return Math.min(alone === -1 ? this.#misses.length : alone, limits.storageSweepRows, fitting)
+    const fitting = Math.max(1, Math.floor(limits.storageLookupBytes / this.#rowBytes))
+    return Math.min(alone === -1 ? this.#misses.length : alone, limits.storageLookupRows, fitting)
   }
 
   #start(misses: readonly Miss[]): void {
-    if (!this.#ports.mayRead()) {
+    if (!this.#deps.mayRead()) {
       for (const miss of misses) this.#answer(miss, 'unreadable')
       return
     }
     const keys: Uint8Array[] = []
     const places = placesOf(misses, keys)
-    const sweep: Sweep = { misses, places, overtaken: undefined }
-    this.#sweeps.push(sweep)
-    this.#ports.engine.getMany(keys, (error, values) => {
-      this.#sweeps.splice(this.#sweeps.indexOf(sweep), 1)
-      if (error === undefined) this.#found(sweep, values)
-      else this.#refused(sweep, error)
-      this.#sweep()
+    const lookup: Lookup = { misses, places, invalidated: undefined }
+    this.#lookups.push(lookup)
+    this.#deps.engine.getMany(keys, (error, values) => {
+      this.#lookups.splice(this.#lookups.indexOf(lookup), 1)
+      if (error === undefined) this.#found(lookup, values)
+      else this.#lookupFailed(lookup, error)
+      this.#flush()
     })
   }
 
-  #found(sweep: Sweep, values: readonly (Uint8Array | undefined)[]): void {
+  #found(lookup: Lookup, values: readonly (Uint8Array | undefined)[]): void {
     for (const value of values) this.#rowBytes += WEIGHT * ((value?.length ?? 0) - this.#rowBytes)
-    for (let index = 0; index < sweep.misses.length; index++) {
-      this.#check(sweep, sweep.misses[index]!, values[sweep.places[index]!])
+    for (let index = 0; index < lookup.misses.length; index++) {
+      this.#check(lookup, lookup.misses[index]!, values[lookup.places[index]!])
     }
   }
 
-  #refused(sweep: Sweep, error: EngineError): void {
-    if (sweep.misses.length > 1 && error.kind !== 'closed') {
-      this.#misses.unshift(...sweep.misses.map((miss) => ({ ...miss, alone: true })))
+  #lookupFailed(lookup: Lookup, error: EngineError): void {
+    if (lookup.misses.length > 1 && error.kind !== 'closed') {
+      this.#misses.unshift(...lookup.misses.map((miss) => ({ ...miss, alone: true })))
       return
     }
-    for (const miss of sweep.misses) {
-      if (error.kind !== 'closed') this.#ports.damage.row(miss.asked.rowKeys[miss.slot]!, error.message)
+    for (const miss of lookup.misses) {
+      if (error.kind !== 'closed') this.#deps.damage.row(miss.asked.rowKeys[miss.slot]!, error.message)
       this.#answer(miss, 'unreadable')
     }
   }
 
-  #check(sweep: Sweep, miss: Miss, row: Uint8Array | undefined): void {
+  #check(lookup: Lookup, miss: Miss, row: Uint8Array | undefined): void {
     const rowKey = miss.asked.rowKeys[miss.slot]!
     if (row === undefined) {
       this.#answer(miss, undefined)
     } else if (checkRow(rowKey, row) !== 0) {
-      this.#ports.damage.row(rowKey, 'checksum')
+      this.#deps.damage.row(rowKey, 'checksum')
       this.#answer(miss, 'unreadable')
-    } else if (rowCommit(row) > this.#ports.commits.lastCommit) {
-      this.#ahead(miss)
+    } else if (rowCommit(row) > this.#deps.commits.lastCommit) {
+      this.#uncommitted(miss)
     } else {
-      if (sweep.overtaken?.has(keyText(rowKey)) !== true) this.#ports.cache.set(rowKey, row)
+      if (lookup.invalidated?.has(keyText(rowKey)) !== true) this.#deps.cache.set(rowKey, row)
       this.#answer(miss, row)
     }
   }
 
   /** A row of a batch that has not ended, or has failed. */
-  #ahead(miss: Miss): void {
-    const { commits, buffer } = this.#ports
+  #uncommitted(miss: Miss): void {
+    const { commits, buffer } = this.#deps
     const held = buffer?.get(miss.asked.rowKeys[miss.slot]!)
     if (held !== undefined) {
       this.#answer(miss, held === 'dropped' ? undefined : held)
@@ -198,16 +199,16 @@ export class ReadQueue {
       this.#answer(miss, 'unreadable')
       return
     }
-    commits.whenSettled(() => {
+    commits.afterBatch(() => {
       this.#misses.push(miss)
-      this.#sweepSoon()
+      this.#scheduleFlush()
     })
   }
 
   #answer(miss: Miss, row: RowRead): void {
     const { asked, slot } = miss
     asked.rows[slot] = row
-    this.#ports.stats.rowsRead++
+    this.#deps.stats.rowsRead++
     if (--asked.left === 0) asked.done(asked.rows)
   }
 }
@@ -270,7 +271,7 @@ export class DamageLog {
   }
 }
 
-interface RecordPorts {
+interface RecordReadsDeps {
   readonly engine: OwnedEngine
   readonly commits: CommitQueue
   readonly turn: Turn
@@ -278,49 +279,49 @@ interface RecordPorts {
 }
 
 /** `why`: what is known of a record that is `damaged` or `unreadable`. */
-type Answered = (value: RecordRead, why?: string) => void
+type RecordCallback = (value: RecordRead, why?: string) => void
 
-interface Asked {
+interface RecordRequest {
   readonly key: Uint8Array
-  readonly done: Answered
+  readonly done: RecordCallback
 }
 
 /** Reads of records by their whole key in the engine. All that is asked within a turn is one look-up. */
 export class RecordReads {
-  readonly #ports: RecordPorts
-  #asked: Asked[] = []
+  readonly #deps: RecordReadsDeps
+  #asked: RecordRequest[] = []
   #waiting = 0
 
-  constructor(ports: RecordPorts) {
-    this.#ports = ports
+  constructor(deps: RecordReadsDeps) {
+    this.#deps = deps
   }
 
   /** `done` never comes within the call. */
-  read(key: Uint8Array, done: Answered): void {
+  read(key: Uint8Array, done: RecordCallback): void {
     if (this.#waiting >= limits.storageQueueReads) {
-      this.#ports.turn.after(() => done('unreadable'))
+      this.#deps.turn.after(() => done('unreadable'))
       return
     }
     this.#waiting++
-    if (this.#asked.push({ key, done }) === 1) this.#ports.turn.after(() => this.#sweep())
+    if (this.#asked.push({ key, done }) === 1) this.#deps.turn.after(() => this.#flush())
   }
 
-  #sweep(): void {
+  #flush(): void {
     const asked = this.#asked
     this.#asked = []
-    for (let from = 0; from < asked.length; from += limits.storageSweepRows)
-      this.#look(asked.slice(from, from + limits.storageSweepRows))
+    for (let from = 0; from < asked.length; from += limits.storageLookupRows)
+      this.#lookUp(asked.slice(from, from + limits.storageLookupRows))
   }
 
-  #look(asked: readonly Asked[]): void {
-    if (!this.#ports.mayRead()) {
+  #lookUp(asked: readonly RecordRequest[]): void {
+    if (!this.#deps.mayRead()) {
       for (const one of asked) this.#answer(one, 'unreadable')
       return
     }
-    this.#ports.engine.getMany(
+    this.#deps.engine.getMany(
       asked.map(({ key }) => key),
       (error, values) => {
-        if (error !== undefined) this.#refused(asked, error)
+        if (error !== undefined) this.#lookupFailed(asked, error)
         else for (let index = 0; index < asked.length; index++) this.#show(asked[index]!, values[index])
       },
       // All of them at a start: they would fill a good part of a cache that nobody looks into again.
@@ -329,23 +330,23 @@ export class RecordReads {
   }
 
   /** A damaged block hides only its own records. */
-  #refused(asked: readonly Asked[], error: EngineError): void {
-    if (asked.length > 1 && error.kind !== 'closed') for (const one of asked) this.#look([one])
+  #lookupFailed(asked: readonly RecordRequest[], error: EngineError): void {
+    if (asked.length > 1 && error.kind !== 'closed') for (const one of asked) this.#lookUp([one])
     else
       for (const one of asked)
         this.#answer(one, error.kind === 'corrupt' ? 'damaged' : 'unreadable', error.message)
   }
 
-  #show(one: Asked, record: Uint8Array | undefined): void {
+  #show(one: RecordRequest, record: Uint8Array | undefined): void {
     const payload = record === undefined ? undefined : openPayload(one.key, record)
     if (payload === undefined) this.#answer(one, undefined)
     else if (payload === 'damaged') this.#answer(one, 'damaged', 'its checksum is wrong')
-    else if (payload.commit <= this.#ports.commits.lastCommit) this.#answer(one, payload.value)
-    else if (this.#ports.commits.inFlight) this.#ports.commits.whenSettled(() => this.#look([one]))
+    else if (payload.commit <= this.#deps.commits.lastCommit) this.#answer(one, payload.value)
+    else if (this.#deps.commits.inFlight) this.#deps.commits.afterBatch(() => this.#lookUp([one]))
     else this.#answer(one, 'unreadable')
   }
 
-  #answer({ done }: Asked, value: RecordRead, why?: string): void {
+  #answer({ done }: RecordRequest, value: RecordRead, why?: string): void {
     this.#waiting--
     done(value, why)
   }

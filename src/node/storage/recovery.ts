@@ -3,12 +3,12 @@ import { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { Flight, WatermarkWriter } from './commit-queue.js'
-import type { Lost, ReopenReport } from './face.js'
+import type { InFlightBatch, WatermarkWriter } from './commit-queue.js'
 import { markOperation } from './format.js'
-import type { Room } from './free-space.js'
+import type { FreeSpace } from './free-space.js'
 import { findBatch, type Inspection, inspect, newIncarnation, worse } from './opening.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { Lost, ReopenReport } from './types.js'
 
 /**
  * After a failed write nothing that RocksDB says about later writes is true: it acknowledges them, synced, and loses them
@@ -25,30 +25,30 @@ import type { OwnedEngine } from './owned-engine.js'
  * lost. That is recorded first. Where it cannot be mended, all goes on as it was.
  */
 /** The reason of a fence that nobody's write has failed for. */
-export const MENDING = new EngineError('corrupt', 'damaged tables are being taken out of the database')
+export const TABLE_REPAIR = new EngineError('corrupt', 'damaged tables are being taken out of the database')
 
-interface RecoveryPorts {
+interface RecoveryDeps {
   readonly engine: OwnedEngine
   readonly watermark: WatermarkWriter
-  readonly room: Room
+  readonly freeSpace: FreeSpace
   readonly random: Random
   readonly scheduler: Scheduler
   readonly clock: Clock
   readonly log: Log
   /** Where the storage stands: asked once the engine is closed, when no batch can end any more. */
-  standing(): Standing
+  commitState(): CommitState
   /** All is well again; commits go on from `lastCommit`. */
   reopened(report: ReopenReport, lastCommit: number): void
 }
 
-export interface Standing {
+export interface CommitState {
   readonly boot: number
   readonly lastCommit: number
   readonly hasRows: boolean
   /** What an earlier start has lost, and the node has not recorded yet. */
   readonly lost: Lost
   /** The batch that failed, if one did. */
-  readonly flight: Flight | undefined
+  readonly flight: InFlightBatch | undefined
 }
 
 const FIRST_PAUSE_MS = 100
@@ -57,23 +57,23 @@ const LONGEST_PAUSE_MS = 30_000
 const CALM_MS = 60_000
 
 export class Recovery {
-  readonly #ports: RecoveryPorts
+  readonly #deps: RecoveryDeps
   #active = false
   #reading = false
-  #fallenMs = 0
+  #fencedAtMs = 0
   #reopenedMs = Number.NEGATIVE_INFINITY
   #attempts = 0
   /** Damaged tables are to be taken out. */
-  #mends = false
-  #mended = 0
+  #repairs = false
+  #repaired = 0
   #incarnation = ''
   /** Found in this fall, in whatever attempt: each opening may remove the evidence. */
   #lost: Lost = 'nothing'
   #cancelPause: (() => void) | undefined
   #whenStopped: (() => void) | undefined
 
-  constructor(ports: RecoveryPorts) {
-    this.#ports = ports
+  constructor(deps: RecoveryDeps) {
+    this.#deps = deps
   }
 
   /** True while the engine is open for reading, and all that was acknowledged can be read from it. */
@@ -82,15 +82,15 @@ export class Recovery {
   }
 
   begin(reason: EngineError): void {
-    const now = this.#ports.clock.monotonicMs()
+    const now = this.#deps.clock.monotonicMs()
     this.#active = true
-    this.#fallenMs = now
-    this.#mends = reason === MENDING
-    this.#mended = 0
-    this.#lost = this.#mends ? 'tail' : 'nothing'
-    this.#incarnation = newIncarnation(this.#ports.random)
+    this.#fencedAtMs = now
+    this.#repairs = reason === TABLE_REPAIR
+    this.#repaired = 0
+    this.#lost = this.#repairs ? 'tail' : 'nothing'
+    this.#incarnation = newIncarnation(this.#deps.random)
     if (now - this.#reopenedMs > CALM_MS) this.#attempts = 0
-    this.#ports.watermark.stop(() => this.#close(reason))
+    this.#deps.watermark.stop(() => this.#close(reason))
   }
 
   /** Stops at the next step, with the engine closed. */
@@ -102,9 +102,9 @@ export class Recovery {
 
   /** The engine must be closed whatever it says to that: an error here changes nothing. */
   #close(reason: EngineError): void {
-    this.#ports.engine.close(() => {
+    this.#deps.engine.close(() => {
       if (this.#isStopped()) return
-      if (reason.kind === 'full') this.#ports.room.release(() => this.#next())
+      if (reason.kind === 'full') this.#deps.freeSpace.release(() => this.#next())
       else this.#next()
     })
   }
@@ -119,53 +119,53 @@ export class Recovery {
   }
 
   #examine(): void {
-    this.#ports.engine.examine((error, hasHole) => {
-      if (hasHole) this.#lost = worse(this.#lost, 'tail')
+    this.#deps.engine.examine((error, hasLogGap) => {
+      if (hasLogGap) this.#lost = worse(this.#lost, 'tail')
       if (error === undefined) this.#recordIncarnation()
       else this.#retry(error)
     })
   }
 
   #recordIncarnation(): void {
-    const { boot, lastCommit, lost } = this.#ports.standing()
+    const { boot, lastCommit, lost } = this.#deps.commitState()
     const incarnation = this.#incarnation
     const position = { boot, commit: lastCommit, incarnation, lost: worse(lost, this.#lost) }
-    this.#ports.watermark.record(position, {}, (error) => {
+    this.#deps.watermark.record(position, {}, (error) => {
       if (error !== undefined) this.#retry(error)
-      else if (this.#mends) this.#mend()
+      else if (this.#repairs) this.#repair()
       else this.#open()
     })
   }
 
   /** Once: what a second attempt needs, the first has recorded. */
-  #mend(): void {
-    this.#mends = false
-    this.#ports.engine.mend((error, mended) => {
+  #repair(): void {
+    this.#repairs = false
+    this.#deps.engine.repair((error, mended) => {
       if (error === undefined) {
-        this.#mended = mended.tables.length
-        this.#ports.log.warn('storage-mended', { ...mended })
-      } else this.#ports.log.error('storage-not-mended', { reason: error.message })
+        this.#repaired = mended.tables.length
+        this.#deps.log.warn('storage-mended', { ...mended })
+      } else this.#deps.log.error('storage-not-mended', { reason: error.message })
       this.#open()
     })
   }
 
   #open(): void {
-    this.#ports.engine.open((error) => {
+    this.#deps.engine.open((error) => {
       if (error === undefined) this.#inspect()
       else this.#retry(error)
     })
   }
 
   #inspect(): void {
-    inspect(this.#ports.engine, (error, inspection) => {
+    inspect(this.#deps.engine, (error, inspection) => {
       if (error === undefined) this.#verify(inspection)
       else this.#retry(error)
     })
   }
 
   #verify(inspection: Inspection): void {
-    const { flight, lastCommit } = this.#ports.standing()
-    findBatch(this.#ports.engine, flight, inspection.mark, (failedBatch) => {
+    const { flight, lastCommit } = this.#deps.commitState()
+    findBatch(this.#deps.engine, flight, inspection.mark, (failedBatch) => {
       const broken = failedBatch === 'partly' ? 'tail' : 'nothing'
       this.#lost = worse(worse(this.#lost, broken), lostSince(inspection, lastCommit))
       this.#recordLoss(failedBatch)
@@ -178,28 +178,28 @@ export class Recovery {
       this.#mark(failedBatch)
       return
     }
-    const { boot, lastCommit, lost } = this.#ports.standing()
+    const { boot, lastCommit, lost } = this.#deps.commitState()
     const position = {
       boot,
       commit: lastCommit,
       incarnation: this.#incarnation,
       lost: worse(lost, this.#lost),
     }
-    this.#ports.watermark.record(position, {}, (error) => {
+    this.#deps.watermark.record(position, {}, (error) => {
       if (error === undefined) this.#mark(failedBatch)
       else this.#retry(error)
     })
   }
 
   #mark(failedBatch: ReopenReport['failedBatch']): void {
-    const { boot, lastCommit, flight, hasRows, lost } = this.#ports.standing()
+    const { boot, lastCommit, flight, hasRows, lost } = this.#deps.commitState()
     const incarnation = this.#incarnation
     const commit = Math.max(lastCommit, flight?.commit ?? 0) + 1
-    this.#ports.engine.batch([markOperation({ boot, incarnation, commit, hasRows })], true, (error) => {
+    this.#deps.engine.batch([markOperation({ boot, incarnation, commit, hasRows })], true, (error) => {
       if (error !== undefined) this.#retry(error)
       else if (!this.#isStopped()) {
         this.#finish(
-          { boot, incarnation, lost: worse(lost, this.#lost), failedBatch, mended: this.#mended },
+          { boot, incarnation, lost: worse(lost, this.#lost), failedBatch, mended: this.#repaired },
           commit,
         )
       }
@@ -208,44 +208,44 @@ export class Recovery {
 
   #finish(report: Omit<ReopenReport, 'fencedMs'>, commit: number): void {
     this.#active = false
-    this.#reopenedMs = this.#ports.clock.monotonicMs()
-    this.#ports.reopened({ ...report, fencedMs: this.#reopenedMs - this.#fallenMs }, commit)
+    this.#reopenedMs = this.#deps.clock.monotonicMs()
+    this.#deps.reopened({ ...report, fencedMs: this.#reopenedMs - this.#fencedAtMs }, commit)
   }
 
   #retry(error: EngineError): void {
-    this.#ports.log.error('storage-reopen-failed', { reason: error.message, attempt: this.#attempts })
+    this.#deps.log.error('storage-reopen-failed', { reason: error.message, attempt: this.#attempts })
     this.#close(error)
   }
 
   /** Serves reads until the next attempt, provided that all that was acknowledged can be seen. */
   #openForReading(): void {
-    this.#ports.engine.openReadOnly((error) => {
+    this.#deps.engine.openReadOnly((error) => {
       if (error !== undefined) this.#pause()
-      else inspect(this.#ports.engine, (failed, inspection) => this.#keepReading(failed, inspection))
+      else inspect(this.#deps.engine, (failed, inspection) => this.#keepReading(failed, inspection))
     })
   }
 
   #keepReading(error: EngineError | undefined, inspection: Inspection): void {
     const whole =
-      error === undefined && lostSince(inspection, this.#ports.standing().lastCommit) === 'nothing'
+      error === undefined && lostSince(inspection, this.#deps.commitState().lastCommit) === 'nothing'
     this.#reading = whole
     if (whole) this.#pause()
-    else this.#ports.engine.close(() => this.#pause())
+    else this.#deps.engine.close(() => this.#pause())
   }
 
   #pause(): void {
     if (this.#isStopped()) return
     const full = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (this.#attempts - 1))
-    const jittered = full / 2 + this.#ports.random.below(Math.ceil(full / 2))
+    const jittered = full / 2 + this.#deps.random.below(Math.ceil(full / 2))
     this.#attempts++
-    this.#cancelPause = this.#ports.scheduler.after(jittered, () => this.#resume())
+    this.#cancelPause = this.#deps.scheduler.after(jittered, () => this.#resume())
   }
 
   #resume(): void {
     this.#cancelPause?.()
     this.#cancelPause = undefined
     this.#reading = false
-    this.#ports.engine.close(() => {
+    this.#deps.engine.close(() => {
       if (!this.#isStopped()) this.#examine()
     })
   }
@@ -255,7 +255,7 @@ export class Recovery {
     if (stopped === undefined) return false
     this.#whenStopped = undefined
     this.#active = false
-    this.#ports.engine.close(stopped)
+    this.#deps.engine.close(stopped)
     return true
   }
 }

@@ -21,10 +21,10 @@
  * Rows that would fill a good part of a segment are kept as they are (row-cache.ts), within an eighth of the budget.
  */
 
-import type { RowMemory } from '../../protocol/replica/lanes.js'
+import type { RowMemory } from '../../protocol/replica/key-queues.js'
 import { keyText } from './format.js'
 
-const FEWEST_SEGMENTS = 32
+const MIN_SEGMENTS = 32
 const LARGEST_SEGMENT_BYTES = 1024 * 1024
 /** A row that takes more of a segment than this pushes out too many small ones. */
 const LARGEST_SHARE = 4
@@ -39,20 +39,20 @@ const FULL_SHARE = 3 / 4
 /** One with less in it is emptied at once. */
 const SPARSE_SHARE = 1 / 12
 /** Segments looked at for that whenever one is begun. */
-const LOOKS = 16
+const SPARSE_CHECKS = 16
 
 export class RowCache implements RowMemory {
   readonly #segmentBytes: number
-  readonly #mostSegments: number
+  readonly #maxSegments: number
   /** By their numbers; some of those may be free. */
   #segments: (Segment | undefined)[] = []
   #free: number[] = []
   #filling: Segment | undefined
   /** The one filled last: rows may still be on their way to a disk that were made there. */
   #before: Segment | undefined
-  #turn = 0
+  #generation = 0
   /** The number of the segment that was looked at last. */
-  #looked = 0
+  #sparseCursor = 0
   #liveBytes = 0
   /** Places: number of the segment × segment size + where the entry begins. By the first bits of a key's hash: one index for millions of rows would take long to grow. */
   readonly #indexes: (RowIndex | undefined)[] = new Array(INDEXES).fill(undefined)
@@ -64,8 +64,8 @@ export class RowCache implements RowMemory {
     const largeBytes = Math.floor(budgetBytes / LARGE_SHARE)
     const smallBytes = budgetBytes - largeBytes
     this.#large = new LargeRows(largeBytes)
-    this.#segmentBytes = Math.min(LARGEST_SEGMENT_BYTES, Math.floor(smallBytes / FEWEST_SEGMENTS))
-    this.#mostSegments = Math.max(FEWEST_SEGMENTS, Math.floor(smallBytes / LARGEST_SEGMENT_BYTES))
+    this.#segmentBytes = Math.min(LARGEST_SEGMENT_BYTES, Math.floor(smallBytes / MIN_SEGMENTS))
+    this.#maxSegments = Math.max(MIN_SEGMENTS, Math.floor(smallBytes / LARGEST_SEGMENT_BYTES))
   }
 
   /** Bytes held, an upper bound. */
@@ -82,7 +82,7 @@ export class RowCache implements RowMemory {
     const place = index.placeAt(found)
     const segment = this.#segmentOf(place)
     const row = segment.rowAt(place % this.#segmentBytes)
-    if (!isLeaving && this.#turn - segment.turn >= this.#mostSegments / 2) this.set(rowKey, row)
+    if (!isLeaving && this.#generation - segment.generation >= this.#maxSegments / 2) this.set(rowKey, row)
     return row
   }
 
@@ -112,15 +112,15 @@ export class RowCache implements RowMemory {
   take(rowKey: Uint8Array, bytes: number): Buffer {
     if (this.#isTooLarge(rowKey.length + bytes)) return Buffer.allocUnsafe(bytes)
     const segment = this.#segmentFor(rowKey.length + bytes)
-    const at = segment.lend(rowKey, bytes)
+    const at = segment.allocate(rowKey, bytes)
     return segment.bytes.subarray(at, at + bytes)
   }
 
   /** The first bytes of what `take` just lent for this key; the rest is lent anew. */
-  fit(rowKey: Uint8Array, room: Buffer, bytes: number): Buffer {
+  fit(rowKey: Uint8Array, buffer: Buffer, bytes: number): Buffer {
     const filling = this.#filling
-    if (filling !== undefined && filling.memory === room.buffer) filling.giveBack(rowKey, room, bytes)
-    return bytes === room.length ? room : room.subarray(0, bytes)
+    if (filling !== undefined && filling.memory === buffer.buffer) filling.shrinkLast(rowKey, buffer, bytes)
+    return bytes === buffer.length ? buffer : buffer.subarray(0, bytes)
   }
 
   delete(rowKey: Uint8Array): void {
@@ -194,7 +194,7 @@ export class RowCache implements RowMemory {
 
   #copy(rowKey: Uint8Array, row: Uint8Array): number {
     const segment = this.#segmentFor(rowKey.length + row.length)
-    const at = segment.lend(rowKey, row.length)
+    const at = segment.allocate(rowKey, row.length)
     segment.bytes.set(row, at)
     return segment.slot * this.#segmentBytes + at - rowKey.length - HEAD_BYTES
   }
@@ -220,7 +220,7 @@ export class RowCache implements RowMemory {
   #segmentFor(bytes: number): Segment {
     const wanted = HEAD_BYTES + bytes + ENTRY_BYTES
     let filling = this.#filling
-    while (filling === undefined || !filling.hasRoom(wanted)) filling = this.#beginSegment()
+    while (filling === undefined || !filling.fits(wanted)) filling = this.#beginSegment()
     return filling
   }
 
@@ -228,14 +228,14 @@ export class RowCache implements RowMemory {
     const before = this.#before
     this.#before = this.#filling
     if (before?.liveBytes === 0) this.#drop(before)
-    const isRoomy = this.#liveBytes <= KEPT_SHARE * this.#mostSegments * this.#segmentBytes
-    const most = isRoomy ? FULL_SHARE * this.#segmentBytes : Number.POSITIVE_INFINITY
-    const oldest = this.#held < this.#mostSegments ? undefined : this.#oldest(most)
+    const keepsRows = this.#liveBytes <= KEPT_SHARE * this.#maxSegments * this.#segmentBytes
+    const most = keepsRows ? FULL_SHARE * this.#segmentBytes : Number.POSITIVE_INFINITY
+    const oldest = this.#held < this.#maxSegments ? undefined : this.#oldest(most)
     const slot = this.#free.pop() ?? this.#segments.length
-    const filling = new Segment(this.#segmentBytes, slot, ++this.#turn)
+    const filling = new Segment(this.#segmentBytes, slot, ++this.#generation)
     this.#segments[slot] = filling
     this.#filling = filling
-    if (oldest !== undefined) this.#empty(oldest, isRoomy ? filling : undefined)
+    if (oldest !== undefined) this.#empty(oldest, keepsRows ? filling : undefined)
     this.#emptySparse(filling)
     return filling
   }
@@ -245,18 +245,17 @@ export class RowCache implements RowMemory {
     let oldest: Segment | undefined
     for (const segment of this.#segments) {
       if (segment === undefined || segment === this.#before || segment.liveBytes > mostBytes) continue
-      if (oldest === undefined || segment.turn < oldest.turn) oldest = segment
+      if (oldest === undefined || segment.generation < oldest.generation) oldest = segment
     }
     return oldest
   }
 
   #emptySparse(filling: Segment): void {
-    for (let looks = 0; looks < LOOKS; looks++) {
-      this.#looked = (this.#looked + 1) % this.#segments.length
-      const segment = this.#segments[this.#looked]
+    for (let looks = 0; looks < SPARSE_CHECKS; looks++) {
+      this.#sparseCursor = (this.#sparseCursor + 1) % this.#segments.length
+      const segment = this.#segments[this.#sparseCursor]
       if (segment === undefined || segment === filling || segment === this.#before) continue
-      if (segment.liveBytes > SPARSE_SHARE * this.#segmentBytes || !filling.hasRoom(segment.liveBytes))
-        continue
+      if (segment.liveBytes > SPARSE_SHARE * this.#segmentBytes || !filling.fits(segment.liveBytes)) continue
       this.#empty(segment, filling)
       return
     }
@@ -272,7 +271,7 @@ export class RowCache implements RowMemory {
       if (found < 0) continue
       if (into === undefined) index.remove(found)
       else {
-        const place = into.slot * this.#segmentBytes + into.takeOver(segment, at)
+        const place = into.slot * this.#segmentBytes + into.copyEntry(segment, at)
         index.move(found, place)
         this.#enter(place)
       }
@@ -303,26 +302,26 @@ class Segment {
   /** Its number among those that are held. */
   readonly slot: number
   /** So many had been begun with this one. */
-  readonly turn: number
+  readonly generation: number
   /** Of the rows that the index leads to, with what that takes for them. */
   liveBytes = 0
   #used = 0
   #rows = 0
 
-  constructor(bytes: number, slot: number, turn: number) {
+  constructor(bytes: number, slot: number, generation: number) {
     this.bytes = Buffer.allocUnsafeSlow(bytes)
     this.memory = this.bytes.buffer
     this.slot = slot
-    this.turn = turn
+    this.generation = generation
   }
 
   /** There is room for so many bytes of keys and rows, with all that belongs to each. */
-  hasRoom(bytes: number): boolean {
+  fits(bytes: number): boolean {
     return this.#used + this.#rows * ENTRY_BYTES + bytes <= this.bytes.length
   }
 
   /** Writes the head of one more entry and its key; where the row begins. */
-  lend(rowKey: Uint8Array, rowBytes: number): number {
+  allocate(rowKey: Uint8Array, rowBytes: number): number {
     const { bytes } = this
     const at = this.#used
     setRowBytes(bytes, at, rowBytes)
@@ -335,10 +334,10 @@ class Segment {
     return from + rowKey.length
   }
 
-  /** Of `room`, if it was lent last, only so many bytes were needed; no entry at all, if none. */
-  giveBack(rowKey: Uint8Array, room: Buffer, rowBytes: number): void {
-    const rowAt = room.byteOffset - this.bytes.byteOffset
-    if (this.#used !== rowAt + room.length) return
+  /** Of `buffer`, if it was lent last, only so many bytes were needed; no entry at all, if none. */
+  shrinkLast(rowKey: Uint8Array, buffer: Buffer, rowBytes: number): void {
+    const rowAt = buffer.byteOffset - this.bytes.byteOffset
+    if (this.#used !== rowAt + buffer.length) return
     const at = rowAt - rowKey.length - HEAD_BYTES
     if (rowBytes === 0) {
       this.#used = at
@@ -350,7 +349,7 @@ class Segment {
   }
 
   /** Copies an entry of another one; where it is here. */
-  takeOver(other: Segment, from: number): number {
+  copyEntry(other: Segment, from: number): number {
     const at = this.#used
     const end = from + other.#entryBytesAt(from)
     this.#used += other.bytes.copy(this.bytes, at, from, end)
@@ -433,12 +432,12 @@ function setRowBytes(bytes: Buffer, at: number, length: number): void {
  * The index knows a key by its hash alone; whether the row at a place is the key's own, its owner says.
  */
 const EMPTY = -1
-const FEWEST = 64
+const MIN_SLOTS = 64
 
 export class RowIndex {
   /** Hash and place in turn, side by side in the processor's cache; places are whole numbers, EMPTY where there is none. */
-  #entries = noEntries(FEWEST)
-  #slots = FEWEST
+  #entries = noEntries(MIN_SLOTS)
+  #slots = MIN_SLOTS
   #size = 0
 
   get size(): number {
@@ -497,8 +496,8 @@ export class RowIndex {
   }
 
   clear(): void {
-    this.#entries = noEntries(FEWEST)
-    this.#slots = FEWEST
+    this.#entries = noEntries(MIN_SLOTS)
+    this.#slots = MIN_SLOTS
     this.#size = 0
   }
 

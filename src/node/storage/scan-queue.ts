@@ -4,17 +4,6 @@ import type { ScanRange, ScanResult } from '../../ports/engine.js'
 import type { BucketRange } from '../../wire/messages.js'
 import type { Slices } from '../slices.js'
 import type { CommitQueue } from './commit-queue.js'
-import type {
-  IndexPage,
-  IndexRange,
-  RecordPage,
-  RecordRange,
-  RecordSpace,
-  RowRange,
-  ScannedRow,
-  ScanPage,
-  Turn,
-} from './face.js'
 import {
   afterPrefix,
   bucketInIndex,
@@ -33,13 +22,24 @@ import {
 } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
 import type { DamageLog } from './read-queue.js'
+import type {
+  IndexPage,
+  IndexRange,
+  RecordPage,
+  RecordRange,
+  RecordSpace,
+  RowRange,
+  ScannedRow,
+  ScanPage,
+  Turn,
+} from './types.js'
 
 /**
  * Scans, a page at a time. RocksDB's iterators do not verify what they read: a damaged table gives wrong bytes without a word. So
  * every row is checked with its key, what fails is reported where it was found, and keys that are out of order or out of the range
  * make the page damaged.
  */
-interface ScanPorts {
+interface ScanQueueDeps {
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly slices: Slices
@@ -66,12 +66,12 @@ const INDEX_ROWS_HEALED = 64
 const FAILED = { next: undefined, damaged: true, failed: true } as const
 
 export class ScanQueue {
-  readonly #ports: ScanPorts
+  readonly #deps: ScanQueueDeps
   readonly #waiting: Waiting[] = []
-  #underWay = 0
+  #inFlight = 0
 
-  constructor(ports: ScanPorts) {
-    this.#ports = ports
+  constructor(deps: ScanQueueDeps) {
+    this.#deps = deps
   }
 
   /** `whole`: the disk has all that was acknowledged before; else the page has failed. */
@@ -82,7 +82,7 @@ export class ScanQueue {
       maxRows: asked.maxRows,
       maxBytes: asked.maxBytes,
     }
-    this.#ask(whole ? range : undefined, (result) => {
+    this.#enqueue(whole ? range : undefined, (result) => {
       if (result === undefined) done({ rows: [], ...FAILED })
       else this.#rowPage(range, result, done)
     })
@@ -94,7 +94,7 @@ export class ScanQueue {
     const after = asked.after === undefined ? prefix : successor(indexPrefix(bucket, asked.after))
     const from = Buffer.compare(after, prefix) > 0 ? after : prefix
     const range = { from, to: afterPrefix(prefix)!, maxRows, maxBytes: limits.storageScanBytes }
-    this.#ask(whole ? range : undefined, (result) =>
+    this.#enqueue(whole ? range : undefined, (result) =>
       done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(bucket, range, result)),
     )
   }
@@ -105,14 +105,14 @@ export class ScanQueue {
    */
   #indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
     const page = indexPage(bucket, range, result)
-    if (!page.damaged || !inOrder(range, result) || !this.#ports.mayWrite()) return page
+    if (!page.damaged || !inOrder(range, result) || !this.#deps.mayWrite()) return page
     const unreadable = result.rows.filter(({ key, value }) => openRecord(key, value) === 'damaged')
     const healed = unreadable.slice(0, INDEX_ROWS_HEALED).map(({ key }) => {
       const rowKey = makeRowKey(bucket, keyInIndex(bucket, key))
-      this.#ports.damage.indexRow(rowKey)
+      this.#deps.damage.indexRow(rowKey)
       return { type: 'index', rowKey } as const
     })
-    if (healed.length > 0) this.#ports.commits.add(healed, () => {})
+    if (healed.length > 0) this.#deps.commits.add(healed, () => {})
     return page
   }
 
@@ -124,7 +124,7 @@ export class ScanQueue {
       const step = scan.next(found)
       if (step.done) return done(step.value)
       const range = { from: step.value, to, maxRows: 1, maxBytes: limits.storageScanBytes }
-      this.#ask(range, (result) => {
+      this.#enqueue(range, (result) => {
         if (result === undefined || !inOrder(range, result)) return done(undefined)
         const [row] = result.rows
         if (row === undefined ? !result.done : openRecord(row.key, row.value) === 'damaged') done(undefined)
@@ -141,20 +141,20 @@ export class ScanQueue {
       maxRows: asked.maxRows,
       maxBytes: limits.storageScanBytes,
     }
-    this.#ask(range, (result) => {
+    this.#enqueue(range, (result) => {
       if (result === undefined) done({ records: [], ...FAILED })
       else done(this.#recordPage(range, result))
     })
   }
 
   #recordPage(range: Bounds, result: ScanResult): RecordPage {
-    const { lastCommit } = this.#ports.commits
+    const { lastCommit } = this.#deps.commits
     const records = result.rows.map(({ key, value }) => {
       const payload = openPayload(key, value)
       const durable = payload !== 'damaged' && payload.commit <= lastCommit
       return { key: engineToRowKey(key), value: durable ? payload.value : ('unreadable' as const) }
     })
-    const next = goOn(range, result)
+    const next = nextKey(range, result)
     return {
       records,
       next: next === undefined ? undefined : engineToRowKey(next),
@@ -163,17 +163,17 @@ export class ScanQueue {
     }
   }
 
-  #ask(range: ScanRange | undefined, done: (result: ScanResult | undefined) => void): void {
+  #enqueue(range: ScanRange | undefined, done: (result: ScanResult | undefined) => void): void {
     if (range === undefined || this.#waiting.length >= limits.storageQueueScans) {
-      this.#ports.turn.after(() => done(undefined))
+      this.#deps.turn.after(() => done(undefined))
       return
     }
     this.#waiting.push({ range, done })
-    this.#ports.turn.after(() => this.#next())
+    this.#deps.turn.after(() => this.#next())
   }
 
   #next(): void {
-    while (this.#underWay < limits.storageScans) {
+    while (this.#inFlight < limits.storageScans) {
       const waiting = this.#waiting.shift()
       if (waiting === undefined) return
       this.#start(waiting)
@@ -181,16 +181,16 @@ export class ScanQueue {
   }
 
   #start({ range, done }: Waiting): void {
-    if (!this.#ports.mayRead()) {
+    if (!this.#deps.mayRead()) {
       done(undefined)
       return
     }
-    this.#underWay++
+    this.#inFlight++
     const maxRows = Math.min(range.maxRows, limits.storageScanRows)
     const maxBytes = Math.min(range.maxBytes, limits.storageScanBytes)
-    this.#ports.engine.scan({ ...range, maxRows, maxBytes }, (error, result) => {
-      this.#underWay--
-      this.#ports.damage.scan(error, range.from)
+    this.#deps.engine.scan({ ...range, maxRows, maxBytes }, (error, result) => {
+      this.#inFlight--
+      this.#deps.damage.scan(error, range.from)
       done(error === undefined ? result : undefined)
       this.#next()
     })
@@ -202,7 +202,7 @@ export class ScanQueue {
       const { key, value } = result.rows[index]!
       rows.push(this.#verified(engineToRowKey(key), value))
     }
-    this.#ports.slices.each('scan', result.rows.length, verify, () => this.#show(range, result, rows, done))
+    this.#deps.slices.each('scan', result.rows.length, verify, () => this.#show(range, result, rows, done))
   }
 
   /** Rows of the batch under way are shown when it has ended well, and not at all if it has not. */
@@ -212,7 +212,7 @@ export class ScanQueue {
     rows: readonly ScannedRow[],
     done: (page: ScanPage) => void,
   ): void {
-    const { commits } = this.#ports
+    const { commits } = this.#deps
     const show = () =>
       done(
         this.#page(
@@ -221,24 +221,24 @@ export class ScanQueue {
           rows.map((row) => this.#durable(row)),
         ),
       )
-    if (commits.inFlight && rows.some((row) => this.#durable(row) !== row)) commits.whenSettled(show)
+    if (commits.inFlight && rows.some((row) => this.#durable(row) !== row)) commits.afterBatch(show)
     else show()
   }
 
   #verified(rowKey: Uint8Array, row: Uint8Array): ScannedRow {
     if (checkRow(rowKey, row) === 0) return { rowKey, row }
-    this.#ports.damage.row(rowKey, 'checksum')
+    this.#deps.damage.row(rowKey, 'checksum')
     return { rowKey, row: 'unreadable' }
   }
 
   #durable(scanned: ScannedRow): ScannedRow {
     const { rowKey, row } = scanned
-    if (row === 'unreadable' || rowCommit(row) <= this.#ports.commits.lastCommit) return scanned
+    if (row === 'unreadable' || rowCommit(row) <= this.#deps.commits.lastCommit) return scanned
     return { rowKey, row: 'unreadable' }
   }
 
   #page(range: Bounds, result: ScanResult, rows: readonly ScannedRow[]): ScanPage {
-    const next = goOn(range, result)
+    const next = nextKey(range, result)
     return {
       rows,
       next: next === undefined ? undefined : engineToRowKey(next),
@@ -251,7 +251,7 @@ export class ScanQueue {
 function indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
   const intact = result.rows.filter(({ key, value }) => openRecord(key, value) !== 'damaged')
   const last = result.rows.at(-1)?.key
-  const goesOn = goOn(range, result) !== undefined
+  const goesOn = nextKey(range, result) !== undefined
   return {
     keys: intact.map(({ key }) => keyInIndex(bucket, key)),
     next: goesOn && last !== undefined ? keyInIndex(bucket, last) : undefined,
@@ -261,7 +261,7 @@ function indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): Index
 }
 
 /** Where the next page begins; `undefined` at the end, or where a damaged key leads nowhere. */
-function goOn(range: Bounds, result: ScanResult): Buffer | undefined {
+function nextKey(range: Bounds, result: ScanResult): Buffer | undefined {
   const last = result.rows.at(-1)?.key
   if (result.done || last === undefined) return undefined
   return Buffer.compare(last, range.from) >= 0 && Buffer.compare(last, range.to) < 0

@@ -1,7 +1,7 @@
 import { limits } from '../../limits.js'
 import type { QueuedWrite } from './commit-queue.js'
-import type { GuardStats, WriteOperation } from './face.js'
 import { bytesOf, keyText } from './format.js'
+import type { GuardStats, WriteOperation } from './types.js'
 
 /**
  * Rows that were acknowledged from memory (durability `buffered`; paper 6.1) and are not on the disk yet. They are the newest rows of their keys: every
@@ -57,8 +57,8 @@ export class WriteBuffer {
   }
 
   /** Its batch is durable. What is newer stays. */
-  landed({ operations, isHeld }: QueuedWrite): void {
-    if (!isHeld) return
+  committed({ operations, isBuffered }: QueuedWrite): void {
+    if (!isBuffered) return
     for (const operation of operations) {
       const left = leftBy(operation)
       if (left !== undefined && this.#rows.get(left.text) === left.row) this.#rows.delete(left.text)
@@ -68,10 +68,10 @@ export class WriteBuffer {
 
   /** Keeps those of failed writes that were acknowledged, before or behind those kept already; gives the others, who are to be told. */
   keep(failed: readonly QueuedWrite[], first: boolean): readonly QueuedWrite[] {
-    const held = failed.filter(({ isHeld }) => isHeld)
+    const held = failed.filter(({ isBuffered }) => isBuffered)
     if (first) this.#kept.unshift(...held)
     else this.#kept.push(...held)
-    return held.length === 0 ? failed : failed.filter(({ isHeld }) => !isHeld)
+    return held.length === 0 ? failed : failed.filter(({ isBuffered }) => !isBuffered)
   }
 
   /**

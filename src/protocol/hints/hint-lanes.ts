@@ -1,6 +1,6 @@
 /**
  * What this node keeps for owners that are away: for each key one record, whose row is merged like any row, and the owners that are to
- * get it. One lane for each key with work under way orders it, as in replica/lanes.ts; here there is more to a key than its row:
+ * get it. One lane for each key with work under way orders it, as in replica/key-queues.ts; here there is more to a key than its row:
  *
  *     keep(object, for A)       row ∪ object, targets + A      a hint, from the node that coordinates the write
  *     write(fields, for A B C)  a dot minted into the row      this node coordinates: no owner can be reached
@@ -21,7 +21,7 @@ import {
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { LocalFault, WriteFields } from '../effects.js'
-import { type ActorSource, LaneTable, type TableLane } from '../replica/lanes.js'
+import { type ActorSource, type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
 import type { FallbackRecord } from './record.js'
 
 export interface HintWrite {
@@ -84,7 +84,7 @@ const NOTHING = new Uint8Array(0)
 const EMPTY: FallbackRecord = { number: 0, targets: [], row: NOTHING }
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
-export class HintLane implements TableLane<HintLane> {
+export class HintLane implements KeyQueueEntry<HintLane> {
   readonly rowKey: Uint8Array
   /** As of the last flush. */
   flushed: FallbackRecord = EMPTY
@@ -112,7 +112,7 @@ export class HintLane implements TableLane<HintLane> {
 }
 
 export class HintLanes {
-  readonly #lanes = new LaneTable<HintLane>()
+  readonly #lanes = new KeyQueueTable<HintLane>()
   readonly #dirty: HintLane[] = []
   #actors: ActorSource
   /** The highest that was met so far, of whatever key. */
@@ -147,7 +147,7 @@ export class HintLanes {
       this.#lanes.add(lane)
       out.push({ kind: 'read-record', rowKey, lane })
     }
-    if (lane.queue.length + lane.applied.length >= limits.laneOperations)
+    if (lane.queue.length + lane.applied.length >= limits.keyQueueOperations)
       out.push({ kind: 'settled', operation, fault: 'overloaded' })
     else if (lane.ready) this.#apply(lane, operation, out)
     else lane.queue.push(operation)

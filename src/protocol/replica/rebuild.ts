@@ -18,7 +18,7 @@ const PAGE_BYTES = 128 * 1024
 const ANSWER_MS = 10_000
 const RETRY_MS = 500
 /** A peer that grants no page now will soon: at the least grant it has earned one within a third of a second. */
-const NOT_GRANTED_MS = 100
+const THROTTLED_MS = 100
 const START = new Uint8Array(1)
 
 export interface RebuildProgress {
@@ -54,7 +54,7 @@ export class Rebuild {
   #waitingUntilMs = 0
   #merging = 0
   #page: RangeRows | undefined
-  #spoiled = false
+  #mergeFailed = false
   #finished = false
 
   constructor(
@@ -99,7 +99,7 @@ export class Rebuild {
         return
       case 'settled':
         this.#merging--
-        if (input.fault !== undefined) this.#spoiled = true
+        if (input.fault !== undefined) this.#mergeFailed = true
         if (this.#merging === 0) this.#pageDone(nowMs, out)
         return
       case 'unsent':
@@ -127,12 +127,12 @@ export class Rebuild {
 
   #take(page: RangeRows, nowMs: number, out: RebuildEffect[]): void {
     if (page.status !== ReplicaStatus.ok) {
-      const isNotGranted = page.status === ReplicaStatus.overloaded
-      this.#waitingUntilMs = nowMs + (isNotGranted ? NOT_GRANTED_MS : RETRY_MS)
+      const isThrottled = page.status === ReplicaStatus.overloaded
+      this.#waitingUntilMs = nowMs + (isThrottled ? THROTTLED_MS : RETRY_MS)
       return
     }
     this.#page = page
-    this.#spoiled = false
+    this.#mergeFailed = false
     this.#merging = page.rows.length
     for (const { rowKey, object } of page.rows)
       out.push({ kind: 'merge', conversation: this.id, rowKey, object })
@@ -145,7 +145,7 @@ export class Rebuild {
     this.#page = undefined
     this.#waitingUntilMs = nowMs
     if (page === undefined) return
-    if (this.#spoiled) {
+    if (this.#mergeFailed) {
       this.#waitingUntilMs = nowMs + RETRY_MS
       return
     }

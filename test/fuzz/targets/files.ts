@@ -7,7 +7,7 @@ import { JsonMistake, parseJsonObject } from '../../../src/cli/json-object.js'
 import { UsageError } from '../../../src/cli/usage-error.js'
 import { CODECS } from '../../../src/client/codecs.js'
 import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb-log.js'
-import { applyEdit, editWithout, NotUnderstood } from '../../../src/io/engines/rocksdb-manifest.js'
+import { applyEdit, editWithout, ManifestFormatError } from '../../../src/io/engines/rocksdb-manifest.js'
 import { Damage, entries, indexEntries, rowsOf } from '../../../src/io/engines/rocksdb-table.js'
 import { snappyDecompress } from '../../../src/io/engines/snappy.js'
 import { decodeText, TextFileError } from '../../../src/io/text-file.js'
@@ -51,7 +51,7 @@ const manifest: Target = {
     Buffer.from([1, 1, 97, 2, 5, 3, 6, 4, 7, 103, 0, 9, 50, 1, 97, 1, 98, 1, 2, 1, 200, 1, 0]),
   ],
   run(bytes) {
-    decoded(() => applyEdit(bytes, new Map()), NotUnderstood)
+    decoded(() => applyEdit(bytes, new Map()), ManifestFormatError)
     endOfRecord(bytes, 0)
     const log = recordsOf(bytes, bytes.length * 7)
     if (endOfRecord(log, 0) !== log.length) throw new Error('a record is not found where it was written')

@@ -26,9 +26,9 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['slow-disk'] },
     patches: [
       {
-        file: 'src/protocol/replica/lanes.js',
-        find: '        lane.base = row;\n        lane.isNew = false;',
-        replace: '        lane.isNew = false;',
+        file: 'src/protocol/replica/key-queues.js',
+        find: '        queue.base = row;\n        queue.isNew = false;',
+        replace: '        queue.isNew = false;',
       },
     ],
   },
@@ -83,10 +83,10 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, exchangeEveryMs: 500, only: ['partition-halves', 'flapping'] },
     patches: [
       {
-        file: 'src/protocol/replica/lanes.js',
-        find: 'const length = mergeRow(row, incoming, lane.unreadable, room);',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const length = mergeRow(row, incoming, queue.unreadable, buffer);',
         replace:
-          'const length = mergeRow(operation.conversation !== 0 ? NOTHING : row, incoming, lane.unreadable, room);',
+          'const length = mergeRow(operation.conversation !== 0 ? NOTHING : row, incoming, queue.unreadable, buffer);',
       },
     ],
   },

@@ -38,7 +38,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/replica/replica.js',
-        find: 'if (this.isBuffered && isLasting(operation))',
+        find: 'if (this.isBuffered && needsDisk(operation))',
         replace: 'if (false)',
       },
     ],

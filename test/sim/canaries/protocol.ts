@@ -2,7 +2,6 @@
 import { type Canary, CROWD, PUTS, RETRIES } from './canary.js'
 
 const COORDINATOR = 'src/protocol/coordinator'
-const LANES = 'src/protocol/replica/lanes.js'
 const KERNEL_IMPORT =
   "rowObject, setIncomplete, shedObject, shedRow, withoutEnded, } from '../../kernel/index.js';"
 const BUGS_IMPORT = `${KERNEL_IMPORT} import { isLater, withoutLastSibling } from '../../../test/sim/canary-bugs.js';`
@@ -64,15 +63,15 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, only: ['slow-disk', 'power-cut'] },
     patches: [
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: '    submit(rowKey, operation, cached, out) {',
         replace:
-          "    pending(rowKey) { return this.#lanes.get(rowKey, rowKey.toString('latin1'))?.row }\n    submit(rowKey, operation, cached, out) {",
+          "    pending(rowKey) { return this.#queues.get(rowKey, rowKey.toString('latin1'))?.row }\n    submit(rowKey, operation, cached, out) {",
       },
       {
         file: 'src/node/replica/replica.js',
         find: '        const cached = this.#guard.readCached(rowKey);',
-        replace: '        const cached = this.#lanes.pending(rowKey) ?? this.#guard.readCached(rowKey);',
+        replace: '        const cached = this.#queues.pending(rowKey) ?? this.#guard.readCached(rowKey);',
       },
     ],
   },
@@ -82,12 +81,12 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       'Replicas keep the version with the latest wall clock (Riak with allow_mult off lost 30 to 70 % so).',
     breaks: ['A1', 'A2', 'A12'],
     patches: [
-      { file: LANES, find: KERNEL_IMPORT, replace: BUGS_IMPORT },
+      { file: 'src/protocol/replica/key-queues.js', find: KERNEL_IMPORT, replace: BUGS_IMPORT },
       {
-        file: LANES,
-        find: 'const length = mergeRow(row, incoming, lane.unreadable, room);',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const length = mergeRow(row, incoming, queue.unreadable, buffer);',
         replace:
-          'const length = isLater(incoming, row) ? mergeRow(NOTHING, incoming, lane.unreadable, room) : 0;',
+          'const length = isLater(incoming, row) ? mergeRow(NOTHING, incoming, queue.unreadable, buffer) : 0;',
       },
     ],
   },
@@ -96,12 +95,12 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description: 'The merge of two replicas forgets one of several siblings.',
     breaks: ['A1', 'A2'],
     patches: [
-      { file: LANES, find: KERNEL_IMPORT, replace: BUGS_IMPORT },
+      { file: 'src/protocol/replica/key-queues.js', find: KERNEL_IMPORT, replace: BUGS_IMPORT },
       {
-        file: LANES,
-        find: 'const length = mergeRow(row, incoming, lane.unreadable, room);',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const length = mergeRow(row, incoming, queue.unreadable, buffer);',
         replace:
-          'const merged = mergeRow(row, incoming, lane.unreadable, room); const length = merged > 0 ? withoutLastSibling(room, merged) : merged;',
+          'const merged = mergeRow(row, incoming, queue.unreadable, buffer); const length = merged > 0 ? withoutLastSibling(buffer, merged) : merged;',
       },
     ],
   },
@@ -111,10 +110,10 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     breaks: ['A1', 'A2', 'A12'],
     patches: [
       {
-        file: LANES,
-        find: 'const length = mergeRow(row, incoming, lane.unreadable, room);',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const length = mergeRow(row, incoming, queue.unreadable, buffer);',
         replace:
-          "const length = mergeRow(operation.peer !== '' && operation.messageId === 0 ? NOTHING : row, incoming, lane.unreadable, room);",
+          "const length = mergeRow(operation.peer !== '' && operation.messageId === 0 ? NOTHING : row, incoming, queue.unreadable, buffer);",
       },
     ],
   },
@@ -205,7 +204,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: 'const { write, context } = operation;',
         replace:
           'const { write } = operation; const context = operation.context.length > 0 ? operation.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',

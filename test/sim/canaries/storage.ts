@@ -10,7 +10,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/storage/commit-queue.js',
-        find: 'batch(batch, this.#ports.sync,',
+        find: 'batch(batch, this.#deps.sync,',
         replace: 'batch(batch, false,',
       },
     ],
@@ -128,7 +128,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/storage/read-queue.js',
-        find: "this.#ports.damage.row(rowKey, 'checksum');\n            this.#answer(miss, 'unreadable');",
+        find: "this.#deps.damage.row(rowKey, 'checksum');\n            this.#answer(miss, 'unreadable');",
         replace: 'this.#answer(miss, undefined);',
       },
     ],

@@ -2,7 +2,6 @@
 import type { Canary } from './canary.js'
 
 const TOMBSTONE_GC = 'src/node/tombstones/reaper.js'
-const LANES = 'src/protocol/replica/lanes.js'
 const ANSWERS = 'src/node/tombstones/reap-answers.js'
 const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
 
@@ -97,7 +96,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: 'if (Buffer.compare(this.#digest, operation.digest) === 0)',
         replace: 'if (true)',
       },
@@ -112,15 +111,15 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: 'const code = applyWrite(row, this.#actors.next,',
         replace:
-          'this.first ??= new Map();\n        const code = applyWrite(row, this.first.get(lane.name) ?? this.#actors.next,',
+          'this.first ??= new Map();\n        const code = applyWrite(row, this.first.get(queue.name) ?? this.#actors.next,',
       },
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: 'this.#actors.used(actor);',
-        replace: 'this.#actors.used(actor);\n            this.first.set(lane.name, Buffer.from(actor));',
+        replace: 'this.#actors.used(actor);\n            this.first.set(queue.name, Buffer.from(actor));',
       },
     ],
   },
@@ -159,10 +158,10 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     breaks: ['A3', 'A2', 'A1', 'A12'],
     patches: [
       {
-        file: LANES,
-        find: 'const made = this.#memory.fit(lane.rowKey, room, Math.max(0, code));',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));',
         replace:
-          'const whole = this.#memory.fit(lane.rowKey, room, Math.max(0, code));\n        const made = code > 0 ? whole.subarray(0, shedRow(Buffer.from(whole), whole)) : whole;',
+          'const whole = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));\n        const made = code > 0 ? whole.subarray(0, shedRow(Buffer.from(whole), whole)) : whole;',
       },
     ],
   },
@@ -186,15 +185,15 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     focus: { ...TOMBSTONES, deletes: 0.1, spareEntries: 0, only: ['pause', 'partition-single'] },
     patches: [
       {
-        file: LANES,
-        find: 'const length = shedRow(row, room);',
+        file: 'src/protocol/replica/key-queues.js',
+        find: 'const length = shedRow(row, buffer);',
         replace:
-          '(this.shedding ??= new Map()).set(lane.name, rowActor(row));\n        const length = shedRow(row, room);',
+          '(this.shedding ??= new Map()).set(queue.name, rowActor(row));\n        const length = shedRow(row, buffer);',
       },
       {
-        file: LANES,
+        file: 'src/protocol/replica/key-queues.js',
         find: 'const code = applyWrite(row, this.#actors.next,',
-        replace: 'const code = applyWrite(row, this.shedding?.get(lane.name) ?? this.#actors.next,',
+        replace: 'const code = applyWrite(row, this.shedding?.get(queue.name) ?? this.#actors.next,',
       },
     ],
   },

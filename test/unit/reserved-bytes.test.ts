@@ -6,7 +6,7 @@ import { limits } from '../../src/limits.js'
 import { Replica, type ReplicaListener } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/lanes.js'
+import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { objectOf } from '../model/objects.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 
@@ -18,7 +18,7 @@ const KEEP = { kind: 'keep', conversation: 0, peer: '', messageId: 0, targets: [
 
 function replicaUpon(
   world: World,
-  told: (effect: Parameters<ReplicaListener['laneEffect' | 'hintEffect']>[0]) => void = () => {},
+  told: (effect: Parameters<ReplicaListener['keyEffect' | 'hintEffect']>[0]) => void = () => {},
 ): Replica {
   const { guard, timeline } = world
   const quiet = () => {}
@@ -30,11 +30,11 @@ function replicaUpon(
     unseen: new UnseenRanges(true),
   }
   const stores = { guard, scheduler: timeline.scheduler, log, ...caps, lost: 'nothing' } as const
-  const listener = { laneEffect: told, hintEffect: told, wake: quiet }
+  const listener = { keyEffect: told, hintEffect: told, wake: quiet }
   return new Replica(stores, new ActorSource('00'.repeat(8), 1), true, new Trees(4, true), listener)
 }
 
-function roomFor(world: World, values: number): void {
+function freeSpaceFor(world: World, values: number): void {
   world.disk.freeBytes = FLOOR_BYTES + values * VALUE.length
   world.timeline.advance(limits.storageMeasureMs)
 }
@@ -45,7 +45,7 @@ test('many writes of one turn are admitted only as far as there is room, rows an
   const replica = replicaUpon(world)
   world.timeline.run()
   const never = () => false
-  roomFor(world, 10)
+  freeSpaceFor(world, 10)
   let taken = 0
   for (; taken < 100 && replica.refusal(never) === undefined; taken++) {
     const object = objectOf('x', { value: VALUE })
@@ -57,7 +57,7 @@ test('many writes of one turn are admitted only as far as there is room, rows an
   world.timeline.run()
   replica.flush()
   world.timeline.run()
-  t.is(world.guard.promisedBytes, 0)
+  t.is(world.guard.reservedBytes, 0)
   t.is(replica.refusal(never), undefined)
 })
 
@@ -66,7 +66,7 @@ test('rows that were acknowledged from memory count beside those admitted since'
   world.open()
   const replica = replicaUpon(world)
   world.timeline.run()
-  roomFor(world, 10)
+  freeSpaceFor(world, 10)
   const object = objectOf('x', { value: VALUE })
   let taken = 0
   const takeSome = (most: number) => {
@@ -122,7 +122,7 @@ test('nothing is promised any more when all is at rest, whatever failed on the w
     world.timeline.run()
     for (const each of steps) {
       take(world, replica, each)
-      if (world.guard.promisedBytes < 0) return false
+      if (world.guard.reservedBytes < 0) return false
     }
     letGo(world)
     world.engine.brokenKeys.clear()
@@ -130,7 +130,7 @@ test('nothing is promised any more when all is at rest, whatever failed on the w
       replica.flush()
       world.timeline.advance(1_000)
     }
-    return replica.isIdle && world.guard.promisedBytes === 0
+    return replica.isIdle && world.guard.reservedBytes === 0
   })
   t.notThrows(() => fc.assert(history, { numRuns: 300 }))
   // It has met what it is about.

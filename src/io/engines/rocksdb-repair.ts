@@ -1,8 +1,8 @@
 import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type BatchOperation, type Engine, EngineError, type Mended } from '../../ports/engine.js'
+import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../ports/engine.js'
 import { makeDirectory, syncDirectory, syncFile } from '../files.js'
-import { asked } from './gate.js'
+import { toPromise } from './gate.js'
 import { type Between, rowsOfTable, type TableRow } from './rocksdb-table.js'
 import type { RocksdbTables } from './rocksdb-tables.js'
 
@@ -20,7 +20,7 @@ import type { RocksdbTables } from './rocksdb-tables.js'
  * any point before the MANIFEST is told, all that could be read is as it was; what could not may be missing already, and whoever asked for this has recorded
  * before that rows are lost.
  */
-interface MendingPorts {
+interface RepairDeps {
   /** Of the database. */
   readonly directory: string
   /** For what is kept. */
@@ -35,51 +35,51 @@ interface MendingPorts {
 const ROWS_AT_ONCE = 512
 const BYTES_AT_ONCE = 1024 * 1024
 
-export async function mendTables(ports: MendingPorts): Promise<Mended> {
-  const names = await ports.tables.mendable()
+export async function repairTables(deps: RepairDeps): Promise<RepairReport> {
+  const names = await deps.tables.repairable()
   if (names.length === 0) throw new EngineError('corrupt', 'no damaged table can be read in part')
-  makeDirectory(ports.aside)
-  const mending = new Mending(ports, names)
-  await ports.open()
-  const database = new MendedDatabase(ports.engine)
+  makeDirectory(deps.aside)
+  const repair = new Repair(deps, names)
+  await deps.open()
+  const database = new RepairDatabase(deps.engine)
   try {
-    await mending.rewrite(database)
+    await repair.rewrite(database)
   } finally {
     await database.close()
   }
-  for (const name of names) await keep(join(ports.directory, name), join(ports.aside, name))
-  await syncDirectory(ports.aside)
-  await ports.tables.remove(names)
-  return { tables: names, rowsKept: mending.rowsKept, rowsSetAside: mending.rowsSetAside, aside: ports.aside }
+  for (const name of names) await keep(join(deps.directory, name), join(deps.aside, name))
+  await syncDirectory(deps.aside)
+  await deps.tables.remove(names)
+  return { tables: names, rowsKept: repair.rowsKept, rowsSetAside: repair.rowsSetAside, aside: deps.aside }
 }
 
-class Mending {
+class Repair {
   rowsKept = 0
   rowsSetAside = 0
-  readonly #ports: MendingPorts
+  readonly #deps: RepairDeps
   readonly #names: readonly string[]
 
-  constructor(ports: MendingPorts, names: readonly string[]) {
-    this.#ports = ports
+  constructor(deps: RepairDeps, names: readonly string[]) {
+    this.#deps = deps
     this.#names = names
   }
 
-  async rewrite(database: MendedDatabase): Promise<void> {
+  async rewrite(database: RepairDatabase): Promise<void> {
     const hidden: Between[] = []
     for (const name of this.#names) hidden.push(...(await this.#soundRows(name, database)))
-    for (const name of await this.#ports.tables.inForce()) {
+    for (const name of await this.#deps.tables.live()) {
       if (this.#names.includes(name)) continue
       for (const between of hidden) await this.#olderRows(name, between, database)
     }
   }
 
   /** Writes what is in force of the rows that the table still shows, and gives where it shows nothing. */
-  async #soundRows(name: string, database: MendedDatabase): Promise<Between[]> {
+  async #soundRows(name: string, database: RepairDatabase): Promise<Between[]> {
     const hidden: Between[] = []
     let [last, isHidden]: [Buffer | undefined, boolean] = [undefined, false]
     let rows: TableRow[] = []
     let bytes = 0
-    for await (const block of rowsOfTable(join(this.#ports.directory, name))) {
+    for await (const block of rowsOfTable(join(this.#deps.directory, name))) {
       if (block === 'damaged') {
         isHidden = true
         continue
@@ -90,25 +90,25 @@ class Mending {
       rows.push(...block)
       for (const { key, value } of block) bytes += key.length + (value?.length ?? 0)
       if (rows.length < ROWS_AT_ONCE && bytes < BYTES_AT_ONCE) continue
-      await this.#settle(rows, true, database)
+      await this.#rewriteRows(rows, true, database)
       ;[rows, bytes] = [[], 0]
     }
-    await this.#settle(rows, true, database)
+    await this.#rewriteRows(rows, true, database)
     return isHidden ? [...hidden, { after: last, before: undefined }] : hidden
   }
 
   /** Of another table, what lies where a damaged one shows nothing. */
-  async #olderRows(name: string, between: Between, database: MendedDatabase): Promise<void> {
-    for await (const block of rowsOfTable(join(this.#ports.directory, name), between)) {
+  async #olderRows(name: string, between: Between, database: RepairDatabase): Promise<void> {
+    for await (const block of rowsOfTable(join(this.#deps.directory, name), between)) {
       // Damaged, too, though it was sound just now: it will be found again.
       if (block === 'damaged') continue
       const rows = block.filter(({ key }) => isBetween(key, between))
-      await this.#settle(rows, false, database)
+      await this.#rewriteRows(rows, false, database)
     }
   }
 
   /** `anew`: what is in force is written once more. What is in force and cannot be read is removed, and the version at hand kept aside. */
-  async #settle(rows: readonly TableRow[], anew: boolean, database: MendedDatabase): Promise<void> {
+  async #rewriteRows(rows: readonly TableRow[], anew: boolean, database: RepairDatabase): Promise<void> {
     if (rows.length === 0) return
     const found = await database.getMany(rows.map(({ key }) => key))
     const operations: BatchOperation[] = []
@@ -133,7 +133,7 @@ class Mending {
     )
     this.rowsSetAside += lines.length
     if (lines.length === 0) return
-    const file = await open(join(this.#ports.aside, `${this.#names[0]}.older`), 'a', 0o600)
+    const file = await open(join(this.#deps.aside, `${this.#names[0]}.older`), 'a', 0o600)
     try {
       await file.appendFile(lines.join(''))
       await syncFile(file)
@@ -178,7 +178,7 @@ async function syncPath(path: string): Promise<void> {
 type Calls = Pick<Engine, 'getMany' | 'batch' | 'close'>
 
 /** A database that is open for its mending alone. */
-class MendedDatabase {
+class RepairDatabase {
   readonly #engine: Calls
 
   constructor(engine: Calls) {
@@ -188,7 +188,7 @@ class MendedDatabase {
   /** One slot for each key: `damaged` where what is in force cannot be read. A look-up for many fails as a whole: then each is asked for alone. */
   async getMany(keys: readonly Buffer[]): Promise<readonly (Uint8Array | undefined | 'damaged')[]> {
     try {
-      return await asked((done) => this.#engine.getMany(keys, done))
+      return await toPromise((done) => this.#engine.getMany(keys, done))
     } catch (error) {
       if (!(error instanceof EngineError) || error.kind !== 'corrupt') throw error
       if (keys.length === 1) return ['damaged']
@@ -199,10 +199,10 @@ class MendedDatabase {
   }
 
   batch(operations: readonly BatchOperation[]): Promise<void> {
-    return asked((done) => this.#engine.batch(operations, true, done))
+    return toPromise((done) => this.#engine.batch(operations, true, done))
   }
 
   close(): Promise<void> {
-    return asked((done) => this.#engine.close(done))
+    return toPromise((done) => this.#engine.close(done))
   }
 }

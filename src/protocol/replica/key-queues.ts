@@ -30,14 +30,14 @@ import { limits } from '../../limits.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 
-interface LaneWrite {
+interface KeyWrite {
   readonly kind: 'write'
   readonly conversation: number
   readonly write: WriteFields
   readonly context: Uint8Array
 }
 
-interface LaneMerge {
+interface KeyMerge {
   readonly kind: 'merge'
   /** Who waits here (0: nobody), or … */
   readonly conversation: number
@@ -55,7 +55,7 @@ interface LaneMerge {
  * Lets go of the row, if its object is just this one still: all members have agreed that nothing can bring back what it covers. Of a row with a value that is only
  * what its clock says of actors of whom nothing is left.
  */
-interface LaneDrop {
+interface KeyDrop {
   readonly kind: 'drop'
   /** 16 bytes, of the object. */
   readonly digest: Uint8Array
@@ -67,21 +67,21 @@ interface LaneDrop {
   readonly expiry?: Expiry | undefined
 }
 
-export type LaneOperation = LaneWrite | LaneMerge | LaneDrop
+export type KeyOperation = KeyWrite | KeyMerge | KeyDrop
 
-interface CommitOfLane {
-  readonly lane: Lane
+interface CommitFields {
+  readonly queue: KeyQueue
   readonly rowKey: Uint8Array
   /** What this one replaces once it is durable. */
   readonly before: Uint8Array | undefined | 'unreadable'
   /** When the first version ends in the new row, and in `before`; 0: never. */
   readonly endMs: number
   readonly endBeforeMs: number
-  readonly operations: readonly LaneOperation[]
+  readonly operations: readonly KeyOperation[]
 }
 
 /** What one flush puts on the disk for one key: a row to write or to let go of, as storage takes it, and who waits for it. */
-export type LaneCommit = CommitOfLane &
+export type KeyCommit = CommitFields &
   (
     | {
         readonly type: 'row'
@@ -92,18 +92,18 @@ export type LaneCommit = CommitOfLane &
     | { readonly type: 'drop'; readonly row: undefined }
   )
 
-export type LaneEffect =
-  | { readonly kind: 'read-row'; readonly rowKey: Uint8Array; readonly lane: Lane }
+export type KeyEffect =
+  | { readonly kind: 'read-row'; readonly rowKey: Uint8Array; readonly queue: KeyQueue }
   | {
       readonly kind: 'applied'
-      readonly operation: LaneWrite
+      readonly operation: KeyWrite
       readonly code: number
       readonly object: Uint8Array
       readonly actor: Uint8Array | undefined
     }
   | {
       readonly kind: 'settled'
-      readonly operation: LaneOperation
+      readonly operation: KeyOperation
       readonly fault: LocalFault | 'refused' | undefined
     }
   /** The row here was unreadable and was written over: exchange it with the other owners. */
@@ -114,24 +114,24 @@ const INCOMPLETE = 2
 const NOTHING = new Uint8Array(0)
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
-export class Lanes {
-  readonly #lanes = new LaneTable<Lane>()
-  readonly #dirty: Lane[] = []
+export class KeyQueues {
+  readonly #queues = new KeyQueueTable<KeyQueue>()
+  readonly #dirty: KeyQueue[] = []
   readonly #digest = new Uint8Array(16)
   readonly #memory: RowMemory
-  readonly #isReaped: (rowKey: Uint8Array, object: Uint8Array) => boolean
+  readonly #isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean
   #actors: ActorSource
   #operations = 0
 
-  /** `isReaped`: this state of the key was let go of by agreement; where there is no row, it need not come back. */
+  /** `isCollected`: this state of the key was let go of by agreement; where there is no row, it need not come back. */
   constructor(
     actors: ActorSource,
     memory: RowMemory,
-    isReaped: (rowKey: Uint8Array, object: Uint8Array) => boolean = () => false,
+    isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean = () => false,
   ) {
     this.#actors = actors
     this.#memory = memory
-    this.#isReaped = isReaped
+    this.#isCollected = isCollected
   }
 
   /** A new incarnation: every row takes a fresh actor when it is next coordinated here. */
@@ -141,7 +141,7 @@ export class Lanes {
 
   /** Keys with work under way. */
   get size(): number {
-    return this.#lanes.size
+    return this.#queues.size
   }
 
   /** Operations not yet settled. */
@@ -151,14 +151,14 @@ export class Lanes {
 
   /** Work on this key is under way. */
   has(rowKey: Uint8Array): boolean {
-    return this.#lanes.get(rowKey) !== undefined
+    return this.#queues.get(rowKey) !== undefined
   }
 
   /** True from when the row of every key with work under way now has been read: what was to be applied to it then is. */
   allRead(): () => boolean {
-    let waiting = this.#lanes.all().filter((lane) => !lane.ready)
+    let waiting = this.#queues.all().filter((queue) => !queue.ready)
     return () => {
-      waiting = waiting.filter((lane) => !lane.ready && !lane.broken)
+      waiting = waiting.filter((queue) => !queue.ready && !queue.broken)
       return waiting.length === 0
     }
   }
@@ -166,65 +166,65 @@ export class Lanes {
   /** Takes one operation. `cached`: the newest durable row, where the caller has it at hand (it is looked at only if the key has no lane yet). */
   submit(
     rowKey: Uint8Array,
-    operation: LaneOperation,
+    operation: KeyOperation,
     cached: (rowKey: Uint8Array) => Uint8Array | undefined,
-    out: LaneEffect[],
+    out: KeyEffect[],
   ): void {
-    let lane = this.#lanes.get(rowKey)
-    if (lane === undefined) {
-      lane = new Lane(rowKey)
-      this.#lanes.add(lane)
+    let queue = this.#queues.get(rowKey)
+    if (queue === undefined) {
+      queue = new KeyQueue(rowKey)
+      this.#queues.add(queue)
       const row = cached(rowKey)
-      if (row === undefined) out.push({ kind: 'read-row', rowKey, lane })
-      else this.#open(lane, row)
+      if (row === undefined) out.push({ kind: 'read-row', rowKey, queue })
+      else this.#open(queue, row)
     }
-    if (lane.queue.length + lane.applied.length >= limits.laneOperations) {
+    if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations) {
       out.push({ kind: 'settled', operation, fault: 'overloaded' })
       return
     }
     this.#operations++
-    if (lane.ready) this.#apply(lane, operation, out)
-    else lane.queue.push(operation)
-    this.#release(lane)
+    if (queue.ready) this.#apply(queue, operation, out)
+    else queue.waiting.push(operation)
+    this.#release(queue)
   }
 
   /** The row asked for by `read-row`. */
-  rowRead(lane: Lane, row: Uint8Array | undefined | 'unreadable', out: LaneEffect[]): void {
-    if (lane.broken) return
-    this.#open(lane, row)
-    const queue = lane.queue
-    lane.queue = []
-    for (const operation of queue) this.#apply(lane, operation, out)
-    this.#release(lane)
+  rowRead(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable', out: KeyEffect[]): void {
+    if (queue.broken) return
+    this.#open(queue, row)
+    const waiting = queue.waiting
+    queue.waiting = []
+    for (const operation of waiting) this.#apply(queue, operation, out)
+    this.#release(queue)
   }
 
   /** Everything applied since the last flush, as rows to commit. */
-  flush(): LaneCommit[] {
+  flush(): KeyCommit[] {
     if (this.#dirty.length === 0) return []
-    const commits: LaneCommit[] = []
-    for (const lane of this.#dirty) {
-      if (lane.broken) continue
-      if (lane.letsGo) commits.push(this.#letGo(lane))
-      if (lane.row !== undefined) commits.push(this.#put(lane, lane.row))
-      lane.dirty = false
+    const commits: KeyCommit[] = []
+    for (const queue of this.#dirty) {
+      if (queue.broken) continue
+      if (queue.dropsRow) commits.push(this.#dropCommit(queue))
+      if (queue.row !== undefined) commits.push(this.#rowCommit(queue, queue.row))
+      queue.dirty = false
     }
     this.#dirty.length = 0
     return commits
   }
 
   /** A row that is made anew in the same turn does not replace what has gone: that is two commits, one after the other. */
-  #letGo(lane: Lane): LaneCommit {
-    const { rowKey, base: before, row } = lane
-    const operations = row === undefined ? lane.applied : []
-    if (row === undefined) lane.applied = []
-    lane.letsGo = false
-    lane.base = undefined
-    lane.isNew = true
-    lane.commits++
+  #dropCommit(queue: KeyQueue): KeyCommit {
+    const { rowKey, base: before, row } = queue
+    const operations = row === undefined ? queue.applied : []
+    if (row === undefined) queue.applied = []
+    queue.dropsRow = false
+    queue.base = undefined
+    queue.isNew = true
+    queue.commits++
     return {
       type: 'drop',
       row: undefined,
-      lane,
+      queue,
       rowKey,
       before,
       endMs: 0,
@@ -233,17 +233,17 @@ export class Lanes {
     }
   }
 
-  #put(lane: Lane, row: Uint8Array): LaneCommit {
-    const { rowKey, base: before, isNew, applied: operations } = lane
-    lane.base = row
-    lane.isNew = false
-    lane.applied = []
-    lane.commits++
+  #rowCommit(queue: KeyQueue, row: Uint8Array): KeyCommit {
+    const { rowKey, base: before, isNew, applied: operations } = queue
+    queue.base = row
+    queue.isNew = false
+    queue.applied = []
+    queue.commits++
     return {
       type: 'row',
       row,
       isNew,
-      lane,
+      queue,
       rowKey,
       before,
       endMs: rowEndMs(row),
@@ -252,174 +252,174 @@ export class Lanes {
     }
   }
 
-  committed(commit: LaneCommit, fault: LocalFault | undefined, out: LaneEffect[]): void {
-    const lane = commit.lane
-    lane.commits--
-    for (const operation of commit.operations) this.#settle(operation, fault, out)
-    if (fault !== undefined) this.#breakLane(lane, fault, out)
-    else if (lane.commits === 0 && lane.resting.length > 0) this.#settleResting(lane, out)
-    this.#release(lane)
+  committed(commit: KeyCommit, fault: LocalFault | undefined, out: KeyEffect[]): void {
+    const queue = commit.queue
+    queue.commits--
+    for (const operation of commit.operations) this.#finish(operation, fault, out)
+    if (fault !== undefined) this.#failQueue(queue, fault, out)
+    else if (queue.commits === 0 && queue.unchanged.length > 0) this.#finishUnchanged(queue, out)
+    this.#release(queue)
   }
 
-  #open(lane: Lane, row: Uint8Array | undefined | 'unreadable'): void {
-    lane.ready = true
-    lane.unreadable = row === 'unreadable'
-    lane.base = row
-    lane.row = row === 'unreadable' ? undefined : row
-    lane.isNew = lane.row === undefined
+  #open(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable'): void {
+    queue.ready = true
+    queue.unreadable = row === 'unreadable'
+    queue.base = row
+    queue.row = row === 'unreadable' ? undefined : row
+    queue.isNew = queue.row === undefined
   }
 
-  #apply(lane: Lane, operation: LaneOperation, out: LaneEffect[]): void {
+  #apply(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
     switch (operation.kind) {
       case 'write':
-        return this.#write(lane, operation, out)
+        return this.#write(queue, operation, out)
       case 'merge':
-        return this.#merge(lane, operation, out)
+        return this.#merge(queue, operation, out)
       case 'drop':
-        return this.#drop(lane, operation, out)
+        return this.#drop(queue, operation, out)
       default:
         operation satisfies never
     }
   }
 
-  #write(lane: Lane, operation: LaneWrite, out: LaneEffect[]): void {
-    const row = lane.row ?? NOTHING
+  #write(queue: KeyQueue, operation: KeyWrite, out: KeyEffect[]): void {
+    const row = queue.row ?? NOTHING
     const { write, context } = operation
-    const room = this.#memory.take(lane.rowKey, applyWriteBound(row, context, write))
-    const fields = lane.unreadable ? { ...write, incomplete: true } : write
-    const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, room)
-    const made = this.#memory.fit(lane.rowKey, room, Math.max(0, code))
+    const buffer = this.#memory.take(queue.rowKey, applyWriteBound(row, context, write))
+    const fields = queue.unreadable ? { ...write, incomplete: true } : write
+    const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, buffer)
+    const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code))
     if (code > 0) {
       const actor = rowActor(made)
       this.#actors.used(actor)
-      this.#changed(lane, made, operation, out)
+      this.#changed(queue, made, operation, out)
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
     const object = code === CODES.ALREADY ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
-    if (code === CODES.ALREADY) this.#rest(lane, operation, out)
+    if (code === CODES.ALREADY) this.#unchanged(queue, operation, out)
     else this.#operations--
   }
 
-  #merge(lane: Lane, operation: LaneMerge, out: LaneEffect[]): void {
-    const isAbsent = lane.row === undefined && !lane.unreadable
-    const object = this.#withoutReaped(lane, operation.object)
+  #merge(queue: KeyQueue, operation: KeyMerge, out: KeyEffect[]): void {
+    const isAbsent = queue.row === undefined && !queue.unreadable
+    const object = this.#withoutCollected(queue, operation.object)
     if (isAbsent && object === undefined) {
-      this.#rest(lane, operation, out)
+      this.#unchanged(queue, operation, out)
       return
     }
-    const row = lane.row ?? NOTHING
+    const row = queue.row ?? NOTHING
     const incoming = object ?? operation.object
-    const room = this.#memory.take(lane.rowKey, mergeBound(row, incoming))
-    const length = mergeRow(row, incoming, lane.unreadable, room)
-    const made = this.#memory.fit(lane.rowKey, room, Math.max(0, length))
-    if (length < 0) this.#settle(operation, 'refused', out)
-    else if (length > 0) this.#changed(lane, completed(made, operation), operation, out)
+    const buffer = this.#memory.take(queue.rowKey, mergeBound(row, incoming))
+    const length = mergeRow(row, incoming, queue.unreadable, buffer)
+    const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
+    if (length < 0) this.#finish(operation, 'refused', out)
+    else if (length > 0) this.#changed(queue, completed(made, operation), operation, out)
     else if (operation.completes === true && (rowFlags(row) & INCOMPLETE) !== 0) {
-      this.#changed(lane, completed(Buffer.from(row), operation), operation, out)
-    } else this.#rest(lane, operation, out)
+      this.#changed(queue, completed(Buffer.from(row), operation), operation, out)
+    } else this.#unchanged(queue, operation, out)
   }
 
   /** What is left of an object that all have agreed to let go of, or of whose clock they have; undefined: nothing. */
-  #withoutReaped(lane: Lane, object: Uint8Array): Uint8Array | undefined {
-    if (!this.#isReaped(lane.rowKey, object)) return object
-    return liveCount(object) === 0 ? undefined : shed(object)
+  #withoutCollected(queue: KeyQueue, object: Uint8Array): Uint8Array | undefined {
+    if (!this.#isCollected(queue.rowKey, object)) return object
+    return liveCount(object) === 0 ? undefined : prune(object)
   }
 
   /** Whatever was written since it was agreed upon stays. */
-  #drop(lane: Lane, operation: LaneDrop, out: LaneEffect[]): void {
-    if (lane.row === undefined) {
-      if (lane.unreadable) this.#settle(operation, 'refused', out)
-      else this.#rest(lane, operation, out)
+  #drop(queue: KeyQueue, operation: KeyDrop, out: KeyEffect[]): void {
+    if (queue.row === undefined) {
+      if (queue.unreadable) this.#finish(operation, 'refused', out)
+      else this.#unchanged(queue, operation, out)
       return
     }
-    objectDigest(rowObject(lane.row), this.#digest)
+    objectDigest(rowObject(queue.row), this.#digest)
     if (Buffer.compare(this.#digest, operation.digest) === 0) {
-      if (operation.expiry !== undefined) return this.#expire(lane, operation, operation.expiry, out)
-      if (operation.isElsewhere !== true && liveCount(rowObject(lane.row)) > 0)
-        return this.#shed(lane, lane.row, operation, out)
-      lane.letsGo = true
-      this.#changed(lane, undefined, operation, out)
-    } else this.#settle(operation, 'refused', out)
+      if (operation.expiry !== undefined) return this.#expire(queue, operation, operation.expiry, out)
+      if (operation.isElsewhere !== true && liveCount(rowObject(queue.row)) > 0)
+        return this.#prune(queue, queue.row, operation, out)
+      queue.dropsRow = true
+      this.#changed(queue, undefined, operation, out)
+    } else this.#finish(operation, 'refused', out)
   }
 
-  #expire(lane: Lane, operation: LaneDrop, { endMs, newest }: Expiry, out: LaneEffect[]): void {
-    const row = lane.row!
+  #expire(queue: KeyQueue, operation: KeyDrop, { endMs, newest }: Expiry, out: KeyEffect[]): void {
+    const row = queue.row!
     const left = withoutEnded(rowObject(row), endMs, newest)
-    const room = this.#memory.take(lane.rowKey, mergeBound(row, left))
-    const length = mergeRow(row, left, false, room)
-    const made = this.#memory.fit(lane.rowKey, room, Math.max(0, length))
-    if (length > 0) this.#changed(lane, made, operation, out)
-    else this.#settle(operation, 'refused', out)
+    const buffer = this.#memory.take(queue.rowKey, mergeBound(row, left))
+    const length = mergeRow(row, left, false, buffer)
+    const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
+    if (length > 0) this.#changed(queue, made, operation, out)
+    else this.#finish(operation, 'refused', out)
   }
 
-  #shed(lane: Lane, row: Uint8Array, operation: LaneDrop, out: LaneEffect[]): void {
-    const room = this.#memory.take(lane.rowKey, row.length)
-    const length = shedRow(row, room)
-    const made = this.#memory.fit(lane.rowKey, room, length < row.length ? Math.max(0, length) : 0)
-    if (length <= 0) this.#settle(operation, 'refused', out)
-    else if (length === row.length) this.#rest(lane, operation, out)
-    else this.#changed(lane, made, operation, out)
+  #prune(queue: KeyQueue, row: Uint8Array, operation: KeyDrop, out: KeyEffect[]): void {
+    const buffer = this.#memory.take(queue.rowKey, row.length)
+    const length = shedRow(row, buffer)
+    const made = this.#memory.fit(queue.rowKey, buffer, length < row.length ? Math.max(0, length) : 0)
+    if (length <= 0) this.#finish(operation, 'refused', out)
+    else if (length === row.length) this.#unchanged(queue, operation, out)
+    else this.#changed(queue, made, operation, out)
   }
 
-  #changed(lane: Lane, row: Uint8Array | undefined, operation: LaneOperation, out: LaneEffect[]): void {
-    if (lane.unreadable) out.push({ kind: 'suspect', rowKey: lane.rowKey })
-    lane.unreadable = false
-    lane.row = row
-    lane.applied.push(operation)
-    if (!lane.dirty) this.#dirty.push(lane)
-    lane.dirty = true
+  #changed(queue: KeyQueue, row: Uint8Array | undefined, operation: KeyOperation, out: KeyEffect[]): void {
+    if (queue.unreadable) out.push({ kind: 'suspect', rowKey: queue.rowKey })
+    queue.unreadable = false
+    queue.row = row
+    queue.applied.push(operation)
+    if (!queue.dirty) this.#dirty.push(queue)
+    queue.dirty = true
   }
 
   /** Nothing to write, yet what it rests on may not be durable. */
-  #rest(lane: Lane, operation: LaneOperation, out: LaneEffect[]): void {
-    if (lane.dirty) lane.applied.push(operation)
-    else if (lane.commits > 0) lane.resting.push(operation)
-    else this.#settle(operation, undefined, out)
+  #unchanged(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
+    if (queue.dirty) queue.applied.push(operation)
+    else if (queue.commits > 0) queue.unchanged.push(operation)
+    else this.#finish(operation, undefined, out)
   }
 
-  #settleResting(lane: Lane, out: LaneEffect[]): void {
-    const resting = lane.resting
-    lane.resting = []
-    for (const operation of resting) this.#settle(operation, undefined, out)
+  #finishUnchanged(queue: KeyQueue, out: KeyEffect[]): void {
+    const unchanged = queue.unchanged
+    queue.unchanged = []
+    for (const operation of unchanged) this.#finish(operation, undefined, out)
   }
 
-  #settle(operation: LaneOperation, fault: LocalFault | 'refused' | undefined, out: LaneEffect[]): void {
+  #finish(operation: KeyOperation, fault: LocalFault | 'refused' | undefined, out: KeyEffect[]): void {
     this.#operations--
     out.push({ kind: 'settled', operation, fault })
   }
 
   /** What stands on a row that never became durable cannot become durable either. */
-  #breakLane(lane: Lane, fault: LocalFault, out: LaneEffect[]): void {
-    if (lane.broken) return
-    lane.broken = true
-    this.#lanes.delete(lane)
-    const { applied, resting, queue } = lane
-    lane.applied = []
-    lane.resting = []
-    lane.queue = []
-    for (const operation of applied) this.#settle(operation, fault, out)
-    for (const operation of resting) this.#settle(operation, fault, out)
-    for (const operation of queue) this.#settle(operation, fault, out)
+  #failQueue(queue: KeyQueue, fault: LocalFault, out: KeyEffect[]): void {
+    if (queue.broken) return
+    queue.broken = true
+    this.#queues.delete(queue)
+    const { applied, unchanged, waiting } = queue
+    queue.applied = []
+    queue.unchanged = []
+    queue.waiting = []
+    for (const operation of applied) this.#finish(operation, fault, out)
+    for (const operation of unchanged) this.#finish(operation, fault, out)
+    for (const operation of waiting) this.#finish(operation, fault, out)
   }
 
-  #release(lane: Lane): void {
-    if (lane.ready && !lane.dirty && lane.commits === 0 && !lane.broken) this.#lanes.delete(lane)
+  #release(queue: KeyQueue): void {
+    if (queue.ready && !queue.dirty && queue.commits === 0 && !queue.broken) this.#queues.delete(queue)
   }
 }
 
-function endOf(row: CommitOfLane['before']): number {
+function endOf(row: CommitFields['before']): number {
   return row === undefined || row === 'unreadable' ? 0 : rowEndMs(row)
 }
 
-function shed(object: Uint8Array): Uint8Array {
-  const room = Buffer.allocUnsafe(object.length)
-  const length = shedObject(object, room)
-  return length > 0 ? room.subarray(0, length) : object
+function prune(object: Uint8Array): Uint8Array {
+  const buffer = Buffer.allocUnsafe(object.length)
+  const length = shedObject(object, buffer)
+  return length > 0 ? buffer.subarray(0, length) : object
 }
 
-function completed(row: Uint8Array, operation: LaneMerge): Uint8Array {
+function completed(row: Uint8Array, operation: KeyMerge): Uint8Array {
   if (operation.completes === true) setIncomplete(row, false)
   return row
 }
@@ -430,7 +430,7 @@ function completed(row: Uint8Array, operation: LaneMerge): Uint8Array {
  */
 
 /** What a table needs of its lanes. */
-export interface TableLane<Self> {
+export interface KeyQueueEntry<Self> {
   readonly rowKey: Uint8Array
   /** In the table and not taken out again. */
   held: boolean
@@ -438,7 +438,7 @@ export interface TableLane<Self> {
   next: Self | undefined
 }
 
-export class Lane implements TableLane<Lane> {
+export class KeyQueue implements KeyQueueEntry<KeyQueue> {
   readonly rowKey: Uint8Array
   row: Uint8Array | undefined
   /** The row as it was read or last flushed: what the next flush replaces. */
@@ -448,18 +448,18 @@ export class Lane implements TableLane<Lane> {
   unreadable = false
   dirty = false
   /** The next flush takes the row away, whether or not there is another one by then. */
-  letsGo = false
+  dropsRow = false
   /** Flushes under way. */
   commits = 0
   /** Before the row is read. */
-  queue: LaneOperation[] = []
+  waiting: KeyOperation[] = []
   /** Applied, in the next flush. */
-  applied: LaneOperation[] = []
+  applied: KeyOperation[] = []
   /** Changed nothing, but rest on a flush under way. */
-  resting: LaneOperation[] = []
+  unchanged: KeyOperation[] = []
   broken = false
   held = false
-  next: Lane | undefined
+  next: KeyQueue | undefined
 
   constructor(rowKey: Uint8Array) {
     this.rowKey = rowKey
@@ -468,7 +468,7 @@ export class Lane implements TableLane<Lane> {
 
 const BUCKETS = 4096
 
-export class LaneTable<L extends TableLane<L>> {
+export class KeyQueueTable<L extends KeyQueueEntry<L>> {
   readonly #buckets: (L | undefined)[] = new Array(BUCKETS).fill(undefined)
   #size = 0
 
@@ -477,39 +477,39 @@ export class LaneTable<L extends TableLane<L>> {
   }
 
   get(rowKey: Uint8Array): L | undefined {
-    let lane = this.#buckets[bucketOf(rowKey)]
-    while (lane !== undefined && !isSame(lane.rowKey, rowKey)) lane = lane.next
-    return lane
+    let queue = this.#buckets[bucketOf(rowKey)]
+    while (queue !== undefined && !isSame(queue.rowKey, rowKey)) queue = queue.next
+    return queue
   }
 
   all(): L[] {
-    const lanes: L[] = []
+    const queues: L[] = []
     for (const first of this.#buckets)
-      for (let lane = first; lane !== undefined; lane = lane.next) lanes.push(lane)
-    return lanes
+      for (let queue = first; queue !== undefined; queue = queue.next) queues.push(queue)
+    return queues
   }
 
   /** Of a key that has none. */
-  add(lane: L): void {
-    const bucket = bucketOf(lane.rowKey)
-    lane.next = this.#buckets[bucket]
-    lane.held = true
-    this.#buckets[bucket] = lane
+  add(queue: L): void {
+    const bucket = bucketOf(queue.rowKey)
+    queue.next = this.#buckets[bucket]
+    queue.held = true
+    this.#buckets[bucket] = queue
     this.#size++
   }
 
   /** Does nothing for a lane that is not in it. */
-  delete(lane: L): void {
-    if (!lane.held) return
-    const bucket = bucketOf(lane.rowKey)
+  delete(queue: L): void {
+    if (!queue.held) return
+    const bucket = bucketOf(queue.rowKey)
     let before = this.#buckets[bucket]
-    if (before === lane) this.#buckets[bucket] = lane.next
+    if (before === queue) this.#buckets[bucket] = queue.next
     else {
-      while (before!.next !== lane) before = before!.next
-      before!.next = lane.next
+      while (before!.next !== queue) before = before!.next
+      before!.next = queue.next
     }
-    lane.next = undefined
-    lane.held = false
+    queue.next = undefined
+    queue.held = false
     this.#size--
   }
 }
@@ -532,7 +532,7 @@ export interface RowMemory {
   /** Room for a row of this key of up to so many bytes; what it holds is undefined. */
   take(rowKey: Uint8Array, bytes: number): Buffer
   /** The first bytes of the room that was taken last, for this key, which the row turned out to need; none, if there is no row after all. */
-  fit(rowKey: Uint8Array, room: Buffer, bytes: number): Buffer
+  fit(rowKey: Uint8Array, buffer: Buffer, bytes: number): Buffer
 }
 
 /**

@@ -1,12 +1,12 @@
 import test from 'ava'
-import { RoomTrend } from '../../src/node/storage/free-space.js'
+import { FreeSpaceTrend } from '../../src/node/storage/free-space.js'
 
 const MINUTE_MS = 60_000
 
 /** One look a minute. */
-function trend(minutes: number, freeBytes: (minute: number) => number): RoomTrend {
-  const room = new RoomTrend()
-  for (let minute = 0; minute < minutes; minute++) room.look(minute * MINUTE_MS, freeBytes(minute))
+function trend(minutes: number, freeBytes: (minute: number) => number): FreeSpaceTrend {
+  const room = new FreeSpaceTrend()
+  for (let minute = 0; minute < minutes; minute++) room.sample(minute * MINUTE_MS, freeBytes(minute))
   return room
 }
 
@@ -29,11 +29,11 @@ test('what comes and goes, or comes once, is no fall', (t) => {
 })
 
 test('looks between the minutes, and before anything was measured, do not count', (t) => {
-  const room = new RoomTrend()
-  for (let ms = 0; ms < 14 * MINUTE_MS; ms += 250) room.look(ms, 1_000)
+  const room = new FreeSpaceTrend()
+  for (let ms = 0; ms < 14 * MINUTE_MS; ms += 250) room.sample(ms, 1_000)
   t.is(room.shrinking, undefined)
-  room.look(14 * MINUTE_MS, -1)
+  room.sample(14 * MINUTE_MS, -1)
   t.is(room.shrinking, undefined)
-  room.look(14 * MINUTE_MS, 1_000)
+  room.sample(14 * MINUTE_MS, 1_000)
   t.is(room.shrinking?.bytes, 0)
 })

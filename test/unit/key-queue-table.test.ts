@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { Lane, LaneTable } from '../../src/protocol/replica/lanes.js'
+import { KeyQueue, KeyQueueTable } from '../../src/protocol/replica/key-queues.js'
 
 /** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
 function keysOfOneBucket(count: number): Uint8Array[] {
@@ -21,23 +21,24 @@ test('lanes of one bucket are found by their key, and leave in any order', (t) =
     [4, 3, 2, 1, 0],
     [2, 0, 4, 1, 3],
   ]) {
-    const table = new LaneTable<Lane>()
-    const lanes = keys.map((key) => new Lane(key))
-    for (const lane of lanes) table.add(lane)
-    const left = new Set(lanes)
+    const table = new KeyQueueTable<KeyQueue>()
+    const queues = keys.map((key) => new KeyQueue(key))
+    for (const queue of queues) table.add(queue)
+    const left = new Set(queues)
     for (const index of order) {
-      table.delete(lanes[index]!)
-      table.delete(lanes[index]!)
-      left.delete(lanes[index]!)
+      table.delete(queues[index]!)
+      table.delete(queues[index]!)
+      left.delete(queues[index]!)
       t.is(table.size, left.size)
-      for (const lane of lanes) t.is(table.get(Buffer.from(lane.rowKey)), left.has(lane) ? lane : undefined)
+      for (const queue of queues)
+        t.is(table.get(Buffer.from(queue.rowKey)), left.has(queue) ? queue : undefined)
     }
   }
 })
 
 test('a lane that left holds no other', (t) => {
-  const [a, b] = keysOfOneBucket(2).map((key) => new Lane(key))
-  const table = new LaneTable<Lane>()
+  const [a, b] = keysOfOneBucket(2).map((key) => new KeyQueue(key))
+  const table = new KeyQueueTable<KeyQueue>()
   table.add(a!)
   table.add(b!)
   table.delete(b!)

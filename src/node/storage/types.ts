@@ -232,14 +232,14 @@ export interface GuardStats {
   /** 1 while a table is damaged, which the last scan said: no row can be scanned. */
   tablesDamaged: number
   /** Damaged tables that were taken out of the database. */
-  tablesMended: number
+  tablesRepaired: number
   fences: number
   refusedFull: number
   refusedOverloaded: number
   queuedWrites: number
   queuedBytes: number
   /** Of them, those that did not fit into the batch under way: above 0 for long, the disk is slower than what is asked of it. */
-  leftWrites: number
+  backlogWrites: number
   /** Acknowledged from memory. */
   rowsBuffered: number
   /** Of those, the ones that are not on the disk yet. */

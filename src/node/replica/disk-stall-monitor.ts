@@ -3,7 +3,7 @@ import type { Log } from '../../ports/log.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 
-export class DiskWatch implements Service {
+export class DiskStallMonitor implements Service {
   readonly #guard: StorageGuard
   readonly #log: Log
   #stalled = false

@@ -21,43 +21,43 @@ import type { Service } from '../service.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
 
 /** Between two looks whether the others are there. */
-const LOOK_MS = 1_000
+const CHECK_MS = 1_000
 /** After an attempt, before the next table that is found damaged is taken out; doubled each time. */
-const AGAIN_MS = 60_000
-const LONGEST_AGAIN_MS = 3_600_000
+const BACKOFF_MS = 60_000
+const MAX_BACKOFF_MS = 3_600_000
 /** Where reads have met damage, tables are looked at as a whole, but not more often than this. */
 const SEARCH_MS = 60_000
 
-interface MenderParts {
+interface TableRepairDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly peers: { isUp(id: string): boolean }
   /** The engine can take tables out. */
-  readonly canMend: boolean
+  readonly canRepair: boolean
 }
 
-export class Mender implements Service {
-  readonly #parts: MenderParts
+export class TableRepair implements Service {
+  readonly #deps: TableRepairDeps
   #nextMs = 0
-  #pauseMs = AGAIN_MS
+  #pauseMs = BACKOFF_MS
   #searchMs = 0
   /** The tables have been looked at since the start. On a node that nobody asks for lists, nothing else may do so for weeks. */
   #hasSearched = false
   #rowsDamaged: number
   #waits = false
   /** How many tables had been taken out before the last attempt; undefined: there was none. */
-  #mendedBefore: number | undefined
+  #repairedBefore: number | undefined
 
-  constructor(parts: MenderParts) {
-    this.#parts = parts
-    this.#rowsDamaged = parts.guard.stats.rowsDamaged
+  constructor(deps: TableRepairDeps) {
+    this.#deps = deps
+    this.#rowsDamaged = deps.guard.stats.rowsDamaged
   }
 
   tick(nowMs: number): void {
-    const { guard, log, canMend } = this.#parts
-    if (!canMend || guard.state !== 'open') return
+    const { guard, log, canRepair } = this.#deps
+    if (!canRepair || guard.state !== 'open') return
     const { tablesDamaged, rowsDamaged } = guard.stats
     if (tablesDamaged === 0) {
       this.#waits = false
@@ -66,10 +66,10 @@ export class Mender implements Service {
       return
     }
     // What could not be mended once is for a person: each attempt makes this node one that lost rows.
-    const isHopeless = this.#mendedBefore === guard.stats.tablesMended
+    const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired
     if (isHopeless || nowMs < this.#nextMs) return
-    this.#nextMs = nowMs + LOOK_MS
-    if (this.#canBeSpared()) this.#mend(nowMs)
+    this.#nextMs = nowMs + CHECK_MS
+    if (this.#canBeSpared()) this.#repair(nowMs)
     else if (!this.#waits) {
       this.#waits = true
       log.info('mending-waits', {
@@ -83,12 +83,12 @@ export class Mender implements Service {
     this.#hasSearched = true
     this.#searchMs = nowMs + SEARCH_MS
     this.#rowsDamaged = rowsDamaged
-    this.#parts.guard.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, () => {})
+    this.#deps.guard.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, () => {})
   }
 
   /** Every read of this node's keys finds its quorum among the others; or this node counts for no read already. */
   #canBeSpared(): boolean {
-    const { membership, peers } = this.#parts
+    const { membership, peers } = this.#deps
     const { ring, self, state, own } = membership
     const isSound = (id: string) => peers.isUp(id) && factsOf(state, id)?.incomplete !== true
     return ring.owners.every((owners) => {
@@ -99,10 +99,10 @@ export class Mender implements Service {
     })
   }
 
-  #mend(nowMs: number): void {
-    const { guard, membership, log } = this.#parts
+  #repair(nowMs: number): void {
+    const { guard, membership, log } = this.#deps
     this.#nextMs = nowMs + this.#pauseMs
-    this.#pauseMs = Math.min(LONGEST_AGAIN_MS, this.#pauseMs * 2)
+    this.#pauseMs = Math.min(MAX_BACKOFF_MS, this.#pauseMs * 2)
     const { self, own, encoded } = membership
     const bootBase = own.boot - guard.boot
     const storage = speaksOf(own).storage.min
@@ -114,8 +114,8 @@ export class Mender implements Service {
     ]
     guard.write(records, (fault) => {
       if (fault === undefined) {
-        this.#mendedBefore = guard.stats.tablesMended
-        guard.mend()
+        this.#repairedBefore = guard.stats.tablesRepaired
+        guard.repair()
       } else log.warn('mending-put-off', { reason: fault.message })
     })
   }

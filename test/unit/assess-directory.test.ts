@@ -1,18 +1,18 @@
 import test from 'ava'
 import { crc32c } from '../../src/kernel/index.js'
 import {
+  type CommitMark,
   decodeMark,
   decodeWatermark,
   encodeMark,
   encodeWatermark,
-  type Mark,
   type Watermark,
 } from '../../src/node/storage/format.js'
-import { judge } from '../../src/node/storage/opening.js'
+import { assessDirectory } from '../../src/node/storage/opening.js'
 
 const INCARNATION = '00112233445566ff'
 
-function stopped(boot: number): { mark: Mark; watermark: Watermark } {
+function stopped(boot: number): { mark: CommitMark; watermark: Watermark } {
   const mark = { commit: 77, boot, incarnation: INCARNATION, hasRows: true }
   const { hasRows, ...position } = mark
   const watermark = {
@@ -31,9 +31,14 @@ test('an incarnation is kept over clean stops, but for one round of boot numbers
   // Actors carry the boot number modulo 4096.
   for (const boot of [1, 2, 4093, 4094, 4095, 4096, 8190, 8191]) {
     const { mark, watermark } = stopped(boot)
-    const judgement = judge({ slots: [undefined, watermark], mark, empty: false, hasHole: false })
-    t.like(judgement, { boot: boot + 1, clean: true, fresh: false, lost: 'nothing', lastCommit: 77 })
-    t.is(judgement.incarnation, (boot + 1) % 4096 === 0 ? undefined : INCARNATION)
+    const assessment = assessDirectory({
+      slots: [undefined, watermark],
+      mark,
+      empty: false,
+      hasLogGap: false,
+    })
+    t.like(assessment, { boot: boot + 1, clean: true, fresh: false, lost: 'nothing', lastCommit: 77 })
+    t.is(assessment.incarnation, (boot + 1) % 4096 === 0 ? undefined : INCARNATION)
   }
 })
 
@@ -49,7 +54,10 @@ test('any difference between mark and watermark costs the incarnation', (t) => {
   ]
   for (const difference of differences) {
     const slot = { ...watermark, ...difference }
-    t.is(judge({ slots: [slot, undefined], mark, empty: false, hasHole: false }).incarnation, undefined)
+    t.is(
+      assessDirectory({ slots: [slot, undefined], mark, empty: false, hasLogGap: false }).incarnation,
+      undefined,
+    )
   }
 })
 
@@ -62,9 +70,9 @@ test('the slot written last counts, and a damaged one not at all', (t) => {
     [watermark, 'damaged'],
     ['damaged', watermark],
   ] as const) {
-    t.is(judge({ slots, mark, empty: false, hasHole: false }).incarnation, INCARNATION)
+    t.is(assessDirectory({ slots, mark, empty: false, hasLogGap: false }).incarnation, INCARNATION)
   }
-  t.like(judge({ slots: [older, 'damaged'], mark, empty: false, hasHole: false }), {
+  t.like(assessDirectory({ slots: [older, 'damaged'], mark, empty: false, hasLogGap: false }), {
     clean: false,
     lost: 'nothing',
   })

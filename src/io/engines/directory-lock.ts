@@ -5,27 +5,27 @@ import { EngineError } from '../../ports/engine.js'
 import { fileError, makeDirectory } from '../files.js'
 
 /** Whose files are in a directory. */
-interface Inhabitant {
+interface EngineFiles {
   readonly name: string
   /** Of the names of its files, beside `LOCK`. */
   readonly files: RegExp
 }
 
 /** What every file system and every held directory may have. */
-const ANYBODYS = /^(LOCK|lost\+found)$/
+const COMMON_FILES = /^(LOCK|lost\+found)$/
 
 /**
  * Makes the directory where there is none, and holds it, for engines that let several processes write to one database. Gives what lets go of it. Throws EngineError.
  */
-export function holdDirectory(directory: string, { name, files }: Inhabitant): () => void {
+export function lockDirectory(directory: string, { name, files }: EngineFiles): () => void {
   const lock = join(directory, 'LOCK')
   try {
     makeDirectory(directory)
-    const stranger = readdirSync(directory).find((each) => !ANYBODYS.test(each) && !files.test(each))
-    if (stranger !== undefined)
+    const foreignFile = readdirSync(directory).find((each) => !COMMON_FILES.test(each) && !files.test(each))
+    if (foreignFile !== undefined)
       throw new EngineError(
         'unavailable',
-        `${directory} holds something other than ${name}'s files (${stranger})`,
+        `${directory} holds something other than ${name}'s files (${foreignFile})`,
       )
     closeSync(openSync(lock, 'a', 0o600))
   } catch (error) {

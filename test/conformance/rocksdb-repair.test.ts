@@ -12,7 +12,7 @@ import {
 } from '../../src/io/engines/rocksdb-log.js'
 import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import { rowsOfTable, verifyTable } from '../../src/io/engines/rocksdb-table.js'
-import type { BatchOperation, Completion, Mended } from '../../src/ports/engine.js'
+import type { BatchOperation, Completion, RepairReport } from '../../src/ports/engine.js'
 
 /** Damaged tables of real databases are taken out of them, and nothing else changes. */
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-mending-'))
@@ -77,7 +77,7 @@ test('rows of a table, as RocksDB gives them', async (t) => {
 test('wherever a bit of a table flips: what could be read can be, nothing else is there, nothing deleted and nothing older', async (t) => {
   const path = await made('flipped')
   const { size } = statSync(tables(path)[1]!)
-  const seen = { mended: 0, unreadable: 0, setAside: 0, refused: 0 }
+  const seen = { report: 0, unreadable: 0, setAside: 0, refused: 0 }
   for (let at = 3; at < size; at += Math.ceil(size / 40)) {
     const copy = join(directory, `flipped-${at}`)
     cpSync(path, copy, { recursive: true })
@@ -93,10 +93,10 @@ test('wherever a bit of a table flips: what could be read can be, nothing else i
     await t.throwsAsync(scanned(engine), { message: /damaged/ }, `byte ${at}`)
     await asked((done) => engine.close(done))
     const damagedBytes = readFileSync(table)
-    const mended = await asked<Mended>((done) => engine.mend(done)).catch((error: Error) => error)
-    if (mended instanceof Error) {
+    const report = await asked<RepairReport>((done) => engine.repair(done)).catch((error: Error) => error)
+    if (report instanceof Error) {
       // The index itself: nothing tells what lies where. The database is as it was.
-      t.regex(mended.message, /: (index|block at)/)
+      t.regex(report.message, /: (index|block at)/)
       t.true(tables(copy).includes(table))
       seen.refused++
       continue
@@ -110,13 +110,13 @@ test('wherever a bit of a table flips: what could be read can be, nothing else i
     }
     t.is(await scanned(engine), after.filter((value) => value !== 'nothing').length)
     await asked((done) => engine.close(done))
-    const [name] = mended.tables
+    const [name] = report.tables
     t.false((await new RocksdbManifest(copy).tables())!.has(Number.parseInt(name!, 10)))
-    t.true(readFileSync(join(mended.aside, name!)).equals(damagedBytes))
-    seen.mended++
-    seen.setAside += mended.rowsSetAside
+    t.true(readFileSync(join(report.aside, name!)).equals(damagedBytes))
+    seen.report++
+    seen.setAside += report.rowsSetAside
   }
-  t.true(seen.mended > 20 && seen.unreadable > 0 && seen.setAside > 0, JSON.stringify(seen))
+  t.true(seen.report > 20 && seen.unreadable > 0 && seen.setAside > 0, JSON.stringify(seen))
 })
 
 test('what is set aside says which older versions it holds', async (t) => {
@@ -127,7 +127,7 @@ test('what is set aside says which older versions it holds', async (t) => {
   await asked((done) => engine.open(done))
   await t.throwsAsync(scanned(engine))
   await asked((done) => engine.close(done))
-  const { aside, rowsSetAside, tables: names } = await asked<Mended>((done) => engine.mend(done))
+  const { aside, rowsSetAside, tables: names } = await asked<RepairReport>((done) => engine.repair(done))
   t.true(rowsSetAside > 0)
   const lines = readFileSync(join(aside, `${names[0]}.older`), 'latin1')
     .trimEnd()
@@ -147,7 +147,7 @@ test('a database without damage is not mended', async (t) => {
   await scanned(engine)
   await asked((done) => engine.close(done))
   const names = tables(path)
-  await t.throwsAsync(asked<Mended>((done) => engine.mend(done)))
+  await t.throwsAsync(asked<RepairReport>((done) => engine.repair(done)))
   t.deepEqual(tables(path), names)
 })
 
