@@ -80,6 +80,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
         resolved(`${each.name} ${operands.join(' ')} --config c`, {}, { c: { [key]: inFile } }),
         resolved(`${each.name} ${operands.join(' ')} --config c`, {}, { c: { [longName]: inFile } }),
       ]
+      if (each.flagsOnly?.includes(key)) for (const { given } of ways.splice(1)) t.false(given.has(key), key)
       for (const { settings, given } of ways) {
         t.is(JSON.stringify(settings[key]), JSON.stringify(ways[0]!.settings[key]), key)
         const untouched = resolved(`${each.name} ${operands.join(' ')}`).settings
