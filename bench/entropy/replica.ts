@@ -9,7 +9,7 @@ import {
   rowObject,
   sealRow,
 } from '../../src/kernel/index.js'
-import { ExchangeAnswers } from '../../src/node/anti-entropy/exchange-answers.js'
+import { ExchangeResponder } from '../../src/node/anti-entropy/exchange-responder.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
 import { Outflow } from '../../src/node/rebalance/outflow.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
@@ -36,7 +36,7 @@ export class MemoryReplica {
   readonly id: string
   readonly trees: Trees
   readonly lister: SegmentLister
-  readonly answers: ExchangeAnswers
+  readonly answers: ExchangeResponder
   /** Rising by row key. */
   #rows: StoredRow[] = []
   /** Answers to questions, in order. */
@@ -74,7 +74,7 @@ export class MemoryReplica {
         return { incomplete: replica.incomplete }
       },
     }
-    this.answers = new ExchangeAnswers({
+    this.answers = new ExchangeResponder({
       clock: { monotonicMs: () => 0, wallMs: () => 0 },
       outflow: new Outflow({ ring: { moving: new Map() } } as unknown as Membership, 0, undefined),
       guard: this.#guard(),

@@ -12,7 +12,7 @@ import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
-import { TreeKeeper } from '../../src/node/anti-entropy/tree-keeper.js'
+import { TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
 import { Replica, readEach } from '../../src/node/replica/replica.js'
 import type { StorageGuard } from '../../src/node/storage/index.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
@@ -80,10 +80,10 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 }
 
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
-  const keeper = new TreeKeeper({
+  const keeper = new TreeStore({
     expiryIndex: { repair() {} },
     ...{ clock: machineClock, log, guard, trees, governor },
-    tombstones: { readAlong: quiet, record: () => new Uint8Array(0) },
+    tombstones: { observeScan: quiet, record: () => new Uint8Array(0) },
     indexHasGaps: false,
   })
   while (trees.stale > 0) {

@@ -82,7 +82,7 @@ test('an exchange with one that may lack rows, or cannot read some, is doubtful'
   // Neither has the row in its tree, and so their trees agree: one lacks it, the other cannot read it.
   const [broken, ...rest] = rows(0, 30)
   const { a, b } = pair(rest, [{ rowKey: broken!.rowKey, row: 'unreadable' }, ...rest])
-  b.trees.doubtAll()
+  b.trees.invalidateAll()
   t.truthy(b.trees.nextScan())
   b.trees.scanned({ rows: b.rows, next: undefined })
   t.like((await new Conversation(a, b, ALL).run()).outcome, { result: 'same', doubtful: true })
@@ -348,7 +348,7 @@ test('questions that make no sense, or come under another table, are refused', (
   t.is(asked({ type: 'treeNodes', id, ring, places }), 8)
   t.is(asked({ type: 'segmentKeys', id, ring, from: NOTHING, segments: [2 ** 20] }), 8)
   t.is(asked({ type: 'segmentRows', id, ring, keys: [] }), 8)
-  b.trees.doubtPartition(3)
+  b.trees.invalidatePartition(3)
   t.is(asked({ type: 'treeRoots', id, ring, chunk: 0, digest }), 5)
   t.is(asked(place(3, 0, 0)), 5)
   b.state = 'fenced'
@@ -362,7 +362,7 @@ test('while rows that it gives are held back here it goes on waiting for the pee
   const out: ExchangeEffect[] = []
   exchange.start(0, out)
   for (let nowMs = 0; nowMs <= 10 * limits.exchangeAnswerMs; nowMs += 1_000) {
-    exchange.isHeldBack(nowMs)
+    exchange.extendTimeout(nowMs)
     exchange.tick(nowMs, out)
   }
   t.deepEqual(

@@ -1,7 +1,7 @@
 /** What a node keeps for others, above a real guard on a scripted engine. */
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
-import { Hints, type KeptRead } from '../../src/node/hints/hints.js'
+import { type FallbackRead, Hints } from '../../src/node/hints/hints.js'
 import type { RecordRead } from '../../src/node/storage/index.js'
 import type { HintEffect } from '../../src/protocol/hints/hint-lanes.js'
 import { ActorSource } from '../../src/protocol/replica/key-queues.js'
@@ -51,8 +51,8 @@ class Scene {
     this.run()
   }
 
-  read(): KeptRead {
-    let kept: KeptRead
+  read(): FallbackRead {
+    let kept: FallbackRead
     this.hints.read(KEY, (read) => {
       kept = read
     })

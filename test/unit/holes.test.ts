@@ -61,7 +61,7 @@ class Node {
 
   /** The tree is built by a scan that meets the row. */
   scanTree(): void {
-    this.trees.doubtAll()
+    this.trees.invalidateAll()
     for (let wish = this.trees.nextScan(); wish !== undefined; wish = this.trees.nextScan())
       this.trees.scanned({ rows: [{ rowKey: ROW_KEY, row: 'unreadable' }], next: undefined })
   }

@@ -1,6 +1,6 @@
 /** Rows that leave to fill others: what is counted, and what waits for what. */
 import test from 'ava'
-import { Departures, type Sender } from '../../src/node/anti-entropy/entropy.js'
+import { ExchangeThrottle, type Sender } from '../../src/node/anti-entropy/entropy.js'
 import { Outflow, type OutgoingRow } from '../../src/node/rebalance/outflow.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
@@ -72,7 +72,7 @@ function sending(perSecond: number | undefined) {
     },
   }
   const outflow = new Outflow(membership(), 0, perSecond)
-  const departures = new Departures<Exchanging>({
+  const departures = new ExchangeThrottle<Exchanging>({
     ...{ governor, outflow },
     isUnderWay: (sender) => !ended.has(sender),
     perform: ({ to, message }) => void sent.push(`${to} ${message.type}`),

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { objectClock, rowObject } from '../../src/kernel/index.js'
 import type { Restored } from '../../src/node/administration.js'
-import { Restorer, type RestorerParts } from '../../src/node/backup/restorer.js'
+import { Restorer, type RestorerDeps } from '../../src/node/backup/restorer.js'
 import type { Failure, Found } from '../../src/node/requests.js'
 import { Slices } from '../../src/node/slices.js'
 import type { RestoreRowMachine, RowRestored } from '../../src/protocol/backup/restore-row.js'
@@ -28,7 +28,7 @@ function world() {
   }
   const timers: (() => void)[] = []
   const clock = { monotonicMs: () => state.nowMs, wallMs: () => 0 }
-  const parts = {
+  const deps = {
     clock,
     scheduler: { after: (_: number, work: () => void) => void timers.push(work) },
     guard: { slices: new Slices(clock, { afterTurn: setImmediate }) },
@@ -53,7 +53,7 @@ function world() {
     governor: { take: () => state.granted-- > 0 },
     history: () => state.history,
   }
-  const restorer = new Restorer(parts as unknown as RestorerParts)
+  const restorer = new Restorer(deps as unknown as RestorerDeps)
   const restored = (
     object: Uint8Array,
     wish: { allowReaped?: boolean; rounds?: number; times?: number } = {},
@@ -87,7 +87,7 @@ test('where nothing can have gone since the backup, a row is joined without a lo
 
 test('where it can, a value of which the cluster holds nothing is left out', (t) => {
   const { state, history, restored } = world()
-  history.vouching([KEY])
+  history.recordRound([KEY])
   t.like(restored(VALUE)()!, { written: 0, held: 1 })
   t.deepEqual([state.reads, state.written.length], [1, 0])
   t.like(restored(VALUE, { rounds: 1 })()!, { written: 1, held: 0 })
@@ -107,7 +107,7 @@ test('a member that cannot tell treats every key so', (t) => {
 
 test('what the owners hold decides: what they know is not written, what they removed stays removed', (t) => {
   const { state, history, restored } = world()
-  history.vouching([KEY])
+  history.recordRound([KEY])
   for (const held of [VALUE, DELETED, NEWER]) {
     state.held = held
     t.like(restored(VALUE)()!, { known: 1, held: 0, written: 0 })
@@ -125,7 +125,7 @@ test('what the owners hold decides: what they know is not written, what they rem
 
 test('what is written where the owners were read holds what they removed', (t) => {
   const { state, history, restored } = world()
-  history.vouching([KEY])
+  history.recordRound([KEY])
   const sibling = { value: 'beside' }
   state.held = rowObject(
     putRow(putRow(NOTHING, 'a', { value: 'old' }), 'b', { ...sibling, context: objectClock(VALUE) }),
@@ -139,7 +139,7 @@ test('what cannot be read or does not reach a quorum has failed', (t) => {
   const { state, history, restored } = world()
   state.outcomes = ['failed']
   t.like(restored(VALUE)()!, { failed: 1, written: 0 })
-  history.vouching([KEY])
+  history.recordRound([KEY])
   state.readFails = true
   t.like(restored(VALUE)()!, { failed: 1 })
 })
@@ -149,7 +149,7 @@ test('under another table the row is looked at anew', (t) => {
   state.outcomes = ['moved']
   const outcome = restored(VALUE)
   t.is(outcome(), undefined)
-  history.vouching([KEY])
+  history.recordRound([KEY])
   timers.shift()!()
   t.like(outcome()!, { held: 1, written: 0 })
 })

@@ -21,8 +21,8 @@ function rowKey(first: number, second: number): Uint8Array {
 
 test("the simulator's own reader reads a history of reaping as the node writes it", (t) => {
   const history = new ReapHistory('0123456789abcdef', true, 7)
-  history.vouching([rowKey(0xab, 0xc0)])
-  history.vouching([rowKey(0xff, 0xff), rowKey(0xab, 0xd1)])
+  history.recordRound([rowKey(0xab, 0xc0)])
+  history.recordRound([rowKey(0xff, 0xff), rowKey(0xab, 0xd1)])
   const read = readHistory(Buffer.concat([HEAD, history.record().bytes]))
   t.is(read.name, '0123456789abcdef')
   t.true(read.fromFoundation)

@@ -3,7 +3,7 @@ import { QuorumTally } from '../../src/protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
 import { WriteMachine } from '../../src/protocol/coordinator/write.js'
 import type { Effect, Input, Machine } from '../../src/protocol/effects.js'
-import { DeliverMachine } from '../../src/protocol/hints/deliver.js'
+import { HintReplayMachine } from '../../src/protocol/hints/replay.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf, valuesOf } from '../model/objects.js'
 import { closes, FIELDS, KEY, NOTHING, outcome } from './machines.js'
@@ -225,8 +225,8 @@ test('read: with every owner away it is answered from what is kept here', (t) =>
   )
 })
 
-function delivering(): DeliverMachine {
-  const machine = new DeliverMachine(1, KEY, 'b', PLACEMENT, 100)
+function delivering(): HintReplayMachine {
+  const machine = new HintReplayMachine(1, KEY, 'b', PLACEMENT, 100)
   machine.start(0, [])
   return machine
 }
@@ -268,12 +268,12 @@ test('deliver: whatever goes wrong leaves the hint where it is', (t) => {
 
 test('deliver: what was kept for a node that owns the key no more goes to all who do', (t) => {
   const moved = { ...PLACEMENT, owners: ['a', 'c', 'd'] }
-  const machine = new DeliverMachine(1, KEY, 'b', moved, 100)
+  const machine = new HintReplayMachine(1, KEY, 'b', moved, 100)
   machine.start(0, [])
   t.deepEqual(sent(run(machine, held)), ['a:replicaWrite', 'c:replicaWrite', 'd:replicaWrite'])
   t.deepEqual(run(machine, stored('a'), stored('d'), stored('b')), [], 'not all of them hold it')
   t.like(run(machine, stored('c'))[0], { kind: 'release', target: 'b', number: 7 })
-  const failing = new DeliverMachine(1, KEY, 'b', moved, 100)
+  const failing = new HintReplayMachine(1, KEY, 'b', moved, 100)
   failing.start(0, [])
   run(failing, held)
   t.is(outcome(run(failing, stored('a'), unsent('c'))), 'failed')

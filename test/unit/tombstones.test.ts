@@ -1,6 +1,6 @@
 /** Where tombstones are is known over restarts: what a start has to look at is what the stop before it names, and nothing where there is nothing. */
 import test from 'ava'
-import { loadTrees, TreeKeeper } from '../../src/node/anti-entropy/tree-keeper.js'
+import { loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
 import { RECORDS } from '../../src/node/records.js'
 import type { OpenReport } from '../../src/node/storage/index.js'
 import { rangeOf, Tombstones, UnseenRanges } from '../../src/node/tombstones/tombstones.js'
@@ -24,7 +24,7 @@ class Node {
   readonly tombstones: Tombstones
   readonly trees: Trees
   readonly unseen: UnseenRanges
-  readonly #keeper: TreeKeeper
+  readonly #keeper: TreeStore
 
   constructor(
     disk: Disk,
@@ -45,7 +45,7 @@ class Node {
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
     const parts = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
-    this.#keeper = new TreeKeeper({
+    this.#keeper = new TreeStore({
       expiryIndex: { repair() {} },
       ...parts,
       trees: this.trees,
@@ -99,7 +99,7 @@ class Node {
   /** Keys of those that are known. */
   get known(): string[] {
     this.tombstones.nowMs = Number.MAX_SAFE_INTEGER
-    const due = this.tombstones.due({ afterMs: 0, shedAfterMs: 0, most: 1_000 }, () => true)
+    const due = this.tombstones.due({ afterMs: 0, shedAfterMs: 0, maxKeys: 1_000 }, () => true)
     return due.map(({ rowKey }) => Buffer.from(rowKey).toString('latin1').slice(-6)).sort()
   }
 }
@@ -109,7 +109,7 @@ function scansOf(calls: readonly string[]): number {
 }
 
 /** Forty keys, of which some are deleted; cleanly left. */
-function left(...deleted: string[]): Disk {
+function deferred(...deleted: string[]): Disk {
   const node = new Node(new Disk())
   for (const key of KEYS) node.put(key)
   for (const key of deleted) node.put(key, true)
@@ -117,13 +117,13 @@ function left(...deleted: string[]): Disk {
 }
 
 test('after a clean stop without tombstones a start looks at no row', (t) => {
-  const node = new Node(left())
+  const node = new Node(deferred())
   t.is(node.search(), 0)
   t.true(node.tombstones.isComplete)
 })
 
 test('after a clean stop the ranges that hold tombstones are looked at, and no others', (t) => {
-  const node = new Node(left('key 12', 'key 30'))
+  const node = new Node(deferred('key 12', 'key 30'))
   t.is(node.unseen.unseen, 2)
   t.deepEqual(node.known, [])
   t.is(node.search(), 2)
@@ -135,13 +135,13 @@ test('after a clean stop the ranges that hold tombstones are looked at, and no o
 })
 
 test('what one start has not come to look at, the next one does', (t) => {
-  const again = new Node(new Node(left('key 12', 'key 30')).stop())
+  const again = new Node(new Node(deferred('key 12', 'key 30')).stop())
   again.search()
   t.deepEqual(again.known, ['key 12', 'key 30'])
 })
 
 test('after any other end they are found while the trees are built, and the search reads nothing', (t) => {
-  const node = new Node(left('key 12', 'key 30'), (report) => ({ ...report, clean: false }))
+  const node = new Node(deferred('key 12', 'key 30'), (report) => ({ ...report, clean: false }))
   t.is(node.search(), 0, 'it waits for the trees')
   t.deepEqual(node.known, [])
   node.buildTrees()
@@ -168,7 +168,7 @@ test('a record that is missing, damaged, or of an earlier stop says nothing: all
     },
   ]
   for (const [number, damage] of damages.entries()) {
-    const disk = left('key 12')
+    const disk = deferred('key 12')
     t.true(disk.rows.has('stombstones'))
     damage(disk)
     const node = new Node(disk)
@@ -183,7 +183,7 @@ test('those for which there is no room are found when the others have gone, also
   const deleted = KEYS.slice(0, 12)
   // For a few of them.
   const mostBytes = 700
-  const node = new Node(left(...deleted), undefined, mostBytes)
+  const node = new Node(deferred(...deleted), undefined, mostBytes)
   const gone = new Set<string>()
   for (let rounds = 0; rounds < 20 && gone.size < deleted.length / 2; rounds++) {
     node.search()
@@ -200,7 +200,7 @@ test('those for which there is no room are found when the others have gone, also
 
 test('a row that was left while trees are built is still to be looked at when they are ready', (t) => {
   const deleted = KEYS.slice(0, 12)
-  const node = new Node(left(...deleted), (report) => ({ ...report, clean: false }), 700)
+  const node = new Node(deferred(...deleted), (report) => ({ ...report, clean: false }), 700)
   node.buildTrees()
   t.false(node.tombstones.isComplete)
   const found = new Set<string>()
@@ -215,7 +215,7 @@ test('a row that was left while trees are built is still to be looked at when th
 })
 
 test('what a write has left that was said to have failed is found while its tree is built anew', (t) => {
-  const node = new Node(left('key 12'))
+  const node = new Node(deferred('key 12'))
   node.search()
   const rowKey = rowKeyOf('key 30')
   const row = putRow(NOTHING, 'x', { tombstone: true, value: '' })
@@ -230,10 +230,10 @@ test('what a write has left that was said to have failed is found while its tree
 })
 
 test('a page shows nothing of a tree that was doubted while it was read', (t) => {
-  const node = new Node(left(), (report) => ({ ...report, clean: false }))
+  const node = new Node(deferred(), (report) => ({ ...report, clean: false }))
   const { trees } = node
   trees.nextScan()
-  trees.doubtAll()
+  trees.invalidateAll()
   const rowKey = rowKeyOf('key 12')
   const page = [{ rowKey, row: putRow(NOTHING, 'x', { value: 'before' }) }]
   t.deepEqual(trees.scanned({ rows: page, next: undefined }), { rows: [], ready: [] })
@@ -246,11 +246,11 @@ test('ranges are runs of neighbours, and a row that is left is in none until the
   ranges.saw({ first: 0, end: 100 })
   ranges.saw({ first: 200, end: 65_536 })
   t.deepEqual(ranges.firstRun(), { first: 100, end: 200 })
-  ranges.leave(Uint8Array.of(0, 150, 7))
+  ranges.defer(Uint8Array.of(0, 150, 7))
   t.deepEqual(ranges.firstRun(), { first: 100, end: 150 })
   ranges.saw({ first: 0, end: 65_536 })
-  t.deepEqual([ranges.unseen, ranges.left], [0, 1])
-  ranges.takeUp()
+  t.deepEqual([ranges.unseen, ranges.deferred], [0, 1])
+  ranges.resumeDeferred()
   t.deepEqual(ranges.firstRun(), { first: 150, end: 151 })
   t.is(rangeOf(Uint8Array.of(0xff, 0xff)), 65_535)
 })

@@ -202,7 +202,7 @@ test('pages make the trees again; pages of something else make none', (t) => {
   t.false(other.restore([...pages, { first: 0, packed: Buffer.alloc(17) }]))
   t.is(other.stale, PARTITIONS)
   t.true(other.roots(ALL).every((byte) => byte === 0))
-  database.trees.doubtPartition(0)
+  database.trees.invalidatePartition(0)
   t.deepEqual([...database.trees.pages()], [], 'half of the truth is not kept')
 })
 

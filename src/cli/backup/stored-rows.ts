@@ -5,7 +5,7 @@ import { toPromise } from '../../io/engines/gate.js'
 import { RocksdbEngine } from '../../io/engines/rocksdb.js'
 import { checkRow, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import { keptObject } from '../../node/backup/copies.js'
+import { fallbackObject } from '../../node/backup/backup-reader.js'
 import { decodeIdentity, RECORDS } from '../../node/records.js'
 import {
   afterPrefix,
@@ -79,7 +79,7 @@ export class StoredRows {
   hints(range: number): AsyncGenerator<CopiedRow> {
     return this.#scan(recordKey('fallback', Uint8Array.of(range)), ({ key, value }) => {
       const payload = openPayload(key, value)
-      return payload === 'damaged' ? undefined : keptObject(payload.value)
+      return payload === 'damaged' ? undefined : fallbackObject(payload.value)
     })
   }
 

@@ -33,14 +33,14 @@ import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Away, Service, Takes } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { ExchangeAnswers } from './exchange-answers.js'
+import { ExchangeResponder } from './exchange-responder.js'
 import { SegmentLister } from './segment-lister.js'
-import { TreeKeeper } from './tree-keeper.js'
+import { TreeStore } from './tree-keeper.js'
 
 /** Memory kept for counting bytes. */
 const KEPT_BYTES = 64 * 1024
 
-export interface EntropyParts {
+export interface AntiEntropyDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -59,7 +59,7 @@ export interface EntropyParts {
   readonly atOnce: number
   /** Between two exchanges of one chunk, about; 0 = none are begun here. */
   readonly everyMs: number
-  readonly deliveries: { isHanding(peer: string): boolean }
+  readonly deliveries: { isReplayingTo(peer: string): boolean }
   /** This replica lost the end of its log, and is to be filled by exchanges that it conducts itself. */
   refill(): TreeRefill | undefined
   /** What has to be compared with those who are to own it. */
@@ -68,25 +68,25 @@ export interface EntropyParts {
   perform(effect: Extract<Effect, { kind: 'send' | 'merge' }>): void
 }
 
-interface Running extends Sender {
+interface RunningExchange extends Sender {
   readonly exchange: Exchange
   readonly chunk: Chunk
   /** To leave `reads` with. */
   readonly begun: number
   /** For which it is conducted, if not because it was due. */
-  readonly sake: Sake | undefined
+  readonly requester: Requester | undefined
 }
 
-type Sake = TreeRefill | Handover
+type Requester = TreeRefill | Handover
 
 export class Entropy implements Service {
   readonly task = 'exchange'
   /** What those ask who conduct an exchange with this node. */
   readonly takes: Takes = {
-    treeRoots: (from, message) => this.#answers.roots(from, message),
-    treeNodes: (from, message) => this.#answers.nodes(from, message),
-    segmentKeys: (from, message) => this.#answers.keys(from, message),
-    segmentRows: (from, message) => this.#answers.rows(from, message),
+    treeRoots: (from, message) => this.#responder.roots(from, message),
+    treeNodes: (from, message) => this.#responder.nodes(from, message),
+    segmentKeys: (from, message) => this.#responder.keys(from, message),
+    segmentRows: (from, message) => this.#responder.rows(from, message),
   }
   readonly counts = {
     same: 0,
@@ -97,14 +97,14 @@ export class Entropy implements Service {
     bytesSent: 0,
     falseAlarms: 0,
   }
-  readonly keeper: TreeKeeper
-  readonly alike: Alike
-  readonly #parts: EntropyParts
+  readonly keeper: TreeStore
+  readonly alike: SyncTimes
+  readonly #deps: AntiEntropyDeps
   readonly #schedule: Schedule
-  readonly #answers: ExchangeAnswers
+  readonly #responder: ExchangeResponder
   readonly #lister: SegmentLister
-  readonly #running = new Map<number, Running>()
-  readonly #departures: Departures<Running>
+  readonly #running = new Map<number, RunningExchange>()
+  readonly #throttle: ExchangeThrottle<RunningExchange>
   /** The partitions shared with each other owner under the table in force. */
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
   #holding: Digest64
@@ -114,12 +114,12 @@ export class Entropy implements Service {
   readonly #writer = new ByteWriter(1024)
   readonly #chance: () => number
 
-  constructor(parts: EntropyParts) {
-    this.#parts = parts
-    const { tombstones, expiryIndex } = parts.replica
-    const { guard, membership, replica, trees, clock, random, reads, governor, outflow } = parts
-    const { log, indexHasGaps } = parts
-    this.keeper = new TreeKeeper({
+  constructor(deps: AntiEntropyDeps) {
+    this.#deps = deps
+    const { tombstones, expiryIndex } = deps.replica
+    const { guard, membership, replica, trees, clock, random, reads, governor, outflow } = deps
+    const { log, indexHasGaps } = deps
+    this.keeper = new TreeStore({
       clock,
       log,
       guard,
@@ -130,20 +130,20 @@ export class Entropy implements Service {
       indexHasGaps,
     })
     this.#chance = () => random.below(1024) / 1024
-    this.#schedule = new Schedule(parts.everyMs)
+    this.#schedule = new Schedule(deps.everyMs)
     this.#lister = new SegmentLister(guard, trees, governor)
-    this.alike = new Alike(clock)
+    this.alike = new SyncTimes(clock)
     this.#holding = membership.ring.holding
-    this.#departures = new Departures<Running>({
+    this.#throttle = new ExchangeThrottle<RunningExchange>({
       governor,
       outflow,
       isUnderWay: ({ exchange }) => this.#running.has(exchange.task.id),
       perform: (effect) => {
         this.#count(effect.message)
-        parts.perform(effect)
+        deps.perform(effect)
       },
     })
-    this.#answers = new ExchangeAnswers({
+    this.#responder = new ExchangeResponder({
       clock,
       outflow,
       guard,
@@ -164,7 +164,7 @@ export class Entropy implements Service {
 
   /** Trees may be compared, and can be made here. */
   get mayCompare(): boolean {
-    return this.#parts.everyMs > 0 && !this.keeper.cannotScan
+    return this.#deps.everyMs > 0 && !this.keeper.cannotScan
   }
 
   get exchanging(): number {
@@ -191,15 +191,15 @@ export class Entropy implements Service {
 
   /** What was compared under another ring tells nothing, if anybody holds something else now. */
   adopted(ringChanged: boolean): void {
-    if (!ringChanged || sameDigest(this.#holding, this.#parts.membership.ring.holding)) return
+    if (!ringChanged || sameDigest(this.#holding, this.#deps.membership.ring.holding)) return
     for (const { exchange } of [...this.#running.values()])
       this.#run(exchange, (out) => exchange.abandon(out))
-    this.keeper.split(this.#parts.membership.ring.partitions)
+    this.keeper.split(this.#deps.membership.ring.partitions)
     this.#plan()
   }
 
   peerUp(peer: string): void {
-    this.#schedule.peerUp(peer, this.#parts.clock.monotonicMs(), this.#chance)
+    this.#schedule.peerUp(peer, this.#deps.clock.monotonicMs(), this.#chance)
   }
 
   away({ to }: Away): void {
@@ -208,23 +208,23 @@ export class Entropy implements Service {
 
   step(id: number, input: ExchangeInput): void {
     const exchange = this.#exchangeOf(id)
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (exchange !== undefined) this.#run(exchange, (out) => exchange.step(input, nowMs, out))
   }
 
   tick(nowMs: number): void {
     this.keeper.tick(nowMs)
     for (const { exchange, rowsWaiting } of [...this.#running.values()]) {
-      if (rowsWaiting > 0) exchange.isHeldBack(nowMs)
+      if (rowsWaiting > 0) exchange.extendTimeout(nowMs)
       this.#run(exchange, (out) => exchange.tick(nowMs, out))
     }
     this.#lister.tick()
-    this.#departures.release()
+    this.#throttle.release()
     this.#begin(nowMs)
   }
 
   #plan(): void {
-    const { membership, clock } = this.#parts
+    const { membership, clock } = this.#deps
     const { ring, self } = membership
     this.#holding = ring.holding
     this.#shared = sharedPartitions(ring.holders, self)
@@ -234,13 +234,13 @@ export class Entropy implements Service {
   }
 
   #begin(nowMs: number): void {
-    const { guard, conversations, membership, trees, handover } = this.#parts
-    if (nowMs < this.#gapMs || this.#running.size >= this.#parts.atOnce || guard.state !== 'open') return
-    const { chunk, sake } = this.#next(nowMs)
+    const { guard, conversations, membership, trees, handover } = this.#deps
+    if (nowMs < this.#gapMs || this.#running.size >= this.#deps.atOnce || guard.state !== 'open') return
+    const { chunk, requester } = this.#next(nowMs)
     if (chunk === undefined) return
     this.#gapMs = nowMs + limits.exchangeGapMs
     if (chunk.partitions.some((partition) => !trees.isReady(partition))) {
-      this.#rest(chunk, NOT_BEGUN, sake)
+      this.#reschedule(chunk, NOT_BEGUN, requester)
       return
     }
     const { peer, chunk: number, partitions } = chunk
@@ -249,43 +249,45 @@ export class Entropy implements Service {
     const deadlineMs = nowMs + limits.exchangeMs
     const ringOf = (rowKey: Uint8Array) => membership.ring.placementOf(rowKey).ring
     const where = { peer, ring: membership.ring.holding, ringOf, chunk: number, partitions }
-    const rankOf = (partition: number) => (sake === handover ? handover.rankOf(partition) : 0)
+    const rankOf = (partition: number) => (requester === handover ? handover.rankOf(partition) : 0)
     const task = { id, nextId, ...where, rankOf, deadlineMs }
     const exchange = new Exchange(task, trees)
-    if (sake === undefined) this.#dueMs.set(peer, nowMs)
-    this.#running.set(id, { exchange, chunk, begun: this.#parts.reads.enter(), sake, rowsWaiting: 0 })
+    if (requester === undefined) this.#dueMs.set(peer, nowMs)
+    this.#running.set(id, { exchange, chunk, begun: this.#deps.reads.enter(), requester, rowsWaiting: 0 })
     this.#run(exchange, (out) => exchange.start(nowMs, out))
   }
 
   /** What was lost, then what others wait for, then what is due. */
-  #next(nowMs: number): { chunk: Chunk | undefined; sake: Sake | undefined } {
-    const { everyMs, handover } = this.#parts
-    const sake = this.#parts.refill() ?? handover
-    const chunk = sake.next(nowMs, (peer) => this.#mayAsk(peer))
-    if (chunk !== undefined || sake !== handover) return { chunk, sake }
+  #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
+    const { everyMs, handover } = this.#deps
+    const requester = this.#deps.refill() ?? handover
+    const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer))
+    if (chunk !== undefined || requester !== handover) return { chunk, requester }
     const isDue = (due: Chunk) =>
-      this.#isFree(due.peer) && !this.#waitsForHints(due.peer, due.chunk) && !this.#isHandedOver(due, nowMs)
-    return { chunk: everyMs > 0 ? this.#schedule.due(nowMs, isDue) : undefined, sake: undefined }
+      this.#isFree(due.peer) &&
+      !this.#waitsForHints(due.peer, due.chunk) &&
+      !this.#waitsForTransfer(due, nowMs)
+    return { chunk: everyMs > 0 ? this.#schedule.due(nowMs, isDue) : undefined, requester: undefined }
   }
 
   /** When the chunk comes up again. */
-  #rest(chunk: Chunk, outcome: ExchangeOutcome, sake: Sake | undefined): void {
-    const nowMs = this.#parts.clock.monotonicMs()
-    if (sake === undefined) this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
-    else sake.ended(chunk, outcome, nowMs)
+  #reschedule(chunk: Chunk, outcome: ExchangeOutcome, requester: Requester | undefined): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (requester === undefined) this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
+    else requester.ended(chunk, outcome, nowMs)
   }
 
   /** A replica that is being refilled needs no other exchange yet: it would be sent the same rows twice. */
   #isFree(peer: string): boolean {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const doubtful = membership.own.incomplete || factsOf(membership.state, peer)?.incomplete === true
     return !doubtful && this.#mayAsk(peer)
   }
 
   /** What hints bring would be sent twice. But not for ever: they may take their time, and not everything that differs is in them. A move waits for none. */
   #waitsForHints(peer: string, chunk: number): boolean {
-    const { deliveries, membership } = this.#parts
-    if (!deliveries.isHanding(peer) || factsOf(membership.state, peer)?.incomplete === true) return false
+    const { deliveries, membership } = this.#deps
+    if (!deliveries.isReplayingTo(peer) || factsOf(membership.state, peer)?.incomplete === true) return false
     const isMoving = this.#shared.get(peer)?.some((partition) => membership.ring.moving.has(partition))
     return isMoving !== true && this.alike.ageSeconds(peer, chunk) * 1_000 < limits.exchangeWaitsMs
   }
@@ -294,13 +296,13 @@ export class Entropy implements Service {
    * One of the two is still to be given some of it: who has it compares it with that one anyway, and what is fetched as well would come twice. But not for ever, for
    * a move may take hours, or wait for somebody, and what else differs is to become alike meanwhile.
    */
-  #isHandedOver({ peer, partitions }: Chunk, nowMs: number): boolean {
-    const { ring, self } = this.#parts.membership
-    const isGiven = (partition: number): boolean => {
+  #waitsForTransfer({ peer, partitions }: Chunk, nowMs: number): boolean {
+    const { ring, self } = this.#deps.membership
+    const isInTransfer = (partition: number): boolean => {
       const settled = ring.moving.get(partition)?.settled
       return settled !== undefined && !(settled.includes(self) && settled.includes(peer))
     }
-    if (ring.moving.size === 0 || !partitions.some(isGiven)) return false
+    if (ring.moving.size === 0 || !partitions.some(isInTransfer)) return false
     const sinceMs = this.#dueMs.get(peer) ?? nowMs
     this.#dueMs.set(peer, sinceMs)
     return nowMs - sinceMs < limits.exchangeWaitsMs
@@ -308,7 +310,7 @@ export class Entropy implements Service {
 
   #mayAsk(peer: string): boolean {
     const busy = [...this.#running.values()].some(({ chunk }) => chunk.peer === peer)
-    return this.#parts.peers.isUp(peer) && !busy
+    return this.#deps.peers.isUp(peer) && !busy
   }
 
   #run(exchange: Exchange, step: (out: ExchangeEffect[]) => void): void {
@@ -321,10 +323,10 @@ export class Entropy implements Service {
     const { id } = exchange.task
     switch (effect.kind) {
       case 'send':
-        this.#departures.send(this.#running.get(id)!, effect)
+        this.#throttle.send(this.#running.get(id)!, effect)
         return
       case 'merge':
-        this.#parts.perform(effect)
+        this.#deps.perform(effect)
         return
       case 'list-segments':
         this.#lister.list(effect, (listed) => this.step(id, listed))
@@ -339,7 +341,7 @@ export class Entropy implements Service {
 
   #reply(to: string, message: EntropyMessage): void {
     this.#count(message)
-    this.#parts.reply(to, message)
+    this.#deps.reply(to, message)
   }
 
   #count(message: Message): void {
@@ -349,8 +351,8 @@ export class Entropy implements Service {
   }
 
   #ended(id: number, outcome: ExchangeOutcome): void {
-    const { chunk, begun, sake } = this.#running.get(id)!
-    const { log, reads } = this.#parts
+    const { chunk, begun, requester } = this.#running.get(id)!
+    const { log, reads } = this.#deps
     const { counts } = this
     this.#running.delete(id)
     reads.leave(begun)
@@ -363,18 +365,18 @@ export class Entropy implements Service {
     counts.falseAlarms += falseAlarms
     if (isWhole(outcome)) this.alike.found(chunk.peer, chunk.chunk)
     if (result !== 'same') log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome })
-    this.#rest(chunk, outcome, sake)
+    this.#reschedule(chunk, outcome, requester)
   }
 }
 
-export function exchangePace(options: RunningOptions): Pick<EntropyParts, 'everyMs' | 'atOnce'> {
+export function exchangePace(options: RunningOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {
   const { exchangeEveryMs = limits.exchangeEveryMs, transfers = limits.exchanges } = options
   return { everyMs: exchangeEveryMs, atOnce: transfers }
 }
 
 /** When each chunk of partitions that this node shares with another owner was last found alike, or made so: since the start of this node, or of the table in force. */
 
-class Alike {
+class SyncTimes {
   readonly #clock: Clock
   /** By peer and chunk. */
   readonly #atMs = new Map<string, number[]>()
@@ -431,7 +433,7 @@ class Alike {
 /** What exchanges that this node conducts send: questions and rows as fast as the governor grants, and rows no faster than an operator allows. */
 
 /** Rows that a peer joins for what one request costs. */
-const ROWS_OF_A_UNIT = 4
+const ROWS_PER_UNIT = 4
 
 type Send = Extract<Effect, { kind: 'send' }>
 
@@ -446,7 +448,7 @@ interface Held<S> {
   readonly effect: Send
 }
 
-export interface DeparturesParts<S> {
+export interface ExchangeThrottleDeps<S> {
   readonly governor: Pick<Governor, 'may' | 'spend'>
   readonly outflow: Pick<Outflow, 'send'>
   /** The exchange has not ended: what it has to say is still wanted. */
@@ -454,32 +456,32 @@ export interface DeparturesParts<S> {
   perform(effect: Send): void
 }
 
-export class Departures<S extends Sender> {
-  readonly #parts: DeparturesParts<S>
+export class ExchangeThrottle<S extends Sender> {
+  readonly #deps: ExchangeThrottleDeps<S>
   /** Messages that wait until they are granted; at most one question, or one load of rows, for each exchange. */
   #held: Held<S>[] = []
 
-  constructor(parts: DeparturesParts<S>) {
-    this.#parts = parts
+  constructor(deps: ExchangeThrottleDeps<S>) {
+    this.#deps = deps
   }
 
   send(sender: S, effect: Send): void {
-    if (this.#held.length === 0 && this.#parts.governor.may('exchange')) this.#leave(sender, effect)
+    if (this.#held.length === 0 && this.#deps.governor.may('exchange')) this.#sendNow(sender, effect)
     else this.#held.push({ sender, effect })
   }
 
   /** Call often: what has been granted since leaves. */
   release(): void {
-    while (this.#held.length > 0 && this.#parts.governor.may('exchange')) {
+    while (this.#held.length > 0 && this.#deps.governor.may('exchange')) {
       const { sender, effect } = this.#held.shift()!
-      if (this.#parts.isUnderWay(sender)) this.#leave(sender, effect)
+      if (this.#deps.isUnderWay(sender)) this.#sendNow(sender, effect)
     }
   }
 
-  #leave(sender: S, effect: Send): void {
-    const { governor, perform, outflow, isUnderWay } = this.#parts
+  #sendNow(sender: S, effect: Send): void {
+    const { governor, perform, outflow, isUnderWay } = this.#deps
     const { message } = effect
-    governor.spend('exchange', message.type === 'segmentRows' ? 1 + message.keys.length / ROWS_OF_A_UNIT : 1)
+    governor.spend('exchange', message.type === 'segmentRows' ? 1 + message.keys.length / ROWS_PER_UNIT : 1)
     if (message.type !== 'replicaWrite') return perform(effect)
     sender.rowsWaiting++
     outflow.send('given', [message], {

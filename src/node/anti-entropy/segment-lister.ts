@@ -13,9 +13,9 @@ const NOTHING = new Uint8Array(0)
 
 /** What a scan costs by itself: its tables are looked through, an iterator is made, and both visit the thread pool. Its rows cost as those of a tree's scan. */
 const SCAN_UNITS = 1
-const ROWS_OF_A_UNIT = 64
+const ROWS_PER_UNIT = 64
 /** So many rows that nobody asked for are read rather than another scan begun. */
-const PASSED_OVER = 8
+const MAX_SKIPPED_ROWS = 8
 
 /** Neighbouring ranges of row keys: one scan. */
 interface Run {
@@ -25,7 +25,7 @@ interface Run {
 }
 
 interface Listing {
-  readonly wish: ListSegments
+  readonly request: ListSegments
   readonly wanted: ReadonlySet<number>
   readonly runs: Run[]
   readonly rows: ListedRow[]
@@ -58,20 +58,23 @@ export class SegmentLister {
   }
 
   /** `done` is never called within the call. Segments that are none give nothing. */
-  list(wish: ListSegments, done: (listed: Listed) => void): void {
-    const wanted = new Set(wish.segments.filter((segment) => segment < 2 ** RING_BITS))
-    const runs = runsOf(wanted, (range) => this.#rangesPassedOver(range))
-    this.#scanGranted({ wish, wanted, runs, rows: [], done, scannedRows: 0, scannedBytes: 0 }, wish.from)
+  list(request: ListSegments, done: (listed: Listed) => void): void {
+    const wanted = new Set(request.segments.filter((segment) => segment < 2 ** RING_BITS))
+    const runs = runsOf(wanted, (range) => this.#skippableRanges(range))
+    this.#scanWhenAllowed(
+      { request, wanted, runs, rows: [], done, scannedRows: 0, scannedBytes: 0 },
+      request.from,
+    )
   }
 
   /** Ranges behind this one that hold so few rows that they may be passed over. */
-  #rangesPassedOver(range: number): number {
+  #skippableRanges(range: number): number {
     const { shape } = this.#trees
     const rows = this.#trees.rowsOf(shape.partitionOf(startOfRange(range)!))
-    return Math.floor((PASSED_OVER * shape.rangesOfAPartition) / Math.max(1, rows))
+    return Math.floor((MAX_SKIPPED_ROWS * shape.rangesPerPartition) / Math.max(1, rows))
   }
 
-  #scanGranted(listing: Listing, cursor: Uint8Array): void {
+  #scanWhenAllowed(listing: Listing, cursor: Uint8Array): void {
     const scan = () => this.#scan(listing, cursor)
     if (this.#held.length === 0 && this.#governor.may('exchange')) scan()
     else this.#held.push(scan)
@@ -79,12 +82,12 @@ export class SegmentLister {
 
   /** From the row key on, or from where the next run begins. */
   #scan(listing: Listing, cursor: Uint8Array): void {
-    const { runs, wish } = listing
+    const { runs, request } = listing
     while (runs[0]?.to !== undefined && Buffer.compare(runs[0].to, cursor) <= 0) runs.shift()
     const run = runs[0]
     const from = run !== undefined && Buffer.compare(run.from, cursor) > 0 ? run.from : cursor
-    const isOver = run === undefined || (wish.to.length > 0 && Buffer.compare(from, wish.to) >= 0)
-    const to = isOver ? from : (earlier(run.to, wish.to) ?? undefined)
+    const isOver = run === undefined || (request.to.length > 0 && Buffer.compare(from, request.to) >= 0)
+    const to = isOver ? from : (earlier(run.to, request.to) ?? undefined)
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
     // Even when nothing is left to read: so that the answer comes in another turn.
     this.#guard.scan(to === undefined ? range : { ...range, to }, (page) => {
@@ -95,7 +98,7 @@ export class SegmentLister {
 
   #found(listing: Listing, page: ScanPage): void {
     const { runs, rows, wanted, done } = listing
-    this.#governor.spend('exchange', SCAN_UNITS + page.rows.length / ROWS_OF_A_UNIT)
+    this.#governor.spend('exchange', SCAN_UNITS + page.rows.length / ROWS_PER_UNIT)
     if (page.failed || this.#guard.state !== 'open') {
       done({ kind: 'listed', failed: true, rows: [], next: NOTHING })
       return
@@ -109,7 +112,7 @@ export class SegmentLister {
     if (page.next === undefined) runs.shift()
     if (next === undefined || runs.length === 0) done({ kind: 'listed', failed: false, rows, next: NOTHING })
     else if (isFull(listing)) done({ kind: 'listed', failed: false, rows, next })
-    else this.#scanGranted(listing, next)
+    else this.#scanWhenAllowed(listing, next)
   }
 }
 
@@ -132,13 +135,13 @@ function earlier(one: Uint8Array | undefined, other: Uint8Array): Uint8Array | u
   return Buffer.compare(one, other) < 0 ? one : other
 }
 
-/** `passedOver`: so many ranges behind a range may lie within a run that nobody asked for. */
-function runsOf(segments: ReadonlySet<number>, passedOver: (range: number) => number): Run[] {
+/** `skippable`: so many ranges behind a range may lie within a run that nobody asked for. */
+function runsOf(segments: ReadonlySet<number>, skippable: (range: number) => number): Run[] {
   const ranges = [...new Set([...segments].map(rangeOfSegment))].sort((left, right) => left - right)
   const runs: Run[] = []
   for (let first = 0; first < ranges.length; ) {
     let last = first
-    while (last + 1 < ranges.length && ranges[last + 1]! - ranges[last]! - 1 <= passedOver(ranges[last]!))
+    while (last + 1 < ranges.length && ranges[last + 1]! - ranges[last]! - 1 <= skippable(ranges[last]!))
       last++
     runs.push({ from: startOfRange(ranges[first]!)!, to: startOfRange(ranges[last]! + 1) })
     first = last + 1

@@ -100,24 +100,24 @@ function readPages(
   next(0)
 }
 
-export interface TreeKeeperParts {
+export interface TreeStoreDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
   readonly trees: Trees
   readonly governor: Governor
   /** Reads along when trees are built, and keeps what it knows with them. */
-  readonly tombstones: Pick<Tombstones, 'readAlong' | 'record'>
+  readonly tombstones: Pick<Tombstones, 'observeScan' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Index rows may have been lost, while their rows were not. */
   readonly indexHasGaps: boolean
 }
 
-export class TreeKeeper {
-  readonly #parts: TreeKeeperParts
+export class TreeStore {
+  readonly #deps: TreeStoreDeps
   #scanning = false
   #stopped = false
-  #againMs = 0
+  #retryAtMs = 0
   /** Scans that failed, one after the other. */
   #failures = 0
   #building = false
@@ -126,19 +126,19 @@ export class TreeKeeper {
   #oldest = 0
   #rebuildMs: number
 
-  constructor(parts: TreeKeeperParts) {
-    this.#parts = parts
-    this.#indexHasGaps = parts.indexHasGaps
-    if (parts.indexHasGaps) parts.trees.doubtAll()
-    this.#rebuildMs = parts.clock.monotonicMs() + this.#rebuildEveryMs
+  constructor(deps: TreeStoreDeps) {
+    this.#deps = deps
+    this.#indexHasGaps = deps.indexHasGaps
+    if (deps.indexHasGaps) deps.trees.invalidateAll()
+    this.#rebuildMs = deps.clock.monotonicMs() + this.#rebuildEveryMs
   }
 
   get #rebuildEveryMs(): number {
-    return limits.treeRebuildMs / this.#parts.trees.shape.partitions
+    return limits.treeRebuildMs / this.#deps.trees.shape.partitions
   }
 
   get trees(): Trees {
-    return this.#parts.trees
+    return this.#deps.trees
   }
 
   /** Some trees are not right yet. */
@@ -152,19 +152,19 @@ export class TreeKeeper {
   }
 
   tick(nowMs: number): void {
-    const { trees, log } = this.#parts
-    if (nowMs >= this.#rebuildMs) this.#renewOldest(nowMs)
+    const { trees, log } = this.#deps
+    if (nowMs >= this.#rebuildMs) this.#rebuildOldest(nowMs)
     if (trees.stale > 0 !== this.#building) {
       this.#building = !this.#building
       log.info(this.#building ? 'trees-building' : 'trees-ready', { partitions: trees.shape.partitions })
     }
-    if (this.#indexHasGaps && trees.stale === 0 && this.#parts.guard.state === 'open') this.#indexIsWhole()
-    if (!this.#scanning && nowMs >= this.#againMs) this.#scan()
+    if (this.#indexHasGaps && trees.stale === 0 && this.#deps.guard.state === 'open') this.#indexRepaired()
+    if (!this.#scanning && nowMs >= this.#retryAtMs) this.#scan()
   }
 
   /** There are so many partitions now. */
   split(partitions: number): void {
-    const { guard, trees } = this.#parts
+    const { guard, trees } = this.#deps
     if (partitions === trees.shape.partitions) return
     this.#oldest *= partitions / trees.shape.partitions
     guard.slices.run('trees', () => trees.split(partitions))
@@ -172,16 +172,16 @@ export class TreeKeeper {
 
   /** What was committed is not all there any more; `index`: of index rows, too, whose rows are there. */
   lost(index: boolean): void {
-    const { guard, trees } = this.#parts
+    const { guard, trees } = this.#deps
     if (index) this.#indexHasGaps = true
     this.#failures = 0
-    guard.slices.run('trees', () => trees.doubtAll())
+    guard.slices.run('trees', () => trees.invalidateAll())
   }
 
   /** No row is committed from now on but those that wait already. `done` when the trees are on the disk, or cannot be. */
   save(done: () => void): void {
     this.#stopped = true
-    const { guard, trees } = this.#parts
+    const { guard, trees } = this.#deps
     // What the record says meanwhile must outlive this stop.
     if (guard.state !== 'open' || this.#indexHasGaps) return done()
     // Behind all that waits; and the last mark goes.
@@ -192,7 +192,7 @@ export class TreeKeeper {
   }
 
   #write(pages: Iterator<TreePage>, base: number, written: number, done: () => void): void {
-    const { guard } = this.#parts
+    const { guard } = this.#deps
     const batch: WriteOperation[] = []
     for (let bytes = 0; bytes < BATCH_BYTES && batch.length < BATCH_PAGES; ) {
       const { value: page, done: ended } = pages.next()
@@ -211,7 +211,7 @@ export class TreeKeeper {
 
   /** Where tombstones are goes with it, as it is good for as long. */
   #writeMark(base: number, pages: number, done: () => void): void {
-    const { guard, trees, tombstones } = this.#parts
+    const { guard, trees, tombstones } = this.#deps
     const commit = guard.lastCommit + 1
     const mark = encodeMark({ base, commit, partitions: trees.shape.partitions, pages })
     const records = [
@@ -221,10 +221,10 @@ export class TreeKeeper {
     guard.write(records, done)
   }
 
-  #renewOldest(nowMs: number): void {
-    const { trees } = this.#parts
+  #rebuildOldest(nowMs: number): void {
+    const { trees } = this.#deps
     this.#rebuildMs = nowMs + this.#rebuildEveryMs
-    if (trees.stale === 0) trees.doubtPartition(this.#oldest)
+    if (trees.stale === 0) trees.invalidatePartition(this.#oldest)
     this.#oldest = (this.#oldest + 1) % trees.shape.partitions
   }
 
@@ -234,7 +234,7 @@ export class TreeKeeper {
    */
   #index(rows: readonly ScannedRow[]): void {
     const indexed = rows.map(({ rowKey }) => ({ type: 'index', rowKey }) as const)
-    if (indexed.length > 0) this.#parts.guard.write(indexed, (fault) => this.#indexed(fault === undefined))
+    if (indexed.length > 0) this.#deps.guard.write(indexed, (fault) => this.#indexed(fault === undefined))
   }
 
   /** What was not written, another pass writes. */
@@ -243,21 +243,21 @@ export class TreeKeeper {
   }
 
   /** All rows have gone by since it was known. */
-  #indexIsWhole(): void {
+  #indexRepaired(): void {
     this.#indexHasGaps = false
-    this.#parts.guard.write([{ type: 'system', name: RECORDS.trees, value: undefined }], (fault) => {
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.trees, value: undefined }], (fault) => {
       if (fault !== undefined) this.#indexHasGaps = true
     })
   }
 
   /** One page after the other, as fast as is granted. */
   #scan(): void {
-    const { guard, trees, governor, tombstones, expiryIndex, clock } = this.#parts
+    const { guard, trees, governor, tombstones, expiryIndex, clock } = this.#deps
     if (this.#stopped || guard.state !== 'open') return
-    const wish = trees.nextScan()
-    if (wish === undefined || !governor.take('trees', UNITS)) return
+    const request = trees.nextScan()
+    if (request === undefined || !governor.take('trees', UNITS)) return
     this.#scanning = true
-    const { from, to } = wish
+    const { from, to } = request
     const { fences } = guard.stats
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
     guard.scan(to === undefined ? range : { ...range, to }, ({ rows, next, failed }) => {
@@ -266,12 +266,12 @@ export class TreeKeeper {
       const good = !failed && guard.stats.fences === fences && guard.state === 'open'
       guard.slices.run('trees', () => {
         const scanned = trees.scanned(good ? { rows, next } : undefined)
-        tombstones.readAlong(scanned, trees.shape.partitions)
+        tombstones.observeScan(scanned, trees.shape.partitions)
         expiryIndex.repair(scanned.rows, clock.wallMs())
       })
       if (good && this.#indexHasGaps) this.#index(rows)
       this.#failures = failed && guard.state === 'open' ? this.#failures + 1 : 0
-      if (!good) this.#againMs = this.#parts.clock.monotonicMs() + RETRY_MS
+      if (!good) this.#retryAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
       else this.#scan()
     })
   }

@@ -20,7 +20,7 @@ import type { Database, Failure } from '../requests.js'
 import type { RunningListener, RunningNode } from '../running.js'
 import type { StorageGuard } from '../storage/index.js'
 import { clusterView, decodeView, encodeView } from '../views.js'
-import { Copies } from './copies.js'
+import { BackupReader } from './backup-reader.js'
 import { Restorer } from './restorer.js'
 
 const NO_MEMBER: Failure = {
@@ -36,7 +36,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   readonly #running: RunningNode
   readonly #passing: Passing
   readonly #condition: () => Condition
-  readonly #copies: Copies
+  readonly #reader: BackupReader
   readonly #restorer: Restorer
 
   constructor(
@@ -54,7 +54,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     this.#running = running
     this.#passing = passing
     this.#condition = condition
-    this.#copies = new Copies({ clock, scheduler, guard, membership, governor, replica })
+    this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica })
     const history = () => running.reaper.history
     this.#restorer = new Restorer({
       clock,
@@ -82,7 +82,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     const { of, from, to = NOTHING, deadlineMs } = request
     this.#running.enter()
     const other = this.#other(request.member)
-    if (other === undefined) this.#copies.begin(request, done)
+    if (other === undefined) this.#reader.begin(request, done)
     else
       this.#passing.pass(other, { kind: of, from, to }, deadlineMs, (outcome) =>
         done(read(outcome, (page) => ({ status: 'ok', page }))),
@@ -93,7 +93,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     this.#running.enter()
     const other = this.#other(request.member)
     if (other === undefined) this.#restore(request, done)
-    else this.#passRows(other, request, done)
+    else this.#forwardRows(other, request, done)
   }
 
   /** To a request that another member passed on. */
@@ -111,7 +111,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
       default: {
         const { kind: of, from, to } = request
         const end = to.length === 0 ? undefined : to
-        return this.#copies.begin({ of, from, to: end, deadlineMs }, (outcome) =>
+        return this.#reader.begin({ of, from, to: end, deadlineMs }, (outcome) =>
           done(outcome.status === 'error' ? outcome : { status: 'ok', body: outcome.page }),
         )
       }
@@ -135,7 +135,11 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   }
 
   /** A piece after the other; with the first that fails, all that are left have. */
-  #passRows(member: string, { rows, mark, allowReaped, deadlineMs }: RestoreRequest, done: Done<Restored>) {
+  #forwardRows(
+    member: string,
+    { rows, mark, allowReaped, deadlineMs }: RestoreRequest,
+    done: Done<Restored>,
+  ) {
     const sum = { written: 0, known: 0, held: 0, failed: 0 }
     const head = {
       kind: 'restore',
@@ -154,7 +158,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
         else done({ status: 'ok', ...sum })
       })
     }
-    next(inPieces(rows))
+    next(inBatches(rows))
   }
 }
 
@@ -173,7 +177,7 @@ function read<Outcome>(
 }
 
 /** Each as large as a page at most, or one larger row; and with keys that rise, as encoded rows have them. */
-function inPieces(rows: readonly CopiedRow[]): CopiedRow[][] {
+function inBatches(rows: readonly CopiedRow[]): CopiedRow[][] {
   const pieces: CopiedRow[][] = []
   let bytes = 0
   for (const row of rows) {

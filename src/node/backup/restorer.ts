@@ -21,10 +21,10 @@ import type { Coordination } from '../requests/coordination.js'
 import type { Failure } from '../requests.js'
 import type { StorageGuard } from '../storage/index.js'
 
-const LOOK_AGAIN_MS = 25
+const RETRY_MS = 25
 const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
 
-export interface RestorerParts {
+export interface RestorerDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly guard: StorageGuard
@@ -49,23 +49,23 @@ interface Batch {
 }
 
 export class Restorer {
-  readonly #parts: RestorerParts
+  readonly #deps: RestorerDeps
   #batches = 0
 
-  constructor(parts: RestorerParts) {
-    this.#parts = parts
+  constructor(deps: RestorerDeps) {
+    this.#deps = deps
   }
 
   begin(request: RestoreRequest, done: Done): void {
     if (this.#batches >= limits.restoresAtOnce) return done(OVERLOADED)
     this.#batches++
     const counts = { written: 0, known: 0, held: 0, failed: 0 }
-    this.#goOn({ request, done, counts, next: 0, open: 0, waits: false })
+    this.#advance({ request, done, counts, next: 0, open: 0, waits: false })
   }
 
   /** Begins as many rows as are granted, a slice at a time; those that the deadline keeps from beginning have failed. */
-  #goOn(batch: Batch): void {
-    const { guard, governor, clock, scheduler } = this.#parts
+  #advance(batch: Batch): void {
+    const { guard, governor, clock, scheduler } = this.#deps
     const { request, counts } = batch
     if (batch.waits) return
     if (clock.monotonicMs() >= request.deadlineMs) {
@@ -73,7 +73,7 @@ export class Restorer {
       batch.next = request.rows.length
     }
     guard.slices.run('restore', () => {
-      for (let left = limits.restoredRowsInSlice; left > 0 && this.#hasRoom(batch); left--) {
+      for (let left = limits.restoredRowsInSlice; left > 0 && this.#hasCapacity(batch); left--) {
         if (!governor.take('restore', 1)) break
         const row = request.rows[batch.next++]!
         batch.open++
@@ -81,16 +81,16 @@ export class Restorer {
       }
     })
     if (batch.next >= request.rows.length) this.#endIfDone(batch)
-    else if (this.#hasRoom(batch)) {
+    else if (this.#hasCapacity(batch)) {
       batch.waits = true
-      scheduler.after(LOOK_AGAIN_MS, () => {
+      scheduler.after(RETRY_MS, () => {
         batch.waits = false
-        this.#goOn(batch)
+        this.#advance(batch)
       })
     }
   }
 
-  #hasRoom({ open, next, request }: Batch): boolean {
+  #hasCapacity({ open, next, request }: Batch): boolean {
     return open < limits.restoredRowsAtOnce && next < request.rows.length
   }
 
@@ -99,7 +99,7 @@ export class Restorer {
     batch.counts[outcome]++
     // Half of what was under way is begun together: its messages go in one frame.
     if (batch.next < batch.request.rows.length) {
-      if (batch.open <= limits.restoredRowsAtOnce / 2) this.#goOn(batch)
+      if (batch.open <= limits.restoredRowsAtOnce / 2) this.#advance(batch)
     } else this.#endIfDone(batch)
   }
 
@@ -112,7 +112,7 @@ export class Restorer {
   }
 
   #row(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
-    const history = this.#parts.history()
+    const history = this.#deps.history()
     const isFree = request.allowReaped || history?.hasGone(row.rowKey, history.since(request.mark)) === false
     if (isFree) this.#write(row, request, row.object, done)
     else this.#readFirst(row, request, done)
@@ -121,7 +121,7 @@ export class Restorer {
   #readFirst(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
     const { deadlineMs } = request
     const order = { rowKey: row.rowKey, r: undefined, sloppy: true, deadlineMs, forwarded: false }
-    this.#parts.coordination.read(order, (outcome) => {
+    this.#deps.coordination.read(order, (outcome) => {
       if (outcome.status === 'error') done('failed')
       else {
         const { object } = outcome
@@ -140,7 +140,7 @@ export class Restorer {
     object: Uint8Array,
     done: (outcome: RowOutcome) => void,
   ): void {
-    const { conversations, membership, clock, scheduler } = this.#parts
+    const { conversations, membership, clock, scheduler } = this.#deps
     const { rowKey } = row
     const { deadlineMs } = request
     const id = conversations.nextId()
@@ -156,7 +156,7 @@ export class Restorer {
     conversations.begin(machine, clock.monotonicMs(), (outcome) => {
       if ((outcome as RowRestored) === 'written') done('written')
       else if ((outcome as RowRestored) !== 'moved' || clock.monotonicMs() >= deadlineMs) done('failed')
-      else scheduler.after(LOOK_AGAIN_MS, () => this.#row(row, request, done))
+      else scheduler.after(RETRY_MS, () => this.#row(row, request, done))
     })
   }
 }

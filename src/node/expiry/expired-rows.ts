@@ -14,13 +14,13 @@ import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { ExpiryClock } from '../../protocol/reaping/expiry-clock.js'
-import type { ReapCandidate } from '../../protocol/reaping/round.js'
+import type { GcCandidate } from '../../protocol/reaping/round.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import { indexedEndMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { ExpiryEntry } from './expiry-index.js'
 
-export interface ExpiredRowsParts {
+export interface ExpiredRowsDeps {
   readonly clock: Clock
   readonly guard: StorageGuard
   readonly membership: Membership
@@ -35,10 +35,10 @@ export interface ExpiredRowsParts {
 /** Pauses between two rewinds: a minute by default. */
 const REWIND_EVERY = 12
 /** Entries of the index that cost as much to read as a client's request. */
-const ENTRIES_OF_A_UNIT = 64
+const ENTRIES_PER_UNIT = 64
 
 export class ExpiredRows {
-  readonly #parts: ExpiredRowsParts
+  readonly #deps: ExpiredRowsDeps
   readonly #clock: ExpiryClock
   #nextMs = 0
   #rewindMs = 0
@@ -49,41 +49,41 @@ export class ExpiredRows {
   /** The last entry of the proposal under way. */
   #last: ExpiryEntry | undefined
 
-  constructor(parts: ExpiredRowsParts) {
-    this.#parts = parts
-    this.#clock = new ExpiryClock(parts.expiryGraceMs)
+  constructor(deps: ExpiredRowsDeps) {
+    this.#deps = deps
+    this.#clock = new ExpiryClock(deps.expiryGraceMs)
   }
 
   /** Values that end at this wall time or before may be removed, as far as this node's clock can tell. */
   pastMs(): number {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     this.#clock.tick(clock.monotonicMs(), clock.wallMs())
     return this.#clock.pastMs
   }
 
   /** How long the next entry has been waiting beyond the grace period. */
   get lagMs(): number {
-    const { nextEndMs } = this.#parts.replica.expiryIndex
+    const { nextEndMs } = this.#deps.replica.expiryIndex
     return nextEndMs === 0 ? 0 : Math.max(0, this.#clock.pastMs - nextEndMs)
   }
 
   /** True if `find` may find something. Call it at every tick. */
   isDue(nowMs: number): boolean {
-    const { expiryIndex } = this.#parts.replica
+    const { expiryIndex } = this.#deps.replica
     const pastMs = this.pastMs()
     return nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextEndMs <= pastMs || this.#rewinds(nowMs))
   }
 
-  /** Finds up to `most` keys for a round. If it finds any, `finished` must follow. */
-  find(most: number, done: (keys: readonly ReapCandidate[]) => void): void {
-    const { replica, membership, governor } = this.#parts
+  /** Finds up to `maxKeys` keys for a round. If it finds any, `finished` must follow. */
+  find(maxKeys: number, done: (keys: readonly GcCandidate[]) => void): void {
+    const { replica, membership, governor } = this.#deps
     const pastMs = this.pastMs()
-    replica.expiryIndex.read(pastMs, Math.ceil(most) * membership.ring.n, (due) => {
-      governor.spend('reaping', 1 + due.length / ENTRIES_OF_A_UNIT)
-      const mine = this.#choose(due, most)
-      const keys: ReapCandidate[] = []
+    replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
+      governor.spend('reaping', 1 + due.length / ENTRIES_PER_UNIT)
+      const mine = this.#choose(due, maxKeys)
+      const keys: GcCandidate[] = []
       readEach(
-        this.#parts,
+        this.#deps,
         mine.map(({ rowKey }) => rowKey),
         {
           kind: 'reaping',
@@ -101,20 +101,20 @@ export class ExpiredRows {
   finished(allAnswered: boolean): void {
     const last = this.#last
     this.#last = undefined
-    if (allAnswered && last !== undefined) this.#parts.replica.expiryIndex.pass(last)
+    if (allAnswered && last !== undefined) this.#deps.replica.expiryIndex.pass(last)
     else this.pause()
   }
 
   /** Nothing can be removed now. */
   pause(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
-    this.#nextMs = nowMs + this.#parts.everyMs
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#nextMs = nowMs + this.#deps.everyMs
     this.#rewinds(nowMs)
   }
 
   /** Rewinds the index if it is time. True if there is something to read then. */
   #rewinds(nowMs: number): boolean {
-    const { replica, everyMs } = this.#parts
+    const { replica, everyMs } = this.#deps
     if (nowMs < this.#rewindMs) return false
     this.#rewindMs = nowMs + REWIND_EVERY * everyMs
     this.#anyOwnerUntilMs = this.#passedMs
@@ -123,12 +123,12 @@ export class ExpiredRows {
   }
 
   /** The entries that are this node's to look at, as many as fit into a round. */
-  #choose(due: readonly ExpiryEntry[], most: number): ExpiryEntry[] {
-    const { ring, self } = this.#parts.membership
+  #choose(due: readonly ExpiryEntry[], maxKeys: number): ExpiryEntry[] {
+    const { ring, self } = this.#deps.membership
     const mine: ExpiryEntry[] = []
     let bytes = 0
     for (const entry of due) {
-      if (mine.length >= most || bytes >= limits.reapKeyBytes || this.#clock.doubts(entry.endMs)) break
+      if (mine.length >= maxKeys || bytes >= limits.reapKeyBytes || this.#clock.doubts(entry.endMs)) break
       this.#last = entry
       if (entry.endMs > this.#anyOwnerUntilMs && ring.ownersOf(entry.rowKey)[0] !== self) continue
       mine.push(entry)
@@ -137,8 +137,8 @@ export class ExpiredRows {
     return mine
   }
 
-  #candidate(entry: ExpiryEntry, { object, known, incomplete }: LocalRow, pastMs: number): ReapCandidate[] {
-    const { replica, membership } = this.#parts
+  #candidate(entry: ExpiryEntry, { object, known, incomplete }: LocalRow, pastMs: number): GcCandidate[] {
+    const { replica, membership } = this.#deps
     const { rowKey } = entry
     if (!known || incomplete || replica.isBusy(rowKey)) return []
     const firstEndMs = object === undefined ? 0 : earliestEndMs(object)

@@ -3,12 +3,12 @@ import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import {
-  DeliverMachine,
-  type Delivery,
-  Handoff,
-  type HandoffEffect,
-  type HintAt,
-} from '../../protocol/hints/deliver.js'
+  type HintRef,
+  HintReplayMachine,
+  type ReplayEffect,
+  type ReplayOutcome,
+  ReplayScheduler,
+} from '../../protocol/hints/replay.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { gone } from '../../protocol/membership/state.js'
 import type { Peers } from '../membership/peers.js'
@@ -18,12 +18,12 @@ import type { Coordination } from '../requests/coordination.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 
-const DELIVERY_MS = 10_000
+const REPLAY_TIMEOUT_MS = 10_000
 /** What a delivery costs: a read, a write of the target, and the removal. */
 const UNITS = 2
-const BYTES_OF_A_UNIT = 64 * 1024
+const BYTES_PER_UNIT = 64 * 1024
 
-export interface DeliveriesParts {
+export interface HintReplayDeps {
   readonly clock: Clock
   readonly random: Random
   readonly peers: Peers
@@ -37,24 +37,24 @@ export interface DeliveriesParts {
 
 export class Deliveries implements Service {
   readonly task = 'handoff'
-  readonly #parts: DeliveriesParts
-  readonly #handoff: Handoff
+  readonly #deps: HintReplayDeps
+  readonly #scheduler: ReplayScheduler
   #stopped = false
 
-  constructor(parts: DeliveriesParts) {
-    this.#parts = parts
-    this.#handoff = new Handoff((hints, bytes) =>
-      parts.governor.take('handoff', hints * UNITS + bytes / BYTES_OF_A_UNIT),
+  constructor(deps: HintReplayDeps) {
+    this.#deps = deps
+    this.#scheduler = new ReplayScheduler((hints, bytes) =>
+      deps.governor.take('handoff', hints * UNITS + bytes / BYTES_PER_UNIT),
     )
   }
 
   get isBusy(): boolean {
-    return this.#handoff.active
+    return this.#scheduler.active
   }
 
   /** There are hints for it, and it is being handed them. */
-  isHanding(target: string): boolean {
-    return this.#parts.replica.hints.count.hintsFor(target) > 0 && this.#handoff.isHanding(target)
+  isReplayingTo(target: string): boolean {
+    return this.#deps.replica.hints.count.hintsFor(target) > 0 && this.#scheduler.isReplayingTo(target)
   }
 
   /** What is under way finishes; nothing new begins. */
@@ -63,55 +63,55 @@ export class Deliveries implements Service {
   }
 
   tick(nowMs: number): void {
-    const { replica, peers } = this.#parts
+    const { replica, peers } = this.#deps
     const { count } = replica.hints
     if (this.#stopped || count.hints === 0) return
-    const out: HandoffEffect[] = []
+    const out: ReplayEffect[] = []
     // What is kept for one that is gone goes to those who own it now.
-    const away = gone(this.#parts.membership.state)
+    const away = gone(this.#deps.membership.state)
     const isReady = (target: string) => peers.isUp(target) || away.has(target)
-    this.#handoff.tick(nowMs, count.targets, isReady, this.#chance(), out)
+    this.#scheduler.tick(nowMs, count.targets, isReady, this.#chance(), out)
     this.#perform(out)
   }
 
-  #perform(effects: readonly HandoffEffect[]): void {
+  #perform(effects: readonly ReplayEffect[]): void {
     for (const effect of effects) {
       if (effect.kind === 'scan') this.#scan(effect.target, effect.from)
-      else this.#deliver(effect.target, effect.hint)
+      else this.#replay(effect.target, effect.hint)
     }
   }
 
   #scan(target: string, from: Uint8Array | undefined): void {
-    this.#parts.replica.hints.scan(target, from, (found, next) => {
-      const out: HandoffEffect[] = []
-      this.#parts.guard.slices.run('handoff', () => {
-        this.#handoff.page(target, found, next, this.#parts.clock.monotonicMs(), out)
+    this.#deps.replica.hints.scan(target, from, (found, next) => {
+      const out: ReplayEffect[] = []
+      this.#deps.guard.slices.run('handoff', () => {
+        this.#scheduler.page(target, found, next, this.#deps.clock.monotonicMs(), out)
         this.#perform(out)
       })
     })
   }
 
-  #deliver(target: string, hint: HintAt): void {
-    const { conversations, clock, coordination, replica } = this.#parts
+  #replay(target: string, hint: HintRef): void {
+    const { conversations, clock, coordination, replica } = this.#deps
     const nowMs = clock.monotonicMs()
     const placement = coordination.placement(hint.rowKey)
     const id = conversations.nextId()
-    const machine = new DeliverMachine(id, hint.rowKey, target, placement, nowMs + DELIVERY_MS)
+    const machine = new HintReplayMachine(id, hint.rowKey, target, placement, nowMs + REPLAY_TIMEOUT_MS)
     conversations.begin(machine, nowMs, (outcome) => {
       if (outcome === 'delivered') replica.hints.count.delivered++
-      this.#ended(target, hint, outcome as Delivery)
+      this.#ended(target, hint, outcome as ReplayOutcome)
     })
   }
 
-  #ended(target: string, hint: HintAt, outcome: Delivery): void {
-    const out: HandoffEffect[] = []
-    const nowMs = this.#parts.clock.monotonicMs()
+  #ended(target: string, hint: HintRef, outcome: ReplayOutcome): void {
+    const out: ReplayEffect[] = []
+    const nowMs = this.#deps.clock.monotonicMs()
     const how = outcome === 'failed' ? 'failed' : outcome === 'unreadable' ? 'stuck' : 'done'
-    this.#handoff.ended(target, hint, how, nowMs, this.#chance(), out)
+    this.#scheduler.ended(target, hint, how, nowMs, this.#chance(), out)
     if (!this.#stopped) this.#perform(out)
   }
 
   #chance(): number {
-    return this.#parts.random.below(1024) / 1024
+    return this.#deps.random.below(1024) / 1024
   }
 }

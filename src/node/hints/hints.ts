@@ -7,12 +7,11 @@ import { rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { LocalFault } from '../../protocol/effects.js'
-import type { HintAt } from '../../protocol/hints/deliver.js'
 import {
   type HintCommit,
   type HintEffect,
-  HintLanes,
   type HintOperation,
+  HintQueues,
 } from '../../protocol/hints/hint-lanes.js'
 import {
   decodeFallback,
@@ -25,6 +24,7 @@ import {
   hintsOf,
   splitHintKey,
 } from '../../protocol/hints/record.js'
+import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
@@ -41,14 +41,14 @@ import type {
 } from '../storage/index.js'
 
 const PAGE_ROWS = 512
-const LOAD_AGAIN_MS = 500
+const LOAD_RETRY_MS = 500
 const START = new Uint8Array(0)
 const MARK = Uint8Array.of(1)
 
 /** The record of a key, as it can be read now. */
-export type KeptRead = FallbackRecord | undefined | 'unreadable' | 'damaged'
+export type FallbackRead = FallbackRecord | undefined | 'unreadable' | 'damaged'
 
-export interface HintsParts {
+export interface HintsDeps {
   readonly guard: StorageGuard
   readonly scheduler: Scheduler
   readonly log: Log
@@ -68,27 +68,27 @@ export interface HintsListener {
 
 export class Hints {
   readonly count = new HintCount()
-  readonly #parts: HintsParts
+  readonly #deps: HintsDeps
   readonly #listener: HintsListener
-  readonly #lanes: HintLanes
+  readonly #queues: HintQueues
   readonly #effects: HintEffect[] = []
   /** What is on the disk has not been counted yet: nothing is taken, and every look-up looks. */
   #loading = true
   #isRetired = false
   #draining = false
-  #life = 0
+  #generation = 0
   /** The node's own record says that there are hints: a start without it need not look for any. */
   #marked = false
 
-  constructor(parts: HintsParts, actors: ActorSource, listener: HintsListener) {
-    this.#parts = parts
+  constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
+    this.#deps = deps
     this.#listener = listener
-    this.#lanes = new HintLanes(actors)
-    this.#begin(parts.lost)
+    this.#queues = new HintQueues(actors)
+    this.#begin(deps.lost)
   }
 
   get isIdle(): boolean {
-    return this.#lanes.size === 0
+    return this.#queues.size === 0
   }
 
   /** From now on none is taken. */
@@ -97,12 +97,12 @@ export class Hints {
   }
 
   renew(actors: ActorSource): void {
-    this.#lanes.renew(actors)
+    this.#queues.renew(actors)
   }
 
   /** The storage was opened again: what it holds is counted anew. */
   reopened(lost: Lost): void {
-    this.#life++
+    this.#generation++
     this.#loading = true
     this.#marked = false
     this.count.clear()
@@ -124,17 +124,17 @@ export class Hints {
    * Asked before a dot is minted and before anything is promised: later, nothing is refused, and nothing is ever dropped.
    */
   refusal(bytes: number, spare: boolean): LocalFault | undefined {
-    const capBytes = spare ? this.#parts.hintBytes / 2 : this.#parts.hintBytes
+    const capBytes = spare ? this.#deps.hintBytes / 2 : this.#deps.hintBytes
     const isOver = this.count.bytes + bytes > capBytes
     const isShut = this.#loading || this.#isRetired
-    const fault = isShut ? 'unavailable' : isOver ? 'full' : localFault(this.#parts.guard.refusal())
+    const fault = isShut ? 'unavailable' : isOver ? 'full' : localFault(this.#deps.guard.refusal())
     if (fault !== undefined) this.count.refused++
     return fault
   }
 
   /** What is kept of this key is being changed. */
   isBusy(rowKey: Uint8Array): boolean {
-    return this.#lanes.has(rowKey)
+    return this.#queues.has(rowKey)
   }
 
   /** Is anything of this key kept, or may it be? `done` at once where there are no hints at all. */
@@ -145,17 +145,17 @@ export class Hints {
   }
 
   submit(rowKey: Uint8Array, operation: HintOperation): void {
-    this.#parts.touched?.(rowKey)
-    reserveBytes(this.#parts.guard, operation)
-    this.#lanes.submit(rowKey, operation, this.#effects)
+    this.#deps.touched?.(rowKey)
+    reserveBytes(this.#deps.guard, operation)
+    this.#queues.submit(rowKey, operation, this.#effects)
     this.#drain()
   }
 
   /** The durable record of a key. */
-  read(rowKey: Uint8Array, done: (record: KeptRead) => void): void {
-    this.#parts.guard.readRecord('fallback', rowKey, (bytes) => {
+  read(rowKey: Uint8Array, done: (record: FallbackRead) => void): void {
+    this.#deps.guard.readRecord('fallback', rowKey, (bytes) => {
       const record = decoded(bytes)
-      if (typeof record === 'object') this.#lanes.met(record.number)
+      if (typeof record === 'object') this.#queues.sawNumber(record.number)
       done(record)
     })
   }
@@ -172,12 +172,12 @@ export class Hints {
   scan(
     target: string,
     from: Uint8Array | undefined,
-    done: (hints: readonly HintAt[], next: Uint8Array | undefined, failed: boolean) => void,
+    done: (hints: readonly HintRef[], next: Uint8Array | undefined, failed: boolean) => void,
   ): void {
     const start = hintsOf(target)
     const to = afterPrefix(start)
     const range = { from: from ?? start, maxRows: PAGE_ROWS, ...(to === undefined ? {} : { to }) }
-    this.#parts.guard.scanRecords('hint', range, (page) => {
+    this.#deps.guard.scanRecords('hint', range, (page) => {
       done(
         entries(page).map(({ rowKey, bytes }) => ({ rowKey, bytes })),
         page.next,
@@ -188,7 +188,7 @@ export class Hints {
 
   /** Hands everything applied in this turn to the guard. */
   flush(): void {
-    for (const commit of this.#lanes.flush()) this.#write(commit)
+    for (const commit of this.#queues.flush()) this.#write(commit)
   }
 
   #write(commit: HintCommit): void {
@@ -203,13 +203,13 @@ export class Hints {
     for (const target of gone) hint(target, undefined)
     if (!this.#marked) operations.push({ type: 'system', name: RECORDS.hints, value: MARK })
     this.#marked = true
-    this.#parts.guard.write(operations, (fault) => this.#committed(commit, fault), true)
+    this.#deps.guard.write(operations, (fault) => this.#committed(commit, fault), true)
   }
 
   #committed(commit: HintCommit, fault: StorageFault | undefined): void {
     const reason = fault === undefined ? undefined : (localFault(fault.kind) ?? 'unavailable')
     if (reason === undefined) this.#counted(commit)
-    this.#lanes.committed(commit, reason, this.#effects)
+    this.#queues.committed(commit, reason, this.#effects)
     this.#drain()
     const isOver = !this.#loading && this.count.hints === 0 && this.isIdle
     if (this.#marked && isOver) this.#unmark()
@@ -218,15 +218,15 @@ export class Hints {
   /** While what is there is being counted nobody knows whether this commit's record was: then all is counted anew. It comes to an end, since nothing new is taken meanwhile. */
   #counted({ rowKey, before, record }: HintCommit): void {
     if (!this.#loading) return this.count.replace(rowKey, before, record)
-    this.#life++
+    this.#generation++
     this.count.clear()
-    this.#load(START, this.#life)
+    this.#load(START, this.#generation)
   }
 
   /** The last hint has gone. Should this not be written, a later start looks once too often. */
   #unmark(): void {
     this.#marked = false
-    this.#parts.guard.write([{ type: 'system', name: RECORDS.hints, value: undefined }], () => {})
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.hints, value: undefined }], () => {})
   }
 
   #drain(): void {
@@ -235,7 +235,7 @@ export class Hints {
     this.#draining = true
     for (let i = 0; i < this.#effects.length; i++) {
       const effect = this.#effects[i]!
-      releaseBytes(this.#parts.guard, effect)
+      releaseBytes(this.#deps.guard, effect)
       if (effect.kind === 'read-record') this.#readRecord(effect)
       else this.#listener.hintEffect(effect)
     }
@@ -243,44 +243,44 @@ export class Hints {
     this.#draining = false
   }
 
-  #readRecord({ rowKey, lane }: HintEffect & { kind: 'read-record' }): void {
+  #readRecord({ rowKey, queue }: HintEffect & { kind: 'read-record' }): void {
     this.read(rowKey, (record) => {
-      if (record === 'damaged') this.#lose()
-      this.#lanes.recordRead(lane, record === 'damaged' ? undefined : record, this.#effects)
+      if (record === 'damaged') this.#reportDamaged()
+      this.#queues.recordRead(queue, record === 'damaged' ? undefined : record, this.#effects)
       this.#drain()
     })
   }
 
   /** What was kept in a damaged record is lost here; who else holds it will be found by repair. */
-  #lose(): void {
+  #reportDamaged(): void {
     this.count.damaged++
-    this.#parts.log.error('hint-damaged', { total: this.count.damaged })
+    this.#deps.log.error('hint-damaged', { total: this.count.damaged })
   }
 
   /** A scan makes the engine verify all its tables: only where there is something to be found. */
   #begin(lost: Lost): void {
-    const life = this.#life
-    this.#parts.guard.readSystem(RECORDS.hints, (mark) => {
-      if (life !== this.#life) return
+    const generation = this.#generation
+    this.#deps.guard.readSystem(RECORDS.hints, (mark) => {
+      if (generation !== this.#generation) return
       this.#marked = mark !== undefined
-      if (this.#marked || lost !== 'nothing') this.#load(START, life)
+      if (this.#marked || lost !== 'nothing') this.#load(START, generation)
       else this.#loaded()
     })
   }
 
   /** Goes through all hints, a page at a time. A later life, of the storage or of the count, begins a load of its own. */
-  #load(from: Uint8Array, life: number): void {
-    this.#parts.guard.scanRecords('hint', { from, maxRows: PAGE_ROWS }, (page) => {
-      if (life !== this.#life) return
+  #load(from: Uint8Array, generation: number): void {
+    this.#deps.guard.scanRecords('hint', { from, maxRows: PAGE_ROWS }, (page) => {
+      if (generation !== this.#generation) return
       if (page.failed) {
-        this.#parts.scheduler.after(LOAD_AGAIN_MS, () => {
-          if (life === this.#life) this.#load(from, life)
+        this.#deps.scheduler.after(LOAD_RETRY_MS, () => {
+          if (generation === this.#generation) this.#load(from, generation)
         })
         return
       }
       for (const { target, rowKey, holdsRow, bytes } of entries(page))
         this.count.add(target, rowKey, holdsRow, bytes, 1)
-      if (page.next !== undefined) this.#load(page.next, life)
+      if (page.next !== undefined) this.#load(page.next, generation)
       else this.#loaded()
     })
   }
@@ -288,14 +288,14 @@ export class Hints {
   #loaded(): void {
     this.#loading = false
     const { hints, bytes } = this.count
-    if (hints > 0) this.#parts.log.info('hints-found', { hints, bytes })
+    if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
   }
 }
 
 /** Hints whose key tells what they are; one whose value is damaged is still a hint. */
 function entries(
   page: RecordPage,
-): readonly (HintAt & { readonly target: string; readonly holdsRow: boolean })[] {
+): readonly (HintRef & { readonly target: string; readonly holdsRow: boolean })[] {
   return page.records.flatMap(({ key, value }) => {
     const named = attempt(() => splitHintKey(key))
     if (named === undefined) return []
@@ -304,7 +304,7 @@ function entries(
   })
 }
 
-function decoded(bytes: RecordRead): KeptRead {
+function decoded(bytes: RecordRead): FallbackRead {
   if (bytes === undefined || bytes === 'unreadable' || bytes === 'damaged') return bytes
   return attempt(() => decodeFallback(bytes)) ?? 'damaged'
 }
@@ -334,7 +334,7 @@ class HintCount {
   damaged = 0
   readonly #targets = new Map<string, Held>()
   /** How many hints whose record holds a row there are for each value of a row key's first two bytes, its hash. */
-  readonly #places = new Map<number, number>()
+  readonly #hashPrefixes = new Map<number, number>()
 
   /** Those for whom something is kept. */
   get targets(): Iterable<string> {
@@ -346,7 +346,7 @@ class HintCount {
   }
 
   mayHold(rowKey: Uint8Array): boolean {
-    return this.#places.size > 0 && this.#places.has(placeOf(rowKey))
+    return this.#hashPrefixes.size > 0 && this.#hashPrefixes.has(hashPrefixOf(rowKey))
   }
 
   /** One key's record has become another. */
@@ -364,14 +364,14 @@ class HintCount {
     held.bytes += by * bytes
     if (held.hints <= 0) this.#targets.delete(target)
     else this.#targets.set(target, held)
-    if (holdsRow) this.#place(placeOf(rowKey), by)
+    if (holdsRow) this.#countPrefix(hashPrefixOf(rowKey), by)
   }
 
   clear(): void {
     this.hints = 0
     this.bytes = 0
     this.#targets.clear()
-    this.#places.clear()
+    this.#hashPrefixes.clear()
   }
 
   #count(rowKey: Uint8Array, record: FallbackRecord, by: 1 | -1): void {
@@ -379,13 +379,13 @@ class HintCount {
     for (const target of record.targets) this.add(target, rowKey, record.row.length > 0, bytes, by)
   }
 
-  #place(place: number, by: 1 | -1): void {
-    const count = (this.#places.get(place) ?? 0) + by
-    if (count <= 0) this.#places.delete(place)
-    else this.#places.set(place, count)
+  #countPrefix(prefix: number, by: 1 | -1): void {
+    const count = (this.#hashPrefixes.get(prefix) ?? 0) + by
+    if (count <= 0) this.#hashPrefixes.delete(prefix)
+    else this.#hashPrefixes.set(prefix, count)
   }
 }
 
-function placeOf(rowKey: Uint8Array): number {
+function hashPrefixOf(rowKey: Uint8Array): number {
   return (rowKey[0]! << 8) | rowKey[1]!
 }

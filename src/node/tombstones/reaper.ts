@@ -13,33 +13,33 @@ import type { Trees } from '../../protocol/entropy/trees.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { ReapHistory } from '../../protocol/reaping/history.js'
 import {
-  Flush,
+  FlushBarrier,
   type FlushEffect,
-  type ReapCandidate,
-  type ReapEffect,
-  type ReapOutcome,
-  type ReapRefusal,
-  ReapRound,
+  type GcCandidate,
+  type GcEffect,
+  type GcOutcome,
+  type GcRefusal,
+  GcRound,
 } from '../../protocol/reaping/round.js'
 import { ExpiredRows } from '../expiry/expired-rows.js'
 import type { RunningOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
 import type { Away, Service, Takes } from '../service.js'
 import type { ReopenReport } from '../storage/index.js'
-import { ReapAnswers, type ReapAnswersParts } from './reap-answers.js'
+import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 import type { Tombstone } from './tombstones.js'
 
 /** What a page of the scan for tombstones costs: as a page of a tree's scan. */
 const SCAN_UNITS = 8
 /** What each member reads for a round, and what its owners write at its end: a put is one write on each of them, too. */
-const LOOKS_OF_A_UNIT = 8
-const DROPS_OF_A_UNIT = 2
+const READS_PER_UNIT = 8
+const DROPS_PER_UNIT = 2
 /** Keys of a round under the least grant: a look at more of them would be felt. */
-const LEAST_KEYS = 32
+const MIN_KEYS = 32
 /** So much of a second's grant may go into one round. */
-const SHARE_OF_GRANT = 1 / 8
+const SHARE_OF_RATE_LIMIT = 1 / 8
 
-export interface ReaperParts extends Omit<ReapAnswersParts, 'flush' | 'now' | 'pastMs' | 'history'> {
+export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' | 'pastMs' | 'history'> {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -71,19 +71,19 @@ export class Reaper implements Service {
   readonly task = 'reaping'
   /** What those ask who conduct a round, this node among them. */
   readonly takes: Takes = {
-    reapAsk: (from, message) => this.#answers.ask(from, message),
-    expiryAsk: (from, message) => this.#answers.ask(from, message),
-    reapAgree: (from, message) => this.#answers.agree(from, message),
-    reapDrop: (from, message) => this.#answers.drop(from, message),
+    reapAsk: (from, message) => this.#responder.ask(from, message),
+    expiryAsk: (from, message) => this.#responder.ask(from, message),
+    reapAgree: (from, message) => this.#responder.agree(from, message),
+    reapDrop: (from, message) => this.#responder.drop(from, message),
   }
   readonly counts = { rounds: 0, stopped: 0, reaped: 0, shed: 0, expired: 0 }
   readonly expiredRows: ExpiredRows
-  readonly #parts: ReaperParts
-  readonly #answers: ReapAnswers
-  #round: ReapRound | undefined
+  readonly #deps: TombstoneGcDeps
+  readonly #responder: GcResponder
+  #round: GcRound | undefined
   /** Candidates are being read. */
-  #looking = false
-  #flush: Flush | undefined
+  #readingCandidates = false
+  #flush: FlushBarrier | undefined
   #flushing: ((complete: boolean) => void)[] = []
   /** Asked for while a flush was under way, which may have left already. */
   #flushNext: ((complete: boolean) => void)[] = []
@@ -95,12 +95,12 @@ export class Reaper implements Service {
   #stoppedBy: readonly StoppedBy[] = []
   #history: ReapHistory | undefined
 
-  constructor(parts: ReaperParts) {
-    this.#parts = parts
-    this.#history = parts.begun
-    const { clock, guard, membership, conversations, replica, reads, reply } = parts
-    this.expiredRows = new ExpiredRows(parts)
-    this.#answers = new ReapAnswers({
+  constructor(deps: TombstoneGcDeps) {
+    this.#deps = deps
+    this.#history = deps.begun
+    const { clock, guard, membership, conversations, replica, reads, reply } = deps
+    this.expiredRows = new ExpiredRows(deps)
+    this.#responder = new GcResponder({
       guard,
       membership,
       conversations,
@@ -112,7 +112,7 @@ export class Reaper implements Service {
       history: () => this.#history,
       flush: (done) => this.#flushAll(done),
     })
-    if (this.#history !== undefined) this.#answers.keep(this.#history, () => {})
+    if (this.#history !== undefined) this.#responder.saveHistory(this.#history, () => {})
   }
 
   /** For which keys this node has vouched; undefined: that is not remembered. */
@@ -122,17 +122,17 @@ export class Reaper implements Service {
 
   /** With rows, what was written down of rounds may have gone: what is known from now on has another name. */
   reopened({ lost }: ReopenReport): void {
-    const { replica, random } = this.#parts
+    const { replica, random } = this.#deps
     replica.tombstones.restart()
     if (this.#history === undefined || lost === 'nothing') return
     const { boot } = this.#history
     this.#history = new ReapHistory(Buffer.from(random.bytes(8)).toString('hex'), false, boot)
-    this.#answers.keep(this.#history, () => {})
+    this.#responder.saveHistory(this.#history, () => {})
   }
 
   /** Who keeps this node's tombstones from being reaped, as the last attempt found. */
   get stoppedBy(): readonly StoppedBy[] {
-    return this.#parts.replica.tombstones.count > 0 ? this.#stoppedBy : []
+    return this.#deps.replica.tombstones.count > 0 ? this.#stoppedBy : []
   }
 
   get isBusy(): boolean {
@@ -157,7 +157,7 @@ export class Reaper implements Service {
 
   /** What became of a row that was to go. */
   settled(ticket: number, gone: boolean): void {
-    this.#answers.settled(ticket, gone)
+    this.#responder.settled(ticket, gone)
   }
 
   /** Whoever has answered has answered under the old membership. */
@@ -167,14 +167,14 @@ export class Reaper implements Service {
   }
 
   tick(nowMs: number): void {
-    const { replica, everyMs, random, governor, trees } = this.#parts
+    const { replica, everyMs, random, governor, trees } = this.#deps
     const [round, flush] = [this.#round, this.#flush]
     replica.marks.tick(nowMs)
     if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
     replica.tombstones.tick(nowMs, () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS))
-    if (this.#round !== undefined || this.#looking) return
+    if (this.#round !== undefined || this.#readingCandidates) return
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
     const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.crowded > 0
@@ -189,7 +189,7 @@ export class Reaper implements Service {
   }
 
   #begin(): void {
-    const { replica, membership, guard, afterMs, shedAfterMs } = this.#parts
+    const { replica, membership, guard, afterMs, shedAfterMs } = this.#deps
     if (guard.state !== 'open' || !membership.confirmed) return
     this.#stoppedBy = this.#absent()
     if (this.#stoppedBy.length > 0) return
@@ -197,45 +197,45 @@ export class Reaper implements Service {
     // What is on its way to other owners waits until it is there.
     const isMine = (rowKey: Uint8Array) =>
       ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
-    const due = replica.tombstones.due({ afterMs, shedAfterMs, most: this.#keysOfARound }, isMine)
+    const due = replica.tombstones.due({ afterMs, shedAfterMs, maxKeys: this.#keysPerRound }, isMine)
     if (due.length === 0) {
       if (replica.tombstones.isWalking) this.#nextMs = 0
       return
     }
-    this.#looking = true
-    const keys: ReapCandidate[] = []
+    this.#readingCandidates = true
+    const keys: GcCandidate[] = []
     readEach(
-      this.#parts,
+      this.#deps,
       due.map(({ rowKey }) => rowKey),
       {
         kind: 'reaping',
         each: (row, index) => void keys.push(...this.#candidate(due[index]!, row)),
         done: () => {
-          this.#looking = false
-          if (keys.length > 0) this.#conduct(keys)
+          this.#readingCandidates = false
+          if (keys.length > 0) this.#startRound(keys)
         },
       },
     )
   }
 
   #beginExpiry(): void {
-    const { membership, guard, hasExpiry } = this.#parts
+    const { membership, guard, hasExpiry } = this.#deps
     const isPossible = guard.state === 'open' && membership.confirmed && hasExpiry()
     if (!isPossible || this.#absent().length > 0) return this.expiredRows.pause()
-    this.#looking = true
-    this.expiredRows.find(this.#keysOfARound, (keys) => {
-      this.#looking = false
-      if (keys.length > 0) this.#conduct(keys)
+    this.#readingCandidates = true
+    this.expiredRows.find(this.#keysPerRound, (keys) => {
+      this.#readingCandidates = false
+      if (keys.length > 0) this.#startRound(keys)
     })
   }
 
-  get #keysOfARound(): number {
-    return Math.min(limits.reapKeys, Math.max(LEAST_KEYS, this.#parts.governor.grant * SHARE_OF_GRANT))
+  get #keysPerRound(): number {
+    return Math.min(limits.reapKeys, Math.max(MIN_KEYS, this.#deps.governor.grant * SHARE_OF_RATE_LIMIT))
   }
 
   /** Members that a round need not even be begun without. */
   #absent(): StoppedBy[] {
-    const { membership, peers } = this.#parts
+    const { membership, peers } = this.#deps
     return presentMembers(membership.state).flatMap(({ id, incomplete }) => {
       const isHere = id === membership.self || peers.isUp(id)
       if (isHere && !incomplete) return []
@@ -243,8 +243,8 @@ export class Reaper implements Service {
     })
   }
 
-  #candidate(tombstone: Tombstone, { object, known, incomplete }: LocalRow): ReapCandidate[] {
-    const { replica, membership } = this.#parts
+  #candidate(tombstone: Tombstone, { object, known, incomplete }: LocalRow): GcCandidate[] {
+    const { replica, membership } = this.#deps
     tombstone.sinceMs = replica.tombstones.nowMs
     if (!known || incomplete) return []
     if (object === undefined || replica.tombstones.kindOf(object) === undefined) {
@@ -253,51 +253,51 @@ export class Reaper implements Service {
     }
     const digest = digestOf(object)
     const { rowKey, isLive } = tombstone
-    const skipsHistory = isOnlyVersionExpired(object) && this.#parts.hasExpiry()
+    const skipsHistory = isOnlyVersionExpired(object) && this.#deps.hasExpiry()
     return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.ownersOf(rowKey) }]
   }
 
-  #conduct(keys: readonly ReapCandidate[]): void {
-    const { membership, conversations, clock } = this.#parts
+  #startRound(keys: readonly GcCandidate[]): void {
+    const { membership, conversations, clock } = this.#deps
     const id = conversations.nextId()
     const members = presentMembers(membership.state).map((member) => member.id)
     const deadlineMs = clock.monotonicMs() + limits.reapRoundMs
     const { self, digest: state } = membership
-    const round = new ReapRound({ id, self, members, state, keys, deadlineMs })
+    const round = new GcRound({ id, self, members, state, keys, deadlineMs })
     this.#round = round
     this.counts.rounds++
-    this.#parts.governor.spend('reaping', 1 + keys.length / LOOKS_OF_A_UNIT)
+    this.#deps.governor.spend('reaping', 1 + keys.length / READS_PER_UNIT)
     this.#run((out) => round.start(out))
   }
 
-  #run(step: (out: ReapEffect[]) => void): void {
-    const out: ReapEffect[] = []
+  #run(step: (out: GcEffect[]) => void): void {
+    const out: GcEffect[] = []
     step(out)
     for (const effect of out) {
-      if (effect.kind === 'send') this.#parts.perform(effect)
+      if (effect.kind === 'send') this.#deps.perform(effect)
       else if (this.#wasExpiry) this.#expiryEnded(effect.outcome)
       else this.#ended(effect.outcome)
     }
   }
 
-  #expiryEnded({ reaped, stoppedBy }: ReapOutcome): void {
-    const { governor, replica } = this.#parts
+  #expiryEnded({ reaped, stoppedBy }: GcOutcome): void {
+    const { governor, replica } = this.#deps
     this.#round = undefined
     this.counts.expired += reaped.length
-    governor.spend('reaping', reaped.length / DROPS_OF_A_UNIT)
+    governor.spend('reaping', reaped.length / DROPS_PER_UNIT)
     this.expiredRows.finished(stoppedBy.length === 0)
     if (replica.tombstones.isHalfFull) this.expiredRows.pause()
   }
 
-  #ended({ reaped, stoppedBy }: ReapOutcome): void {
-    const { log } = this.#parts
+  #ended({ reaped, stoppedBy }: GcOutcome): void {
+    const { log } = this.#deps
     const keys = this.#round?.task.keys ?? []
     const shed = reaped.filter((index) => keys[index]?.isLive === true).length
     this.#round = undefined
-    this.#stoppedBy = stoppedBy.map(({ member, reason }) => ({ member, reason: inWords(reason) }))
+    this.#stoppedBy = stoppedBy.map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
     this.counts.reaped += reaped.length - shed
     this.counts.shed += shed
-    this.#parts.governor.spend('reaping', reaped.length / DROPS_OF_A_UNIT)
+    this.#deps.governor.spend('reaping', reaped.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) {
       this.counts.stopped++
       const by = stoppedBy.map(({ member, reason }) => `${member}: ${reason}`)
@@ -315,9 +315,9 @@ export class Reaper implements Service {
       this.#flushNext.push(done)
       return
     }
-    const { membership, conversations, clock } = this.#parts
+    const { membership, conversations, clock } = this.#deps
     const others = presentMembers(membership.state).flatMap(({ id }) => (id === membership.self ? [] : [id]))
-    const flush = new Flush(conversations.nextId(), others, clock.monotonicMs() + limits.reapFlushMs)
+    const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.reapFlushMs)
     this.#flush = flush
     this.#flushing.push(done)
     this.#runFlush((out) => flush.start(out))
@@ -327,7 +327,7 @@ export class Reaper implements Service {
     const out: FlushEffect[] = []
     step(out)
     for (const effect of out) {
-      if (effect.kind === 'send') this.#parts.perform(effect)
+      if (effect.kind === 'send') this.#deps.perform(effect)
       else this.#flushed(effect.complete)
     }
   }
@@ -350,7 +350,7 @@ function isOnlyVersionExpired(object: Uint8Array): boolean {
   return another === undefined && entry?.contiguous === 1 && entry.beyond.length === 0
 }
 
-function inWords(refusal: ReapRefusal): StoppedBy['reason'] {
+function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
   if (refusal === 'away' || refusal === 'silent') return refusal
   // It knows nothing of the round that it was part of.
   return refusal === 'missing' ? 'restarted' : 'unavailable'
@@ -358,7 +358,7 @@ function inWords(refusal: ReapRefusal): StoppedBy['reason'] {
 
 export function reapingTimes(
   options: RunningOptions,
-): Pick<ReaperParts, 'everyMs' | 'afterMs' | 'shedAfterMs' | 'expiryGraceMs'> {
+): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'shedAfterMs' | 'expiryGraceMs'> {
   const { reapEveryMs = limits.reapEveryMs, reapAfterMs = limits.reapAfterMs } = options
   const { shedAfterMs = limits.shedAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
   return { everyMs: reapEveryMs, afterMs: reapAfterMs, shedAfterMs, expiryGraceMs }

@@ -12,7 +12,7 @@ import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 1_000
 /** Looked at by one call of `due`, whether or not they are. */
-const LOOKS = 4_096
+const MAX_VISITS = 4_096
 
 /** What one takes in memory beside its key. */
 const ENTRY_BYTES = 128
@@ -41,7 +41,7 @@ export interface DueRows {
   readonly afterMs: number
   /** And so long a value whose clock has too much to spare. */
   readonly shedAfterMs: number
-  readonly most: number
+  readonly maxKeys: number
 }
 
 export class Tombstones {
@@ -49,7 +49,7 @@ export class Tombstones {
   nowMs = 0
   readonly #guard: StorageGuard
   readonly #spareEntries: number
-  readonly #mostBytes: number
+  readonly #maxBytes: number
   readonly #found = new Map<string, Tombstone>()
   /** What they take, about. */
   #bytes = 0
@@ -63,13 +63,13 @@ export class Tombstones {
   #nextMs = 0
   /** Through those found; it sees what comes and goes meanwhile. */
   #walk: Iterator<Tombstone, undefined> | undefined
-  #life = 0
+  #generation = 0
 
-  /** `spareEntries`: so many of a clock are left alone. `mostBytes`: of memory for those that are known. */
-  constructor(guard: StorageGuard, unseen: UnseenRanges, spareEntries: number, mostBytes: number) {
+  /** `spareEntries`: so many of a clock are left alone. `maxBytes`: of memory for those that are known. */
+  constructor(guard: StorageGuard, unseen: UnseenRanges, spareEntries: number, maxBytes: number) {
     this.#guard = guard
     this.#unseen = unseen
-    this.#mostBytes = mostBytes
+    this.#maxBytes = maxBytes
     this.#spareEntries = spareEntries
   }
 
@@ -84,7 +84,7 @@ export class Tombstones {
   }
 
   get isHalfFull(): boolean {
-    return !this.#hasRoom(1 / 2)
+    return !this.#hasCapacity(1 / 2)
   }
 
   /** What a row that holds this is to be looked after for; undefined: nothing. */
@@ -95,7 +95,7 @@ export class Tombstones {
 
   /** Every row has been looked at that may be one. */
   get isComplete(): boolean {
-    return this.#unseen.unseen + this.#unseen.left === 0
+    return this.#unseen.unseen + this.#unseen.deferred === 0
   }
 
   /** A row was committed; undefined: dropped. */
@@ -116,12 +116,12 @@ export class Tombstones {
 
   /** The next of those that have been as they are for so long; at most so many, and so many bytes of their keys. */
   due(
-    { afterMs, shedAfterMs, most }: DueRows,
+    { afterMs, shedAfterMs, maxKeys }: DueRows,
     isMine: (rowKey: Uint8Array) => boolean,
   ): readonly Tombstone[] {
     const due: Tombstone[] = []
     let bytes = 0
-    for (let looks = 0; looks < LOOKS; looks++) {
+    for (let looks = 0; looks < MAX_VISITS; looks++) {
       this.#walk ??= this.#found.values()
       const { value: tombstone } = this.#walk.next()
       if (tombstone === undefined) {
@@ -134,13 +134,13 @@ export class Tombstones {
       if (!isMine(rowKey)) continue
       bytes += rowKey.length
       due.push(tombstone)
-      if (due.length >= most || bytes >= limits.reapKeyBytes) break
+      if (due.length >= maxKeys || bytes >= limits.reapKeyBytes) break
     }
     return due
   }
 
   /** Rows went by that were read for hash trees, and all of some partitions, of so many. */
-  readAlong({ rows, ready }: Scanned, partitions: number): void {
+  observeScan({ rows, ready }: Scanned, partitions: number): void {
     for (const { rowKey, row } of rows) this.#saw(rowKey, row)
     for (const partition of ready) this.#unseen.saw(rangesOf(partition, partitions))
   }
@@ -153,20 +153,20 @@ export class Tombstones {
 
   /** The storage was open anew: a page under way may show what is not there. Rows of which it is not known what became of them are read along with their trees. */
   restart(): void {
-    this.#life++
+    this.#generation++
     this.#since = undefined
     this.#run = undefined
   }
 
-  /** Looks at the next page, now and then, where `granted` says that it may: never while trees are built, as then `readAlong` sees the rows. */
-  tick(nowMs: number, granted: () => boolean): void {
+  /** Looks at the next page, now and then, where `isAllowed` says that it may: never while trees are built, as then `observeScan` sees the rows. */
+  tick(nowMs: number, isAllowed: () => boolean): void {
     this.nowMs = nowMs
-    const isRoomForLeft = this.#unseen.left > 0 && this.#hasRoom(1 / 2)
-    if (this.#unseen.unseen === 0 && !isRoomForLeft) return
+    const canResumeDeferred = this.#unseen.deferred > 0 && this.#hasCapacity(1 / 2)
+    if (this.#unseen.unseen === 0 && !canResumeDeferred) return
     if (this.#since !== undefined || nowMs < this.#nextMs) return
-    if (this.#guard.state !== 'open' || !granted()) return
-    if (isRoomForLeft) {
-      this.#unseen.takeUp()
+    if (this.#guard.state !== 'open' || !isAllowed()) return
+    if (canResumeDeferred) {
+      this.#unseen.resumeDeferred()
       // From the beginning of its range, of which some may have been left.
       this.#run = undefined
     }
@@ -174,13 +174,13 @@ export class Tombstones {
   }
 
   #scan(): void {
-    const life = this.#life
+    const generation = this.#generation
     const run = this.#nextRun()
     this.#since = new Set()
     const to = startOfRange(run.end)
     const page = { from: run.cursor, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
     this.#guard.scan(to === undefined ? page : { ...page, to }, ({ rows, next, failed }) => {
-      if (life !== this.#life) return
+      if (generation !== this.#generation) return
       const since = this.#since!
       this.#since = undefined
       this.#nextMs = this.nowMs + (failed ? RETRY_MS : limits.tombstoneScanMs)
@@ -206,19 +206,19 @@ export class Tombstones {
 
   #saw(rowKey: Uint8Array, row: Uint8Array | undefined): void {
     const isLive = row !== undefined && isLiveRow(row)
-    if (row === undefined || (isLive && !this.#isCrowded(row))) {
+    if (row === undefined || (isLive && !this.#needsPruning(row))) {
       if (this.#found.size > 0) this.#forget(textOf(rowKey))
-    } else if (this.#hasRoom(1)) {
+    } else if (this.#hasCapacity(1)) {
       const text = textOf(rowKey)
       this.#forget(text)
       if (isLive) this.#live++
       this.#bytes += ENTRY_BYTES + text.length
       this.#found.set(text, new Tombstone(text, isLive, this.nowMs))
-    } else this.#unseen.leave(rowKey)
+    } else this.#unseen.defer(rowKey)
   }
 
   /** Asked of every row that is committed: nearly always one byte says no. */
-  #isCrowded(row: Uint8Array): boolean {
+  #needsPruning(row: Uint8Array): boolean {
     return clockActors(row) > this.#spareEntries && this.kindOf(rowObject(row)) === 'crowded'
   }
 
@@ -228,8 +228,8 @@ export class Tombstones {
   }
 
   /** Less than such a share of what may be known is. */
-  #hasRoom(share: number): boolean {
-    return this.#found.size < limits.tombstones * share && this.#bytes < this.#mostBytes * share
+  #hasCapacity(share: number): boolean {
+    return this.#found.size < limits.tombstones * share && this.#bytes < this.#maxBytes * share
   }
 }
 
@@ -253,7 +253,7 @@ const RANGES = 2 ** 16
 
 const SEEN = 0
 const UNSEEN = 1
-const LEFT = 2
+const DEFERRED = 2
 
 /** Ranges from `first` up to `end`, which is not one of them. */
 export interface RangeRun {
@@ -277,8 +277,8 @@ export class UnseenRanges {
   }
 
   /** Ranges that are to be looked at once there is room. */
-  get left(): number {
-    return this.#counts[LEFT]!
+  get deferred(): number {
+    return this.#counts[DEFERRED]!
   }
 
   /** This one is to be looked at now. */
@@ -292,13 +292,13 @@ export class UnseenRanges {
   }
 
   /** One was seen here and is not remembered. */
-  leave(rowKey: Uint8Array): void {
-    this.#set(rangeOf(rowKey), LEFT)
+  defer(rowKey: Uint8Array): void {
+    this.#set(rangeOf(rowKey), DEFERRED)
   }
 
   /** There is room for those that were left. */
-  takeUp(): void {
-    this.#setAll(LEFT, UNSEEN)
+  resumeDeferred(): void {
+    this.#setAll(DEFERRED, UNSEEN)
   }
 
   /** The first ones to be looked at, as many as lie together. */

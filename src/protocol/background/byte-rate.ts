@@ -11,8 +11,8 @@
  */
 
 /** What is filled: by rows that this node gives, that a peer has asked for, by pages of whole ranges, and by rows that this node lets go of. */
-export const LANES = ['given', 'asked', 'pages', 'swept'] as const
-export type Lane = (typeof LANES)[number]
+export const STREAMS = ['given', 'asked', 'pages', 'swept'] as const
+export type Lane = (typeof STREAMS)[number]
 
 export interface Departure {
   /** It is its turn, and paid for. */
@@ -29,7 +29,7 @@ interface Waiting {
 }
 
 /** What is not used is kept for this long. */
-const KEPT_MS = 250
+const BURST_MS = 250
 /** What is gathered before it leaves in one piece is worth so long, so that many peers can be answered within their patience. */
 const PIECE_MS = 125
 
@@ -37,7 +37,7 @@ export class ByteRate {
   /** Bytes gathered in one piece: Infinity without a rate. One larger row goes alone. */
   readonly pieceBytes: number
   readonly #perMs: number | undefined
-  readonly #lanes = new Map<Lane, Waiting[]>(LANES.map((lane) => [lane, []]))
+  readonly #queues = new Map<Lane, Waiting[]>(STREAMS.map((stream) => [stream, []]))
   /** Lanes to which a turn was given that they have not taken yet. */
   readonly #turns = new Set<Lane>()
   readonly #asking = new Set<Lane>()
@@ -50,32 +50,32 @@ export class ByteRate {
   constructor(nowMs: number, perSecond: number | undefined) {
     this.#perMs = perSecond === undefined ? undefined : perSecond / 1_000
     this.pieceBytes = perSecond === undefined ? Number.POSITIVE_INFINITY : (perSecond * PIECE_MS) / 1_000
-    this.#tokens = (this.#perMs ?? 0) * KEPT_MS
+    this.#tokens = (this.#perMs ?? 0) * BURST_MS
     this.#tickedMs = nowMs
   }
 
   get isWaiting(): boolean {
-    return [...this.#lanes.values()].some((lane) => lane.length > 0)
+    return [...this.#queues.values()].some((stream) => stream.length > 0)
   }
 
   /** Leaves within this call, or later within a `tick`. The lane's user bounds how much waits in it. */
-  depart(lane: Lane, bytes: number, departure: Departure): void {
+  depart(stream: Lane, bytes: number, departure: Departure): void {
     if (this.#perMs === undefined) departure.leave()
     else if (this.#tokens > 0 && !this.isWaiting) this.#leave({ bytes, departure })
-    else this.#lanes.get(lane)!.push({ bytes, departure })
+    else this.#queues.get(stream)!.push({ bytes, departure })
   }
 
   /** For work that finds out only later how many bytes leave: may it begin? It says so with `spend`. If not, it waits for its turn: ask again. */
-  turn(lane: Lane): boolean {
-    if (this.#turns.delete(lane)) return true
-    if (this.#asking.has(lane)) return false
-    this.#asking.add(lane)
-    const granted = () => {
-      this.#asking.delete(lane)
-      this.#turns.add(lane)
+  turn(stream: Lane): boolean {
+    if (this.#turns.delete(stream)) return true
+    if (this.#asking.has(stream)) return false
+    this.#asking.add(stream)
+    const giveTurn = () => {
+      this.#asking.delete(stream)
+      this.#turns.add(stream)
     }
-    this.depart(lane, 0, { leave: granted })
-    return this.#turns.delete(lane)
+    this.depart(stream, 0, { leave: giveTurn })
+    return this.#turns.delete(stream)
   }
 
   /** So many bytes have left. */
@@ -88,7 +88,7 @@ export class ByteRate {
     if (this.#perMs === undefined) return
     const passedMs = Math.max(0, nowMs - this.#tickedMs)
     this.#tickedMs = nowMs
-    this.#tokens = Math.min(this.#perMs * KEPT_MS, this.#tokens + this.#perMs * passedMs)
+    this.#tokens = Math.min(this.#perMs * BURST_MS, this.#tokens + this.#perMs * passedMs)
     while (this.#tokens > 0) {
       const next = this.#take()
       if (next === undefined) return
@@ -98,10 +98,10 @@ export class ByteRate {
 
   /** The first of the next lane in turn in which somebody waits. */
   #take(): Waiting | undefined {
-    for (let looked = 0; looked < LANES.length; looked++) {
-      const lane = this.#lanes.get(LANES[this.#next]!)!
-      this.#next = (this.#next + 1) % LANES.length
-      const first = lane.shift()
+    for (let looked = 0; looked < STREAMS.length; looked++) {
+      const stream = this.#queues.get(STREAMS[this.#next]!)!
+      this.#next = (this.#next + 1) % STREAMS.length
+      const first = stream.shift()
       if (first !== undefined) return first
     }
     return undefined

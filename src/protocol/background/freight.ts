@@ -8,51 +8,52 @@ interface Piece {
   readonly leave: () => void
 }
 
-interface Way {
+interface PeerWindow {
   /** Bytes by number. */
-  readonly left: Map<number, number>
+  readonly inFlight: Map<number, number>
   bytes: number
   waiting: Piece[]
 }
 
 export class Freight {
-  readonly #mostBytes: number
-  readonly #ways = new Map<string, Way>()
+  readonly #maxBytes: number
+  readonly #windows = new Map<string, PeerWindow>()
 
-  constructor(mostBytes: number) {
-    this.#mostBytes = mostBytes
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
   /** `leave` is called once there is room: now, or from within `settled`. */
   send(to: string, piece: Piece): void {
-    const way: Way = this.#ways.get(to) ?? { left: new Map(), bytes: 0, waiting: [] }
-    this.#ways.set(to, way)
-    way.waiting.push(piece)
-    this.#go(way)
+    const window: PeerWindow = this.#windows.get(to) ?? { inFlight: new Map(), bytes: 0, waiting: [] }
+    this.#windows.set(to, window)
+    window.waiting.push(piece)
+    this.#sendWaiting(window)
   }
 
   /** It has arrived, or will not be sent. */
   settled(to: string, number: number): void {
-    const way = this.#ways.get(to)
-    if (way === undefined) return
-    way.bytes -= way.left.get(number) ?? 0
-    if (!way.left.delete(number)) way.waiting = way.waiting.filter((piece) => piece.number !== number)
-    this.#go(way)
-    if (way.left.size === 0 && way.waiting.length === 0) this.#ways.delete(to)
+    const window = this.#windows.get(to)
+    if (window === undefined) return
+    window.bytes -= window.inFlight.get(number) ?? 0
+    if (!window.inFlight.delete(number))
+      window.waiting = window.waiting.filter((piece) => piece.number !== number)
+    this.#sendWaiting(window)
+    if (window.inFlight.size === 0 && window.waiting.length === 0) this.#windows.delete(to)
   }
 
   /** The link has gone, and all that was on it. What waits is no longer wanted. */
   lost(to: string): void {
-    this.#ways.delete(to)
+    this.#windows.delete(to)
   }
 
-  #go(way: Way): void {
+  #sendWaiting(window: PeerWindow): void {
     for (;;) {
-      const next = way.waiting[0]
-      if (next === undefined || (way.bytes > 0 && way.bytes + next.bytes > this.#mostBytes)) return
-      way.waiting.shift()
-      way.left.set(next.number, next.bytes)
-      way.bytes += next.bytes
+      const next = window.waiting[0]
+      if (next === undefined || (window.bytes > 0 && window.bytes + next.bytes > this.#maxBytes)) return
+      window.waiting.shift()
+      window.inFlight.set(next.number, next.bytes)
+      window.bytes += next.bytes
       next.leave()
     }
   }

@@ -34,48 +34,48 @@ export interface GovernorOptions {
 }
 
 /** Answers from which a p99 can be told. */
-const ENOUGH = 100
+const MIN_SAMPLES = 100
 /** Fewer a window than this: nobody is there. */
-const HARDLY_ANY = 8
+const IDLE_SAMPLES = 8
 const TOO_SLOW = 1.5
-const WELL = 1.25
+const FAST_ENOUGH = 1.25
 const GROWTH = 1.25
 const LARGEST_CUT = 0.25
 /** Where a grant starts, in the least: where nobody is there to be slowed down, and where clients keep the node busy. */
 const START = 8
 const START_BESIDE_CLIENTS = 2
 /** Windows without a quiet one after which one is made. */
-const LISTEN_EVERY = 30
-const LISTEN_AT_LEAST_EVERY = 10
+const PROBE_EVERY = 30
+const PROBE_EVERY_AT_MIN_RATE = 10
 /** Weight of a new quiet window; of the first ones, their share. And of one that only happened to be quiet and was slower. */
 const WEIGHT = 1 / 8
 const WEIGHT_OF_SLOWER = 1 / 32
 /** What may be spent in a quiet window, in parts of what a task always gets. */
 const QUIET_SHARE = 1 / 2
 /** What is not spent is kept for this long. */
-const KEPT_MS = 100
+const BURST_MS = 100
 
 export class Governor {
   readonly #options: GovernorOptions
-  #grant: number
+  #rateLimit: number
   #quietMs = 0
   #quietWindows = 0
   #noisyWindows = 0
   readonly #tokens = new Map<BackgroundTask, number>()
   readonly #spentBy = new Map<BackgroundTask, number>()
   /** Of this window's answers. */
-  readonly #answers = new Durations()
+  readonly #latencies = new Durations()
   #spent = 0
   #beganMs: number
   #tickedMs: number
   #p99Ms = 0
   /** The last window had enough answers: clients are at work. */
   #isBusy = false
-  #listening = false
+  #probing = false
 
   constructor(nowMs: number, options: GovernorOptions) {
     this.#options = options
-    this.#grant = this.#start
+    this.#rateLimit = this.#start
     this.#beganMs = nowMs
     this.#tickedMs = nowMs
     for (const task of TASKS) this.#tokens.set(task, 1)
@@ -84,7 +84,7 @@ export class Governor {
 
   /** Units a second for each task. */
   get grant(): number {
-    return this.#listening ? 0 : this.#grant
+    return this.#probing ? 0 : this.#rateLimit
   }
 
   /** The p99 of clients' requests without background work, in ms; 0 while it is not known. */
@@ -99,7 +99,7 @@ export class Governor {
 
   /** A client's request was served after so long. Cheap: called for each. */
   served(tookMs: number): void {
-    this.#answers.add(tookMs)
+    this.#latencies.add(tookMs)
   }
 
   /** Units so far. */
@@ -132,40 +132,40 @@ export class Governor {
     this.#tickedMs = nowMs
     const { windowMs, longestMs } = this.#options
     const lastedMs = nowMs - this.#beganMs
-    const { total } = this.#answers
-    const enough = total >= ENOUGH || total < HARDLY_ANY
-    if (lastedMs >= longestMs || (lastedMs >= windowMs && enough)) this.#judge(lastedMs, nowMs)
+    const { total } = this.#latencies
+    const enough = total >= MIN_SAMPLES || total < IDLE_SAMPLES
+    if (lastedMs >= longestMs || (lastedMs >= windowMs && enough)) this.#closeWindow(lastedMs, nowMs)
     this.#refill(passedMs)
   }
 
   /** What was kept under a larger grant goes: a window in which nothing is to be heard begins at once. */
   #refill(passedMs: number): void {
     const { grant } = this
-    const most = this.#listening ? 0 : Math.max(1, (grant * KEPT_MS) / 1_000)
+    const most = this.#probing ? 0 : Math.max(1, (grant * BURST_MS) / 1_000)
     for (const [task, tokens] of this.#tokens)
       this.#tokens.set(task, Math.min(most, tokens + (grant * passedMs) / 1_000))
   }
 
-  #judge(lastedMs: number, nowMs: number): void {
-    const { total } = this.#answers
-    const known = total >= ENOUGH
-    const nobody = total * this.#options.windowMs < HARDLY_ANY * lastedMs
-    if (known) this.#p99Ms = this.#answers.quantile(0.99)
+  #closeWindow(lastedMs: number, nowMs: number): void {
+    const { total } = this.#latencies
+    const known = total >= MIN_SAMPLES
+    const isIdle = total * this.#options.windowMs < IDLE_SAMPLES * lastedMs
+    if (known) this.#p99Ms = this.#latencies.quantile(0.99)
     this.#isBusy = known
     const quiet = this.#spent <= (QUIET_SHARE * this.#options.least * lastedMs) / 1_000
-    if (known && quiet) this.#learn()
+    if (known && quiet) this.#updateBaseline()
     else if (known) this.#noisyWindows++
     const used = this.#spent >= (this.grant * lastedMs) / 4_000
-    const hasListened = this.#listening
-    if (hasListened) this.#noisyWindows = 0
+    const hasProbed = this.#probing
+    if (hasProbed) this.#noisyWindows = 0
     else if (known && !quiet && this.#isTooSlow) this.#cut((this.#spent * 1_000) / lastedMs)
-    else if (!used) this.#set(Math.min(this.#grant, this.#start))
-    else if (nobody) this.#set(this.#grant * 4)
-    else if (known && this.#p99Ms <= WELL * this.#quietMs) this.#set(this.#grant * GROWTH)
-    const every = this.#grant > this.#options.least ? LISTEN_EVERY : LISTEN_AT_LEAST_EVERY
+    else if (!used) this.#set(Math.min(this.#rateLimit, this.#start))
+    else if (isIdle) this.#set(this.#rateLimit * 4)
+    else if (known && this.#p99Ms <= FAST_ENOUGH * this.#quietMs) this.#set(this.#rateLimit * GROWTH)
+    const every = this.#rateLimit > this.#options.least ? PROBE_EVERY : PROBE_EVERY_AT_MIN_RATE
     // Once, also when nothing was heard: with fewer requests than a p99 can be told from, every window would be spent listening, and no work would ever be done.
-    this.#listening = !hasListened && (this.#noisyWindows >= every || (known && this.#quietWindows === 0))
-    this.#answers.clear()
+    this.#probing = !hasProbed && (this.#noisyWindows >= every || (known && this.#quietWindows === 0))
+    this.#latencies.clear()
     this.#spent = 0
     this.#beganMs = nowMs
   }
@@ -175,10 +175,10 @@ export class Governor {
     return Math.min(this.#options.most, this.#options.least * start)
   }
 
-  #learn(): void {
+  #updateBaseline(): void {
     this.#quietWindows++
     this.#noisyWindows = 0
-    const slower = !this.#listening && this.#p99Ms > this.#quietMs
+    const slower = !this.#probing && this.#p99Ms > this.#quietMs
     const weight = Math.max(slower ? WEIGHT_OF_SLOWER : WEIGHT, 1 / this.#quietWindows)
     this.#quietMs += weight * (this.#p99Ms - this.#quietMs)
   }
@@ -189,12 +189,12 @@ export class Governor {
 
   /** Below what was spent, too: a grant that is larger than what is asked for would be lowered without effect. */
   #cut(spentUnits: number): void {
-    const share = (WELL * this.#quietMs) / this.#p99Ms
-    this.#set(Math.min(this.#grant, spentUnits) * Math.max(share, LARGEST_CUT))
+    const share = (FAST_ENOUGH * this.#quietMs) / this.#p99Ms
+    this.#set(Math.min(this.#rateLimit, spentUnits) * Math.max(share, LARGEST_CUT))
   }
 
   #set(grant: number): void {
-    this.#grant = Math.min(this.#options.most, Math.max(this.#options.least, grant))
+    this.#rateLimit = Math.min(this.#options.most, Math.max(this.#options.least, grant))
   }
 }
 

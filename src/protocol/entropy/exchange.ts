@@ -113,8 +113,8 @@ export class Exchange {
   #round: Round | undefined
   #theirs: { readonly keys: readonly FoundKey[]; readonly next: Uint8Array } | undefined
   /** To be asked for, and to be sent. */
-  #wants: Difference[] = []
-  #gives: Difference[] = []
+  #toPull: Difference[] = []
+  #toPush: Difference[] = []
   /** What the question under way is about. */
   #askedNodes: readonly TreePlace[] = []
   #askedRows: readonly Difference[] = []
@@ -154,7 +154,7 @@ export class Exchange {
         if (this.#theirs !== undefined) this.#listed(input, nowMs, out)
         return
       case 'settled':
-        this.#settled(input.fault === undefined, nowMs, out)
+        this.#merged(input.fault === undefined, nowMs, out)
         return
       case 'unsent':
       case 'lost':
@@ -170,7 +170,7 @@ export class Exchange {
   }
 
   /** Rows that it gives wait here for their turn: the peer is not to be blamed for what it has not been sent. */
-  isHeldBack(nowMs: number): void {
+  extendTimeout(nowMs: number): void {
     this.#untilMs = nowMs + limits.exchangeAnswerMs
   }
 
@@ -234,8 +234,8 @@ export class Exchange {
   /** What is to be done next, the last things of the chain first. */
   #next(nowMs: number, out: ExchangeEffect[]): void {
     if (nowMs >= this.task.deadlineMs) this.#end('late', out)
-    else if (this.#gives.length > 0) this.#give(nowMs, out)
-    else if (this.#wants.length > 0) this.#askRows(nowMs, out)
+    else if (this.#toPush.length > 0) this.#push(nowMs, out)
+    else if (this.#toPull.length > 0) this.#askRows(nowMs, out)
     else if (this.#round !== undefined) this.#askKeys(this.#round, nowMs, out)
     else if (this.#segments.length >= limits.exchangeSegments) this.#beginRound(nowMs, out)
     else if (this.#nodes.length > 0) this.#askNodes(nowMs, out)
@@ -312,8 +312,8 @@ export class Exchange {
     const end = earlierEnd(next, theirs.next)
     const { wants, gives } = differences(rows, theirs.keys, end)
     if (theirs.keys.some(isUnreadable)) this.#doubtful = true
-    this.#wants.push(...wants)
-    this.#gives.push(...gives)
+    this.#toPull.push(...wants)
+    this.#toPush.push(...gives)
     const found = round.found + wants.length + gives.length
     this.#round = end.length > 0 ? { ...round, from: end, found } : undefined
     if (this.#round === undefined && found === 0) this.#falseAlarms += round.segments.length
@@ -322,7 +322,7 @@ export class Exchange {
 
   #askRows(nowMs: number, out: ExchangeEffect[]): void {
     const { ring } = this.task
-    const asked = this.#wants.splice(0, limits.exchangeRows)
+    const asked = this.#toPull.splice(0, limits.exchangeRows)
     const keys = asked.map(({ rowKey, object }) => ({ rowKey, skeleton: skeletonOf(object) }))
     this.#askedRows = asked
     this.#ask({ type: 'segmentRows', id: this.#nextQuestion(), ring, keys }, 'segmentRowsFound', nowMs, out)
@@ -331,12 +331,12 @@ export class Exchange {
   #rowsFound(rows: SegmentRowsFound['rows'], nowMs: number, out: ExchangeEffect[]): void {
     const asked = this.#askedRows
     if (rows.length === 0 || rows.length > asked.length) return this.#end('refused', out)
-    this.#wants.unshift(...asked.slice(rows.length))
+    this.#toPull.unshift(...asked.slice(rows.length))
     this.#expects = undefined
     this.#untilMs = nowMs + limits.exchangeAnswerMs
     rows.forEach(({ wants, object }, index) => {
       const difference = asked[index]!
-      if (wants && difference.object !== undefined) this.#gives.push(difference)
+      if (wants && difference.object !== undefined) this.#toPush.push(difference)
       if (object.length === 0) return
       this.#merging++
       const { rowKey } = difference
@@ -345,21 +345,21 @@ export class Exchange {
     if (this.#merging === 0) this.#next(nowMs, out)
   }
 
-  #settled(stored: boolean, nowMs: number, out: ExchangeEffect[]): void {
+  #merged(stored: boolean, nowMs: number, out: ExchangeEffect[]): void {
     if (!stored) return this.#end('storage', out)
     this.#pulled++
     if (--this.#merging === 0) this.#next(nowMs, out)
   }
 
   /** As many as may be on their way; each is answered when it is durable there. */
-  #give(nowMs: number, out: ExchangeEffect[]): void {
+  #push(nowMs: number, out: ExchangeEffect[]): void {
     const { peer: to, ringOf } = this.task
     const id = this.#nextQuestion()
     this.#expects = 'replicaWritten'
     this.#untilMs = nowMs + limits.exchangeAnswerMs
     const leftMs = limits.exchangeAnswerMs
     for (let bytes = 0; bytes < limits.exchangeBytes && this.#storing < limits.exchangeRows; ) {
-      const difference = this.#gives.shift()
+      const difference = this.#toPush.shift()
       if (difference === undefined) break
       const { rowKey, object = NOTHING } = difference
       bytes += object.length

@@ -96,7 +96,7 @@ export class Schedule {
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number, chance: () => number): void {
     const jitter = 0.5 + chance()
     if (isWhole(outcome)) chunk.failures = 0
-    chunk.dueMs = nowMs + jitter * this.#restMs(chunk, outcome)
+    chunk.dueMs = nowMs + jitter * this.#delayMs(chunk, outcome)
   }
 
   /** With very many chunks the round takes as long as the gaps between them. */
@@ -104,7 +104,7 @@ export class Schedule {
     return Math.max(this.#everyMs, this.#chunks.length * limits.exchangeGapMs)
   }
 
-  #restMs(chunk: Chunk, { result, pulled, pushed }: ExchangeOutcome): number {
+  #delayMs(chunk: Chunk, { result, pulled, pushed }: ExchangeOutcome): number {
     switch (result) {
       case 'same':
         return this.#roundMs

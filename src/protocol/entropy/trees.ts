@@ -81,8 +81,8 @@ export class Trees {
   #states: Uint8Array
   #stale: number
   /** By partition, each with a number of its own. */
-  #holes = new Map<number, number>()
-  #holesFound = 0
+  #unreadableMarks = new Map<number, number>()
+  #lastMark = 0
   #scan: TreeScan | undefined
   /** Commits not yet in their trees: [row key, before, after] … */
   #rows: Uint8Array[] = []
@@ -121,10 +121,10 @@ export class Trees {
       (_, partition) => before[Math.floor(partition / parts)]!,
     )
     this.#stale *= parts
-    const holes = [...this.#holes].flatMap(([partition, hole]) =>
-      numbers(partition * parts, parts).map((part) => [part, hole] as const),
+    const marks = [...this.#unreadableMarks].flatMap(([partition, mark]) =>
+      numbers(partition * parts, parts).map((part) => [part, mark] as const),
     )
-    this.#holes = new Map(holes)
+    this.#unreadableMarks = new Map(marks)
     this.#scan?.split(parts)
   }
 
@@ -139,17 +139,17 @@ export class Trees {
 
   /** A row of it could not be read when its tree was built: the tree does not tell all that is, or was, here. */
   hasHole(partition: number): boolean {
-    return this.#holes.has(partition)
+    return this.#unreadableMarks.has(partition)
   }
 
   /** The number of that hole: another one is found with every scan that meets a row which it cannot read. */
   holeOf(partition: number): number | undefined {
-    return this.#holes.get(partition)
+    return this.#unreadableMarks.get(partition)
   }
 
   /** Nobody else has anything of what this hole hides: the tree tells all that there is to know, until it is built anew. */
-  closeHole(partition: number, hole: number): void {
-    if (this.#holes.get(partition) === hole) this.#holes.delete(partition)
+  closeHole(partition: number, mark: number): void {
+    if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.delete(partition)
   }
 
   /** A row was committed; `after` undefined: dropped. Bytes must stay as they are until the end of the turn. */
@@ -168,10 +168,10 @@ export class Trees {
 
   /** It is not known what a commit of this row has left. */
   doubt(rowKey: Uint8Array): void {
-    this.doubtPartition(this.shape.partitionOf(rowKey))
+    this.invalidatePartition(this.shape.partitionOf(rowKey))
   }
 
-  doubtPartition(partition: number): void {
+  invalidatePartition(partition: number): void {
     if (this.#states[partition] === STALE) return
     this.settle()
     if (this.#states[partition] === READY) this.#stale++
@@ -179,8 +179,9 @@ export class Trees {
     this.#clear(partition)
   }
 
-  doubtAll(): void {
-    for (let partition = 0; partition < this.shape.partitions; partition++) this.doubtPartition(partition)
+  invalidateAll(): void {
+    for (let partition = 0; partition < this.shape.partitions; partition++)
+      this.invalidatePartition(partition)
   }
 
   /** Puts all commits told so far into the trees: one native call. Before every look at a tree, and at the end of a turn. */
@@ -194,7 +195,7 @@ export class Trees {
     } catch (error) {
       if (!(error instanceof KernelError)) throw error
       this.faults++
-      this.doubtAll()
+      this.invalidateAll()
     }
   }
 
@@ -246,7 +247,7 @@ export class Trees {
   }
 
   /** The page to scan next, if there is a tree to build. Then `scanned`, before the next one is asked for. */
-  nextScan(): ScanWish | undefined {
+  nextScan(): ScanRequest | undefined {
     if (this.#scan === undefined) this.#beginScan()
     return this.#scan?.nextPage()
   }
@@ -257,7 +258,8 @@ export class Trees {
     if (scan === undefined) return NOTHING_SCANNED
     this.settle()
     const { rows, unreadable } = scan.take(page)
-    for (const rowKey of unreadable) this.#holes.set(this.shape.partitionOf(rowKey), ++this.#holesFound)
+    for (const rowKey of unreadable)
+      this.#unreadableMarks.set(this.shape.partitionOf(rowKey), ++this.#lastMark)
     // Of a partition that was doubted meanwhile no commits are noted: all its rows come again.
     const built = rows.filter(({ rowKey }) => this.#states[this.shape.partitionOf(rowKey)] === BUILDING)
     for (const { rowKey, row } of built) this.#update(this.shape.partitionOf(rowKey), rowKey, NOTHING, row)
@@ -271,10 +273,10 @@ export class Trees {
     if (this.#stale > 0) return
     const segments = 2 ** this.shape.segmentBits
     const count = Math.min(segments, PAGE_SEGMENTS)
-    const room = Buffer.allocUnsafe(merklePackBound(count))
+    const buffer = Buffer.allocUnsafe(merklePackBound(count))
     for (const [partition, tree] of this.#handles) {
       for (let first = 0; first < segments; first += count) {
-        const packed = room.subarray(0, merklePack(tree, first, count, room))
+        const packed = buffer.subarray(0, merklePack(tree, first, count, buffer))
         if (packed.length > 0) yield { first: this.shape.ringSegment(partition, first), packed }
       }
     }
@@ -330,7 +332,7 @@ export class Trees {
     if (first < 0) return
     let end = first
     while (this.#states[end] === STALE) {
-      this.#holes.delete(end)
+      this.#unreadableMarks.delete(end)
       this.#states[end++] = BUILDING
     }
     this.#scan = new TreeScan(first, end, this.shape.startOf(first)!, this.shape.startOf(end))
@@ -376,7 +378,7 @@ export function digestOfRoots(roots: Uint8Array): Buffer {
 /** One pass over the rows of neighbouring partitions whose trees are being built (see trees.ts for why it may run beside commits). */
 
 /** A page of rows to be read, in order of their keys. */
-export interface ScanWish {
+export interface ScanRequest {
   readonly from: Uint8Array
   /** Excluded; undefined = the end. */
   readonly to: Uint8Array | undefined
@@ -434,7 +436,7 @@ class TreeScan {
     this.end *= parts
   }
 
-  nextPage(): ScanWish | undefined {
+  nextPage(): ScanRequest | undefined {
     if (this.#cursor === undefined) return undefined
     this.#since = new Map()
     return { from: this.#cursor, to: this.#to }
@@ -478,7 +480,7 @@ export const FAN_BITS = 3
 
 /** Bits of hash in front of a row key: rows of one value lie together, in as many segments as there are bits left. */
 const ROW_KEY_BITS = 16
-const SEGMENTS_OF_A_RANGE = 2 ** (RING_BITS - ROW_KEY_BITS)
+const SEGMENTS_PER_RANGE = 2 ** (RING_BITS - ROW_KEY_BITS)
 
 export class RingShape {
   readonly partitions: number
@@ -505,7 +507,7 @@ export class RingShape {
   }
 
   /** Ranges of row keys (see `rangeOfSegment`) in a partition; at least one. */
-  get rangesOfAPartition(): number {
+  get rangesPerPartition(): number {
     return 2 ** (ROW_KEY_BITS - this.partitionBits)
   }
 
@@ -536,7 +538,7 @@ export class RingShape {
 
 /** All rows of a segment lie in one range, with those of its neighbours: the range's number. */
 export function rangeOfSegment(ringSegment: number): number {
-  return Math.floor(ringSegment / SEGMENTS_OF_A_RANGE)
+  return Math.floor(ringSegment / SEGMENTS_PER_RANGE)
 }
 
 /** Where a range's rows begin; undefined = behind the last. */

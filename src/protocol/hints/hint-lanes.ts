@@ -55,7 +55,7 @@ export type HintOperation = HintWrite | HintKeep | HintRelease
 
 /** One key's part of a batch. */
 export interface HintCommit {
-  readonly lane: HintLane
+  readonly queue: HintQueue
   readonly rowKey: Uint8Array
   /** What the commit before it left. */
   readonly before: FallbackRecord
@@ -66,7 +66,7 @@ export interface HintCommit {
 }
 
 export type HintEffect =
-  | { readonly kind: 'read-record'; readonly rowKey: Uint8Array; readonly lane: HintLane }
+  | { readonly kind: 'read-record'; readonly rowKey: Uint8Array; readonly queue: HintQueue }
   | {
       readonly kind: 'applied'
       readonly operation: HintWrite
@@ -84,7 +84,7 @@ const NOTHING = new Uint8Array(0)
 const EMPTY: FallbackRecord = { number: 0, targets: [], row: NOTHING }
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
-export class HintLane implements KeyQueueEntry<HintLane> {
+export class HintQueue implements KeyQueueEntry<HintQueue> {
   readonly rowKey: Uint8Array
   /** As of the last flush. */
   flushed: FallbackRecord = EMPTY
@@ -92,28 +92,28 @@ export class HintLane implements KeyQueueEntry<HintLane> {
   /** Targets taken out since the last flush. */
   gone = new Set<string>()
   /** The last of them, where with it the record of the last flush went, and another has been begun since. */
-  over: readonly string[] | undefined
+  removedTargets: readonly string[] | undefined
   ready = false
   dirty = false
   commits = 0
   /** Before the record is read. */
-  queue: HintOperation[] = []
+  waiting: HintOperation[] = []
   /** Applied, in the next flush. */
   applied: HintOperation[] = []
   /** Changed nothing, but rest on a flush under way. */
-  resting: HintOperation[] = []
+  awaitingCommit: HintOperation[] = []
   broken = false
   held = false
-  next: HintLane | undefined
+  next: HintQueue | undefined
 
   constructor(rowKey: Uint8Array) {
     this.rowKey = rowKey
   }
 }
 
-export class HintLanes {
-  readonly #lanes = new KeyQueueTable<HintLane>()
-  readonly #dirty: HintLane[] = []
+export class HintQueues {
+  readonly #queues = new KeyQueueTable<HintQueue>()
+  readonly #dirty: HintQueue[] = []
   #actors: ActorSource
   /** The highest that was met so far, of whatever key. */
   #number = 0
@@ -123,7 +123,7 @@ export class HintLanes {
   }
 
   /** A record was read, here or by whoever delivers it, and has this number. */
-  met(number: number): void {
+  sawNumber(number: number): void {
     this.#number = Math.max(this.#number, number)
   }
 
@@ -132,191 +132,193 @@ export class HintLanes {
   }
 
   get size(): number {
-    return this.#lanes.size
+    return this.#queues.size
   }
 
   /** Work on what is kept of this key is under way. */
   has(rowKey: Uint8Array): boolean {
-    return this.#lanes.get(rowKey) !== undefined
+    return this.#queues.get(rowKey) !== undefined
   }
 
   submit(rowKey: Uint8Array, operation: HintOperation, out: HintEffect[]): void {
-    let lane = this.#lanes.get(rowKey)
-    if (lane === undefined) {
-      lane = new HintLane(rowKey)
-      this.#lanes.add(lane)
-      out.push({ kind: 'read-record', rowKey, lane })
+    let queue = this.#queues.get(rowKey)
+    if (queue === undefined) {
+      queue = new HintQueue(rowKey)
+      this.#queues.add(queue)
+      out.push({ kind: 'read-record', rowKey, queue })
     }
-    if (lane.queue.length + lane.applied.length >= limits.keyQueueOperations)
+    if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations)
       out.push({ kind: 'settled', operation, fault: 'overloaded' })
-    else if (lane.ready) this.#apply(lane, operation, out)
-    else lane.queue.push(operation)
-    this.#leave(lane)
+    else if (queue.ready) this.#apply(queue, operation, out)
+    else queue.waiting.push(operation)
+    this.#removeIfIdle(queue)
   }
 
   /**
    * The record asked for by `read-record`; undefined also for a damaged one, which is lost and is written over. Over one that cannot
    * be read now nothing is written: it may be readable later.
    */
-  recordRead(lane: HintLane, record: FallbackRecord | undefined | 'unreadable', out: HintEffect[]): void {
-    if (lane.broken) return
+  recordRead(queue: HintQueue, record: FallbackRecord | undefined | 'unreadable', out: HintEffect[]): void {
+    if (queue.broken) return
     if (record === 'unreadable') {
-      this.#break(lane, 'unavailable', out)
+      this.#fail(queue, 'unavailable', out)
       return
     }
-    lane.ready = true
-    if (record !== undefined) this.met(record.number)
-    lane.record = record ?? EMPTY
-    lane.flushed = lane.record
-    const queue = lane.queue
-    lane.queue = []
-    for (const operation of queue) this.#apply(lane, operation, out)
-    this.#leave(lane)
+    queue.ready = true
+    if (record !== undefined) this.sawNumber(record.number)
+    queue.record = record ?? EMPTY
+    queue.flushed = queue.record
+    const waiting = queue.waiting
+    queue.waiting = []
+    for (const operation of waiting) this.#apply(queue, operation, out)
+    this.#removeIfIdle(queue)
   }
 
   /** Everything applied since the last flush. */
   flush(): HintCommit[] {
     if (this.#dirty.length === 0) return []
     const commits: HintCommit[] = []
-    for (const lane of this.#dirty) {
-      if (lane.broken) continue
-      if (lane.over !== undefined) commits.push(this.#end(lane, lane.over))
-      const { rowKey, flushed: before, record, applied: operations } = lane
-      const gone = [...lane.gone].filter((target) => !record.targets.includes(target))
-      commits.push({ lane, rowKey, before, record, gone, operations })
-      lane.flushed = record
-      lane.applied = []
-      lane.gone = new Set()
-      lane.dirty = false
-      lane.commits++
+    for (const queue of this.#dirty) {
+      if (queue.broken) continue
+      if (queue.removedTargets !== undefined) commits.push(this.#end(queue, queue.removedTargets))
+      const { rowKey, flushed: before, record, applied: operations } = queue
+      const gone = [...queue.gone].filter((target) => !record.targets.includes(target))
+      commits.push({ queue, rowKey, before, record, gone, operations })
+      queue.flushed = record
+      queue.applied = []
+      queue.gone = new Set()
+      queue.dirty = false
+      queue.commits++
     }
     this.#dirty.length = 0
     return commits
   }
 
   /** A record that is begun anew in the same turn does not replace the one that went: that is two commits, one after the other. */
-  #end(lane: HintLane, gone: readonly string[]): HintCommit {
-    const { rowKey, flushed: before } = lane
-    lane.flushed = EMPTY
-    lane.over = undefined
-    lane.commits++
-    return { lane, rowKey, before, record: EMPTY, gone, operations: [] }
+  #end(queue: HintQueue, gone: readonly string[]): HintCommit {
+    const { rowKey, flushed: before } = queue
+    queue.flushed = EMPTY
+    queue.removedTargets = undefined
+    queue.commits++
+    return { queue, rowKey, before, record: EMPTY, gone, operations: [] }
   }
 
-  committed({ lane, operations }: HintCommit, fault: LocalFault | undefined, out: HintEffect[]): void {
-    lane.commits--
-    for (const operation of operations) settle(operation, fault, out)
-    if (fault !== undefined) this.#break(lane, fault, out)
-    else if (lane.commits === 0) {
-      const resting = lane.resting
-      lane.resting = []
-      for (const operation of resting) settle(operation, undefined, out)
+  committed({ queue, operations }: HintCommit, fault: LocalFault | undefined, out: HintEffect[]): void {
+    queue.commits--
+    for (const operation of operations) complete(operation, fault, out)
+    if (fault !== undefined) this.#fail(queue, fault, out)
+    else if (queue.commits === 0) {
+      const awaitingCommit = queue.awaitingCommit
+      queue.awaitingCommit = []
+      for (const operation of awaitingCommit) complete(operation, undefined, out)
     }
-    this.#leave(lane)
+    this.#removeIfIdle(queue)
   }
 
-  #apply(lane: HintLane, operation: HintOperation, out: HintEffect[]): void {
+  #apply(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
     switch (operation.kind) {
       case 'write':
-        return this.#write(lane, operation, out)
+        return this.#write(queue, operation, out)
       case 'keep':
-        return this.#keep(lane, operation, out)
+        return this.#keep(queue, operation, out)
       case 'release':
-        return this.#releaseTarget(lane, operation, out)
+        return this.#releaseTarget(queue, operation, out)
       default:
         operation satisfies never
     }
   }
 
-  #write(lane: HintLane, operation: HintWrite, out: HintEffect[]): void {
+  #write(queue: HintQueue, operation: HintWrite, out: HintEffect[]): void {
     const { write, context, targets } = operation
-    const { row } = lane.record
+    const { row } = queue.record
     const bytes = Buffer.allocUnsafe(applyWriteBound(row, context, write))
     const code = applyWrite(row, this.#actors.next, context, write, SIBLING_LIMITS, bytes)
     if (code > 0) {
       const made = Buffer.from(bytes.subarray(0, code))
       const actor = rowActor(made)
       this.#actors.used(actor)
-      this.#change(lane, made, targets, operation)
+      this.#change(queue, made, targets, operation)
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
     const object = code === CODES.ALREADY ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
-    if (code === CODES.ALREADY) this.#change(lane, row, targets, operation)
+    if (code === CODES.ALREADY) this.#change(queue, row, targets, operation)
   }
 
-  #keep(lane: HintLane, operation: HintKeep, out: HintEffect[]): void {
+  #keep(queue: HintQueue, operation: HintKeep, out: HintEffect[]): void {
     const { object, targets } = operation
-    const { row } = lane.record
+    const { row } = queue.record
     if (object.length === 0) {
-      this.#change(lane, row, targets, operation)
+      this.#change(queue, row, targets, operation)
       return
     }
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
-    if (length < 0) settle(operation, 'refused', out)
-    else if (length > 0) this.#change(lane, Buffer.from(bytes.subarray(0, length)), targets, operation)
-    else if (targets.every((target) => lane.record.targets.includes(target))) this.#rest(lane, operation, out)
-    else this.#change(lane, row, targets, operation)
+    if (length < 0) complete(operation, 'refused', out)
+    else if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), targets, operation)
+    else if (targets.every((target) => queue.record.targets.includes(target)))
+      this.#awaitCommit(queue, operation, out)
+    else this.#change(queue, row, targets, operation)
   }
 
   /** A hint that has no place in the record goes as well. */
-  #releaseTarget(lane: HintLane, operation: HintRelease, out: HintEffect[]): void {
-    const { record } = lane
+  #releaseTarget(queue: HintQueue, operation: HintRelease, out: HintEffect[]): void {
+    const { record } = queue
     const { target, number } = operation
     const isNamed = record.targets.includes(target)
     if (isNamed && record.number !== number) {
-      this.#rest(lane, operation, out)
+      this.#awaitCommit(queue, operation, out)
       return
     }
-    lane.gone.add(target)
+    queue.gone.add(target)
     const targets = record.targets.filter((other) => other !== target)
-    lane.record = targets.length === 0 ? EMPTY : { ...record, targets }
-    this.#mark(lane, operation)
+    queue.record = targets.length === 0 ? EMPTY : { ...record, targets }
+    this.#markDirty(queue, operation)
   }
 
-  #change(lane: HintLane, row: Uint8Array, targets: readonly string[], operation: HintOperation): void {
-    const { record } = lane
-    if (record === EMPTY && lane.flushed !== EMPTY && lane.over === undefined) {
-      lane.over = [...lane.gone]
-      lane.gone.clear()
+  #change(queue: HintQueue, row: Uint8Array, targets: readonly string[], operation: HintOperation): void {
+    const { record } = queue
+    if (record === EMPTY && queue.flushed !== EMPTY && queue.removedTargets === undefined) {
+      queue.removedTargets = [...queue.gone]
+      queue.gone.clear()
     }
     const added = targets.filter((target) => !record.targets.includes(target))
     this.#number++
-    lane.record = { number: this.#number, targets: [...record.targets, ...added], row }
-    this.#mark(lane, operation)
+    queue.record = { number: this.#number, targets: [...record.targets, ...added], row }
+    this.#markDirty(queue, operation)
   }
 
-  #mark(lane: HintLane, operation: HintOperation): void {
-    lane.applied.push(operation)
-    if (!lane.dirty) this.#dirty.push(lane)
-    lane.dirty = true
+  #markDirty(queue: HintQueue, operation: HintOperation): void {
+    queue.applied.push(operation)
+    if (!queue.dirty) this.#dirty.push(queue)
+    queue.dirty = true
   }
 
   /** Nothing to write, yet what it rests on may not be durable. */
-  #rest(lane: HintLane, operation: HintOperation, out: HintEffect[]): void {
-    if (lane.dirty) lane.applied.push(operation)
-    else if (lane.commits > 0) lane.resting.push(operation)
-    else settle(operation, undefined, out)
+  #awaitCommit(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
+    if (queue.dirty) queue.applied.push(operation)
+    else if (queue.commits > 0) queue.awaitingCommit.push(operation)
+    else complete(operation, undefined, out)
   }
 
-  #break(lane: HintLane, fault: LocalFault, out: HintEffect[]): void {
-    if (lane.broken) return
-    lane.broken = true
-    this.#lanes.delete(lane)
-    for (const operation of [...lane.applied, ...lane.resting, ...lane.queue]) settle(operation, fault, out)
-    lane.applied = []
-    lane.resting = []
-    lane.queue = []
+  #fail(queue: HintQueue, fault: LocalFault, out: HintEffect[]): void {
+    if (queue.broken) return
+    queue.broken = true
+    this.#queues.delete(queue)
+    for (const operation of [...queue.applied, ...queue.awaitingCommit, ...queue.waiting])
+      complete(operation, fault, out)
+    queue.applied = []
+    queue.awaitingCommit = []
+    queue.waiting = []
   }
 
-  #leave(lane: HintLane): void {
-    if (lane.ready && !lane.dirty && lane.commits === 0 && !lane.broken) this.#lanes.delete(lane)
+  #removeIfIdle(queue: HintQueue): void {
+    if (queue.ready && !queue.dirty && queue.commits === 0 && !queue.broken) this.#queues.delete(queue)
   }
 }
 
-function settle(
+function complete(
   operation: HintOperation,
   fault: LocalFault | 'refused' | undefined,
   out: HintEffect[],

@@ -69,7 +69,7 @@ export class ReapHistory {
   }
 
   /** It is about to vouch for these. */
-  vouching(rowKeys: Iterable<Uint8Array>): void {
+  recordRound(rowKeys: Iterable<Uint8Array>): void {
     this.#rounds++
     for (const rowKey of rowKeys) {
       this.#last[rangeOf(rowKey)] = this.#rounds

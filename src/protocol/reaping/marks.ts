@@ -10,9 +10,9 @@ import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 /** A round that has not come to its end by then never will. */
 const ROUND_MS = 60_000
 /** As long as an owner may take to let go of what another has let go of. Beyond it the tombstone comes back, and goes in a later round. */
-const REAPED_MS = 30_000
+const COLLECTED_MS = 30_000
 /** States remembered; beyond it the oldest go. */
-const REAPED_KEYS = 16_384
+const COLLECTED_KEYS = 16_384
 
 interface Round {
   readonly id: number
@@ -22,7 +22,7 @@ interface Round {
   clean: KeySet
 }
 
-interface Reaped {
+interface Collected {
   readonly digest: Uint8Array
   readonly untilMs: number
 }
@@ -32,13 +32,13 @@ export class ReapMarks {
   readonly #rounds = new Map<string, Round>()
   /** Which rounds, and which of their keys, a key stands for. */
   readonly #watched = new Map<string, { readonly round: Round; readonly index: number }[]>()
-  readonly #reaped = new Map<string, Reaped>()
+  readonly #collected = new Map<string, Collected>()
 
   /** Watches these keys from now on, in place of those of the round before. */
-  begin(conductor: string, id: number, state: Uint8Array, keys: readonly ReapKey[], nowMs: number): void {
-    this.end(conductor)
+  begin(coordinator: string, id: number, state: Uint8Array, keys: readonly ReapKey[], nowMs: number): void {
+    this.end(coordinator)
     const round = { id, state, keys, untilMs: nowMs + ROUND_MS, clean: allKeys(keys.length) }
-    this.#rounds.set(conductor, round)
+    this.#rounds.set(coordinator, round)
     keys.forEach(({ rowKey }, index) => {
       const name = nameOf(rowKey)
       const watchers = this.#watched.get(name) ?? []
@@ -55,49 +55,49 @@ export class ReapMarks {
 
   /** Its keys that nothing has touched, with the membership that they were agreed under; undefined where this round is not known. */
   cleanOf(
-    conductor: string,
+    coordinator: string,
     id: number,
     asked?: KeySet,
   ): { readonly clean: KeySet; readonly state: Uint8Array; readonly keys: readonly ReapKey[] } | undefined {
-    const round = this.#roundOf(conductor, id)
+    const round = this.#roundOf(coordinator, id)
     if (round === undefined) return undefined
     if (asked !== undefined) round.clean = bothKeys(round.clean, asked)
     return { clean: round.clean, state: round.state, keys: round.keys }
   }
 
   /** It is certain: gives the keys to let go of, by their numbers; their states need not be taken back from now on. */
-  reap(
-    conductor: string,
+  collect(
+    coordinator: string,
     id: number,
     asked: KeySet,
     nowMs: number,
   ): readonly { readonly index: number; readonly key: ReapKey }[] | undefined {
-    const round = this.#roundOf(conductor, id)
+    const round = this.#roundOf(coordinator, id)
     if (round === undefined) return undefined
     return keysIn(asked, round.keys.length).map((index) => {
       const key = round.keys[index]!
       // Its clock stays, and keeps the expired versions from coming back.
       if (key.expiry !== undefined) return { index, key }
       const name = nameOf(key.rowKey)
-      this.#reaped.delete(name)
-      this.#reaped.set(name, { digest: key.digest, untilMs: nowMs + REAPED_MS })
-      if (this.#reaped.size > REAPED_KEYS) this.#reaped.delete(this.#reaped.keys().next().value!)
+      this.#collected.delete(name)
+      this.#collected.set(name, { digest: key.digest, untilMs: nowMs + COLLECTED_MS })
+      if (this.#collected.size > COLLECTED_KEYS) this.#collected.delete(this.#collected.keys().next().value!)
       return { index, key }
     })
   }
 
   /** This very state of the key has been let go of by agreement of all. */
   isReaped(rowKey: Uint8Array, object: Uint8Array): boolean {
-    if (this.#reaped.size === 0) return false
-    const reaped = this.#reaped.get(nameOf(rowKey))
+    if (this.#collected.size === 0) return false
+    const reaped = this.#collected.get(nameOf(rowKey))
     if (reaped === undefined) return false
     return Buffer.compare(digestOf(object), reaped.digest) === 0
   }
 
-  end(conductor: string): void {
-    const round = this.#rounds.get(conductor)
+  end(coordinator: string): void {
+    const round = this.#rounds.get(coordinator)
     if (round === undefined) return
-    this.#rounds.delete(conductor)
+    this.#rounds.delete(coordinator)
     for (const { rowKey } of round.keys) {
       const name = nameOf(rowKey)
       const watchers = this.#watched.get(name)?.filter((watcher) => watcher.round !== round) ?? []
@@ -107,15 +107,15 @@ export class ReapMarks {
   }
 
   tick(nowMs: number): void {
-    for (const [conductor, { untilMs }] of this.#rounds) if (untilMs <= nowMs) this.end(conductor)
-    for (const [name, { untilMs }] of this.#reaped) {
+    for (const [coordinator, { untilMs }] of this.#rounds) if (untilMs <= nowMs) this.end(coordinator)
+    for (const [name, { untilMs }] of this.#collected) {
       if (untilMs > nowMs) break
-      this.#reaped.delete(name)
+      this.#collected.delete(name)
     }
   }
 
-  #roundOf(conductor: string, id: number): Round | undefined {
-    const round = this.#rounds.get(conductor)
+  #roundOf(coordinator: string, id: number): Round | undefined {
+    const round = this.#rounds.get(coordinator)
     return round?.id === id ? round : undefined
   }
 }

@@ -22,60 +22,60 @@
 import { type Message, type ReapKey, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 
-export interface ReapCandidate extends ReapKey {
+export interface GcCandidate extends ReapKey {
   /** It holds a value: only what its clock has to spare, or what has expired, is to go. */
   readonly isLive: boolean
   /** Node ids; this node is one of them. */
   readonly owners: readonly string[]
 }
 
-export interface ReapTask {
+export interface GcTask {
   readonly id: number
   readonly self: string
   /** Ids of all members, this node's too. */
   readonly members: readonly string[]
   /** Digest of the membership state that names them. */
   readonly state: Uint8Array
-  readonly keys: readonly ReapCandidate[]
+  readonly keys: readonly GcCandidate[]
   readonly deadlineMs: number
 }
 
-export interface ReapOutcome {
+export interface GcOutcome {
   /** Numbers of the keys that have no row here any more. */
   readonly reaped: readonly number[]
   /** Members that did not answer, or could not say, and why. */
-  readonly stoppedBy: readonly { readonly member: string; readonly reason: ReapRefusal }[]
+  readonly stoppedBy: readonly { readonly member: string; readonly reason: GcRefusal }[]
 }
 
 /** `silent`: no answer in time. `away`: it could not be reached. Else what it said. */
-export type ReapRefusal = 'silent' | 'away' | keyof typeof ReplicaStatus
+export type GcRefusal = 'silent' | 'away' | keyof typeof ReplicaStatus
 
-export type ReapEffect =
+export type GcEffect =
   | Extract<Effect, { kind: 'send' }>
-  | { readonly kind: 'ended'; readonly outcome: ReapOutcome }
+  | { readonly kind: 'ended'; readonly outcome: GcOutcome }
 
 type Phase = 'asking' | 'agreeing' | 'dropping' | 'letting-go' | 'ended'
 
-export class ReapRound {
-  readonly task: ReapTask
+export class GcRound {
+  readonly task: GcTask
   #phase: Phase = 'asking'
   /** Keys of which nobody has said otherwise. */
   #clean: KeySet
   /** Those whose answer is awaited. */
   #waiting = new Set<string>()
 
-  constructor(task: ReapTask) {
+  constructor(task: GcTask) {
     this.task = task
     this.#clean = allKeys(task.keys.length)
   }
 
-  start(out: ReapEffect[]): void {
+  start(out: GcEffect[]): void {
     const { id, members, state, keys } = this.task
     const type = keys.some((key) => key.expiry !== undefined || key.skipsHistory) ? 'expiryAsk' : 'reapAsk'
     this.#askAll(members, () => ({ type, id, state, keys }), out)
   }
 
-  step(input: Input, out: ReapEffect[]): void {
+  step(input: Input, out: GcEffect[]): void {
     switch (input.kind) {
       case 'answer':
         this.#answer(input.from, input.message, out)
@@ -90,17 +90,17 @@ export class ReapRound {
   }
 
   /** Call often. */
-  tick(nowMs: number, out: ReapEffect[]): void {
+  tick(nowMs: number, out: GcEffect[]): void {
     if (this.#phase !== 'ended' && nowMs >= this.task.deadlineMs)
       this.#stop([...this.#waiting], 'silent', out)
   }
 
   /** Another membership is in force. */
-  abandon(out: ReapEffect[]): void {
+  abandon(out: GcEffect[]): void {
     if (this.#phase !== 'ended') this.#end([], [], out)
   }
 
-  #answer(from: string, message: Message, out: ReapEffect[]): void {
+  #answer(from: string, message: Message, out: GcEffect[]): void {
     const isDropping = this.#phase === 'dropping' || this.#phase === 'letting-go'
     if (message.type !== (isDropping ? 'reapDropped' : 'reapAnswer') || !this.#waiting.has(from)) return
     if (message.status !== ReplicaStatus.ok) {
@@ -122,7 +122,7 @@ export class ReapRound {
     return said
   }
 
-  #next(out: ReapEffect[]): void {
+  #next(out: GcEffect[]): void {
     const left = keysIn(this.#clean, this.task.keys.length)
     if (left.length === 0) return this.#end([], [], out)
     const { id, members, self } = this.task
@@ -154,7 +154,7 @@ export class ReapRound {
     }
   }
 
-  #dropAt(nodes: readonly string[], out: ReapEffect[]): void {
+  #dropAt(nodes: readonly string[], out: GcEffect[]): void {
     const { id, keys } = this.task
     const owners = nodes.filter((node) =>
       keys.some((key, index) => hasKey(this.#clean, index) && key.owners.includes(node)),
@@ -171,13 +171,13 @@ export class ReapRound {
     return owned
   }
 
-  #askAll(nodes: readonly string[], question: (node: string) => Message, out: ReapEffect[]): void {
+  #askAll(nodes: readonly string[], question: (node: string) => Message, out: GcEffect[]): void {
     this.#waiting = new Set(nodes)
     const { id: conversation } = this.task
     for (const to of nodes) out.push({ kind: 'send', conversation, to, message: question(to) })
   }
 
-  #stop(members: readonly string[], reason: ReapRefusal, out: ReapEffect[]): void {
+  #stop(members: readonly string[], reason: GcRefusal, out: GcEffect[]): void {
     this.#end(
       [],
       members.map((member) => ({ member, reason })),
@@ -185,14 +185,14 @@ export class ReapRound {
     )
   }
 
-  #end(reaped: readonly number[], stoppedBy: ReapOutcome['stoppedBy'], out: ReapEffect[]): void {
+  #end(reaped: readonly number[], stoppedBy: GcOutcome['stoppedBy'], out: GcEffect[]): void {
     if (this.#phase === 'ended') return
     this.#phase = 'ended'
     out.push({ kind: 'ended', outcome: { reaped, stoppedBy } })
   }
 }
 
-function nameOf(status: ReplicaStatus): ReapRefusal {
+function nameOf(status: ReplicaStatus): GcRefusal {
   const names = Object.keys(ReplicaStatus) as (keyof typeof ReplicaStatus)[]
   return names.find((name) => ReplicaStatus[name] === status)!
 }
@@ -207,7 +207,7 @@ export type FlushEffect =
   | Extract<Effect, { kind: 'send' }>
   | { readonly kind: 'flushed'; readonly complete: boolean }
 
-export class Flush {
+export class FlushBarrier {
   readonly id: number
   readonly #deadlineMs: number
   readonly #waiting: Set<string>

@@ -98,8 +98,8 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/entropy/exchange.js',
-        find: 'else if (this.#gives.length > 0)',
-        replace: 'else if (this.#gives.splice(0).length > 1e9)',
+        find: 'else if (this.#toPush.length > 0)',
+        replace: 'else if (this.#toPush.splice(0).length > 1e9)',
       },
     ],
   },

@@ -74,7 +74,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
   canary(
     'expires-by-one-clock',
     'Members take the word of the proposer that an end is past.',
-    [{ file: 'src/node/tombstones/reap-answers.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
+    [{ file: 'src/node/tombstones/gc-responder.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
     { clocksApartMs: 3_600_000 },
   ),
   canary(

@@ -25,7 +25,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     focus: AWAY,
     patches: [
       {
-        file: 'src/protocol/hints/deliver.js',
+        file: 'src/protocol/hints/replay.js',
         find: "case 'held':\n                this.#kept = { object, number };\n                this.#send(nowMs, out);",
         replace:
           "case 'held':\n                this.#kept = { object, number };\n                this.#send(nowMs, out);\n                this.#release('delivered', out);",

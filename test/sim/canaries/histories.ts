@@ -28,9 +28,9 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/tombstones/reap-answers.js',
-        find: 'this.keep(history, (isKept) => {',
-        replace: 'this.keep(history, () => { });\n        ((done) => done(true))((isKept) => {',
+        file: 'src/node/tombstones/gc-responder.js',
+        find: 'this.saveHistory(history, (isSaved) => {',
+        replace: 'this.saveHistory(history, () => { });\n        ((done) => done(true))((isSaved) => {',
       },
     ],
   },

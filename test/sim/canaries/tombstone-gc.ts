@@ -2,7 +2,7 @@
 import type { Canary } from './canary.js'
 
 const TOMBSTONE_GC = 'src/node/tombstones/reaper.js'
-const ANSWERS = 'src/node/tombstones/reap-answers.js'
+const ANSWERS = 'src/node/tombstones/gc-responder.js'
 const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
 
 /** Much is deleted, keys come to rest now and then, and what is deleted is soon let go of. */

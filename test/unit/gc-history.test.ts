@@ -9,8 +9,8 @@ const key = (first: number, second: number) => Uint8Array.of(first, second, 1, 9
 
 test('a key that was vouched for may have gone after any earlier mark, and not after a later one', (t) => {
   const history = new ReapHistory(NAME, false, 1)
-  history.vouching([key(0x12, 0x34)])
-  history.vouching([key(0xff, 0xff)])
+  history.recordRound([key(0x12, 0x34)])
+  history.recordRound([key(0xff, 0xff)])
   const at = (rounds: number) => history.since({ history: NAME, rounds })
   t.true(history.hasGone(key(0x12, 0x34), at(0)))
   t.false(history.hasGone(key(0x12, 0x34), at(1)))
@@ -25,7 +25,7 @@ test('with a mark of another history nothing is certain, unless this one goes ba
   t.true(later.hasGone(key(1, 1), later.since(other)))
   t.true(later.hasGone(key(1, 1), later.since(undefined)))
   const first = new ReapHistory(NAME, true, 1)
-  first.vouching([key(2, 2)])
+  first.recordRound([key(2, 2)])
   t.false(first.hasGone(key(1, 1), first.since(other)))
   t.false(first.hasGone(key(1, 1), first.since(undefined)))
   t.true(first.hasGone(key(2, 2), first.since(undefined)))
@@ -36,7 +36,7 @@ test('it comes back from its record as it was', (t) => {
   fc.assert(
     fc.property(rounds, fc.boolean(), (all, founded) => {
       const history = new ReapHistory(NAME, founded, 4)
-      for (const keys of all) history.vouching(keys.map(([one, other]) => key(one, other)))
+      for (const keys of all) history.recordRound(keys.map(([one, other]) => key(one, other)))
       const { bytes, written } = history.record()
       t.is(history.rounds, 0)
       written()
@@ -52,7 +52,7 @@ test('it comes back from its record as it was', (t) => {
 
 test('a record cut short or changed is a WireError, or another history, and nothing else', (t) => {
   const history = new ReapHistory(NAME, true, 1)
-  history.vouching([key(1, 2), key(3, 4)])
+  history.recordRound([key(1, 2), key(3, 4)])
   const { bytes } = history.record()
   for (let end = 0; end < bytes.length; end++) {
     try {
@@ -67,9 +67,9 @@ test('a record cut short or changed is a WireError, or another history, and noth
 test('a number that a crash may take is not shown: another round could get it again', (t) => {
   const history = new ReapHistory(NAME, false, 1)
   history.record().written()
-  history.vouching([key(1, 1)])
+  history.recordRound([key(1, 1)])
   const { bytes, written } = history.record()
-  history.vouching([key(2, 2)])
+  history.recordRound([key(2, 2)])
   t.is(history.rounds, 0)
   t.true(history.hasGone(key(1, 1), history.since({ history: NAME, rounds: history.rounds })))
   written()
@@ -86,7 +86,7 @@ test('a start that did not keep it ends it', (t) => {
 test('rounds in one bucket hold back no other, unless a build that knows no buckets ran in between', (t) => {
   const [session, cart] = [key(1, 1), Uint8Array.of(1, 1, 1, 99, 107)]
   const history = new ReapHistory(NAME, true, 1)
-  history.vouching([session])
+  history.recordRound([session])
   const { bytes, buckets } = history.record()
   const second = ReapHistory.resume(bytes, 2, buckets)!
   t.deepEqual([second.hasGone(session, 0), second.hasGone(cart, 0)], [true, false])

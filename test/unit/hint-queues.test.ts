@@ -1,7 +1,7 @@
 import test from 'ava'
 import { makeRowKey, rowObject } from '../../src/kernel/index.js'
 import type { HintCommit, HintEffect, HintOperation } from '../../src/protocol/hints/hint-lanes.js'
-import { HintLanes } from '../../src/protocol/hints/hint-lanes.js'
+import { HintQueues } from '../../src/protocol/hints/hint-lanes.js'
 import type { FallbackRecord } from '../../src/protocol/hints/record.js'
 import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { objectOf, valuesOf } from '../model/objects.js'
@@ -12,24 +12,24 @@ const A = 'a'.repeat(32)
 const B = 'b'.repeat(32)
 
 class Scene {
-  readonly lanes = new HintLanes(new ActorSource('11'.repeat(8), 1))
+  readonly queues = new HintQueues(new ActorSource('11'.repeat(8), 1))
   readonly out: HintEffect[] = []
   record: FallbackRecord | undefined | 'unreadable'
 
   submit(operation: HintOperation): void {
-    this.lanes.submit(KEY, operation, this.out)
+    this.queues.submit(KEY, operation, this.out)
     for (const effect of this.out.splice(0)) {
-      if (effect.kind === 'read-record') this.lanes.recordRead(effect.lane, this.record, this.out)
+      if (effect.kind === 'read-record') this.queues.recordRead(effect.queue, this.record, this.out)
       else this.out.push(effect)
     }
   }
 
   /** Flushes, and lets the batch end well. */
   commit(): HintCommit | undefined {
-    const [commit] = this.lanes.flush()
+    const [commit] = this.queues.flush()
     if (commit === undefined) return undefined
     this.record = commit.record.targets.length > 0 ? commit.record : undefined
-    this.lanes.committed(commit, undefined, this.out)
+    this.queues.committed(commit, undefined, this.out)
     return commit
   }
 
@@ -101,7 +101,7 @@ test('a release for a record that has gone bad since releases nothing of what to
 
 test('nor does one for a record of an earlier process that was read to be delivered', (t) => {
   const scene = new Scene()
-  scene.lanes.met(7)
+  scene.queues.sawNumber(7)
   for (const value of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) scene.submit(keep(objectOf(value, { value }), A))
   scene.submit(release(A, 7))
   t.deepEqual(scene.commit()!.record.targets, [A])
@@ -121,13 +121,13 @@ test('what is kept already is not written again, but rests on the batch that hol
   const scene = new Scene()
   const object = objectOf('x', { value: 'one' })
   scene.submit(keep(object, A))
-  const [commit] = scene.lanes.flush()
+  const [commit] = scene.queues.flush()
   scene.submit(keep(object, A))
   t.deepEqual(scene.settled(), [])
-  t.deepEqual(scene.lanes.flush(), [])
-  scene.lanes.committed(commit!, undefined, scene.out)
+  t.deepEqual(scene.queues.flush(), [])
+  scene.queues.committed(commit!, undefined, scene.out)
   t.deepEqual(scene.settled(), ['ok', 'ok'])
-  t.is(scene.lanes.size, 0)
+  t.is(scene.queues.size, 0)
 })
 
 test('a write is minted under an actor that no other row has, and kept for all its targets', (t) => {
@@ -161,25 +161,25 @@ test('over a record that cannot be read now nothing is written', (t) => {
   scene.record = 'unreadable'
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   t.deepEqual(scene.settled(), ['unavailable'])
-  t.deepEqual(scene.lanes.flush(), [])
-  t.is(scene.lanes.size, 0)
+  t.deepEqual(scene.queues.flush(), [])
+  t.is(scene.queues.size, 0)
 })
 
 test('a failed batch takes all that stood on it', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
-  const [commit] = scene.lanes.flush()
+  const [commit] = scene.queues.flush()
   scene.submit(keep(objectOf('y', { value: 'two' }), A))
-  scene.lanes.committed(commit!, 'unavailable', scene.out)
+  scene.queues.committed(commit!, 'unavailable', scene.out)
   t.deepEqual(scene.settled(), ['unavailable', 'unavailable'])
-  t.deepEqual(scene.lanes.flush(), [])
+  t.deepEqual(scene.queues.flush(), [])
 })
 
 test('bytes that are no object are refused', (t) => {
   const scene = new Scene()
   scene.submit(keep(Buffer.from('rubbish'), A))
   t.deepEqual(scene.settled(), ['refused'])
-  t.deepEqual(scene.lanes.flush(), [])
+  t.deepEqual(scene.queues.flush(), [])
 })
 
 test('what is kept anew in the turn in which the last hint goes does not replace what went: two commits, one after the other', (t) => {
@@ -189,7 +189,7 @@ test('what is kept anew in the turn in which the last hint goes does not replace
   t.deepEqual(scene.settled(), ['ok'])
   scene.submit(release(A, number))
   scene.submit(keep(objectOf('y', { value: 'two' }), A, B))
-  const commits = scene.lanes.flush()
+  const commits = scene.queues.flush()
   t.deepEqual(
     commits.map(({ before, record, gone }) => [before.targets, record.targets, gone]),
     [
@@ -199,7 +199,7 @@ test('what is kept anew in the turn in which the last hint goes does not replace
   )
   t.deepEqual(valuesIn(commits[1]!.record), ['two'])
   t.deepEqual(scene.settled(), [])
-  for (const commit of commits) scene.lanes.committed(commit, undefined, scene.out)
+  for (const commit of commits) scene.queues.committed(commit, undefined, scene.out)
   t.deepEqual(scene.settled(), ['ok', 'ok'])
-  t.is(scene.lanes.size, 0)
+  t.is(scene.queues.size, 0)
 })

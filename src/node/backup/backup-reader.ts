@@ -19,8 +19,8 @@ import type { ScannedRow, StorageGuard } from '../storage/index.js'
 
 /** What a page costs: a scan, and of each row that it is read and its checksum verified. */
 const PAGE_UNITS = 1
-const ROWS_OF_A_UNIT = 64
-const LOOK_AGAIN_MS = 25
+const ROWS_PER_UNIT = 64
+const RETRY_MS = 25
 const NOTHING = new Uint8Array(0)
 
 const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
@@ -30,7 +30,7 @@ const UNREADABLE: Failure = {
   message: 'The rows of this range cannot be read here now.',
 }
 
-export interface CopiesParts {
+export interface BackupReaderDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly guard: StorageGuard
@@ -48,15 +48,15 @@ interface Found {
   readonly incomplete: boolean
 }
 
-const NOTHING_KEPT: Found = { rows: [], next: undefined, incomplete: false }
+const EMPTY_PAGE: Found = { rows: [], next: undefined, incomplete: false }
 
-export class Copies {
-  readonly #parts: CopiesParts
+export class BackupReader {
+  readonly #deps: BackupReaderDeps
   /** Pages asked for and not yet answered. */
   #open = 0
 
-  constructor(parts: CopiesParts) {
-    this.#parts = parts
+  constructor(deps: BackupReaderDeps) {
+    this.#deps = deps
   }
 
   /** A page, when the governor grants it. */
@@ -70,21 +70,21 @@ export class Copies {
   }
 
   #wait(request: CopyRequest, done: Done): void {
-    const { governor, clock, scheduler, replica } = this.#parts
+    const { governor, clock, scheduler, replica } = this.#deps
     // Most nodes keep nothing for others, and look for nothing then.
-    if (request.of === 'kept' && replica.hints.isEmpty) this.#show(request, NOTHING_KEPT, done)
+    if (request.of === 'kept' && replica.hints.isEmpty) this.#sendPage(request, EMPTY_PAGE, done)
     else if (governor.may('backup')) this.#scan(request, done)
     else if (clock.monotonicMs() >= request.deadlineMs) done(OVERLOADED)
-    else scheduler.after(LOOK_AGAIN_MS, () => this.#wait(request, done))
+    else scheduler.after(RETRY_MS, () => this.#wait(request, done))
   }
 
   #scan(request: CopyRequest, done: Done): void {
-    if (request.of === 'kept') this.#kept(request, done)
-    else this.#rows(request, done)
+    if (request.of === 'kept') this.#scanFallbacks(request, done)
+    else this.#scanRows(request, done)
   }
 
-  #rows(request: CopyRequest, done: Done): void {
-    const { guard, membership } = this.#parts
+  #scanRows(request: CopyRequest, done: Done): void {
+    const { guard, membership } = this.#deps
     const ring = digestText(membership.ring.digest)
     const range = { ...rangeOf(request), maxBytes: limits.copiedPageBytes }
     guard.scan(range, ({ rows, next, damaged, failed }) => {
@@ -96,31 +96,31 @@ export class Copies {
       const intact = rows.flatMap(({ rowKey, row }) =>
         row === 'unreadable' ? [] : [{ rowKey, object: rowObject(row) }],
       )
-      this.#show(request, { rows: intact, next, incomplete }, done)
+      this.#sendPage(request, { rows: intact, next, incomplete }, done)
     })
   }
 
   /** What is kept for owners that are away. */
-  #kept(request: CopyRequest, done: Done): void {
-    this.#parts.guard.scanRecords('fallback', rangeOf(request), ({ records, next, damaged, failed }) => {
+  #scanFallbacks(request: CopyRequest, done: Done): void {
+    this.#deps.guard.scanRecords('fallback', rangeOf(request), ({ records, next, damaged, failed }) => {
       this.#spend(records.length)
       if (failed) return done(UNREADABLE)
-      const kept = records.map(({ key, value }) => ({ rowKey: key, object: keptObject(value) }))
+      const kept = records.map(({ key, value }) => ({ rowKey: key, object: fallbackObject(value) }))
       const incomplete = damaged || kept.some(({ object }) => object === undefined)
       // Of a row that is this node's own there is nothing in the record.
       const rows = kept.flatMap(({ rowKey, object = NOTHING }) =>
         object.length > 0 ? [{ rowKey, object }] : [],
       )
-      this.#show(request, { rows, next, incomplete }, done)
+      this.#sendPage(request, { rows, next, incomplete }, done)
     })
   }
 
   #spend(rows: number): void {
-    this.#parts.governor.spend('backup', PAGE_UNITS + rows / ROWS_OF_A_UNIT)
+    this.#deps.governor.spend('backup', PAGE_UNITS + rows / ROWS_PER_UNIT)
   }
 
-  #show(request: CopyRequest, { rows, next = NOTHING, incomplete }: Found, done: Done): void {
-    const { guard, membership } = this.#parts
+  #sendPage(request: CopyRequest, { rows, next = NOTHING, incomplete }: Found, done: Done): void {
+    const { guard, membership } = this.#deps
     const digests = request.of === 'digests'
     const page = guard.slices.run('backup', () =>
       encodePage({
@@ -145,7 +145,7 @@ function isIncomplete({ row }: ScannedRow): boolean {
 }
 
 /** The object in a fallback's record, empty where it holds none; undefined: it cannot be read. */
-export function keptObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
+export function fallbackObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
   if (record === 'unreadable') return undefined
   try {
     return rowObject(decodeFallback(record).row)

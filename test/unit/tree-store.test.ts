@@ -1,6 +1,6 @@
 /** Trees over restarts: kept where the stop was clean and nothing was committed since, else built by a scan. */
 import test from 'ava'
-import { INDEX_HAS_GAPS, loadTrees, TreeKeeper } from '../../src/node/anti-entropy/tree-keeper.js'
+import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
 import { RECORDS } from '../../src/node/records.js'
 import type { OpenReport, RowRead } from '../../src/node/storage/index.js'
 import { Governor } from '../../src/protocol/background/governor.js'
@@ -16,7 +16,7 @@ const KEYS = Array.from({ length: 30 }, (_, key) => `key ${key}`)
 class Node {
   readonly world: World
   readonly trees: Trees
-  readonly keeper: TreeKeeper
+  readonly keeper: TreeStore
   readonly events: string[] = []
 
   constructor(
@@ -40,8 +40,8 @@ class Node {
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
     const { guard } = this.world
-    const tombstones = { readAlong: () => {}, record: () => new Uint8Array(0) }
-    this.keeper = new TreeKeeper({
+    const tombstones = { observeScan: () => {}, record: () => new Uint8Array(0) }
+    this.keeper = new TreeStore({
       expiryIndex: { repair() {} },
       clock,
       log,

@@ -21,7 +21,7 @@ import type { StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)
 
-export interface ReapAnswersParts {
+export interface GcResponderDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly conversations: Conversations
@@ -39,81 +39,81 @@ export interface ReapAnswersParts {
 }
 
 interface Dropping {
-  readonly conductor: string
+  readonly coordinator: string
   readonly id: number
   readonly gone: Uint8Array
   left: number
 }
 
-export class ReapAnswers {
-  readonly #parts: ReapAnswersParts
+export class GcResponder {
+  readonly #deps: GcResponderDeps
   readonly #dropping = new Map<number, { readonly dropping: Dropping; readonly index: number }>()
   #ticket = 0
 
-  constructor(parts: ReapAnswersParts) {
-    this.#parts = parts
+  constructor(deps: GcResponderDeps) {
+    this.#deps = deps
   }
 
   /** Watches first and looks then: what happens between the two spoils the key. */
   ask(from: string, { id, state, keys }: ReapAsk | ExpiryAsk): void {
-    const pastMs = this.#parts.pastMs()
+    const pastMs = this.#deps.pastMs()
     const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
     // Refused as a whole, so that the asker waits for this clock and does not go on to even later ends.
     const isTooEarly = early.length > 0 && early.length === keys.length
     const refused = keys.length > limits.reapKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)
     if (refused !== undefined) {
-      this.#clean(from, id, refused, NOTHING)
+      this.#reply(from, id, refused, NOTHING)
       return
     }
-    const { replica, conversations, reads } = this.#parts
+    const { replica, conversations, reads } = this.#deps
     const { marks } = replica
-    marks.begin(from, id, state, keys, this.#parts.now())
+    marks.begin(from, id, state, keys, this.#deps.now())
     for (const rowKey of conversations.rowKeys()) marks.touched(rowKey)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) marks.touched(rowKey)
     for (const { rowKey } of early) marks.touched(rowKey)
-    reads.after(() => this.#look(keys, () => this.#flush(from, id)))
+    reads.after(() => this.#checkRows(keys, () => this.#flush(from, id)))
   }
 
   /** After every member was clean: has anything happened here since? What may go because of the answer is written down before it is given. */
   agree(from: string, { id, clean }: ReapAgree): void {
-    const history = this.#parts.history()
-    const found = this.#parts.replica.marks.cleanOf(from, id, clean)
-    const vouched = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
+    const history = this.#deps.history()
+    const found = this.#deps.replica.marks.cleanOf(from, id, clean)
+    const confirmedKeys = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
       const { expiry, skipsHistory } = found!.keys[index]!
       return expiry === undefined && !skipsHistory
     })
-    if (history === undefined || vouched.length === 0) {
+    if (history === undefined || confirmedKeys.length === 0) {
       this.#answer(from, id, clean)
       return
     }
-    history.vouching(vouched.map((index) => found!.keys[index]!.rowKey))
+    history.recordRound(confirmedKeys.map((index) => found!.keys[index]!.rowKey))
     // Looked at anew behind the write: a key that was touched meanwhile is no longer vouched for.
-    this.keep(history, (isKept) => {
-      if (isKept) this.#answer(from, id, clean)
-      else this.#clean(from, id, ReplicaStatus.unavailable, NOTHING)
+    this.saveHistory(history, (isSaved) => {
+      if (isSaved) this.#answer(from, id, clean)
+      else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
     })
   }
 
   /** Writes it down. */
-  keep(history: ReapHistory, done: (isKept: boolean) => void): void {
+  saveHistory(history: ReapHistory, done: (isSaved: boolean) => void): void {
     const { bytes, buckets, written } = history.record()
     const record = { type: 'system', name: RECORDS.reaped, value: bytes } as const
     const byBucket = { type: 'system', name: RECORDS.reapedBuckets, value: buckets } as const
-    this.#parts.guard.write([record, byBucket], (fault) => {
+    this.#deps.guard.write([record, byBucket], (fault) => {
       if (fault === undefined) written()
       done(fault === undefined)
     })
   }
 
   drop(from: string, { id, clean }: ReapDrop): void {
-    const { replica, guard } = this.#parts
-    const asked = replica.marks.reap(from, id, clean, this.#parts.now())
+    const { replica, guard } = this.#deps
+    const asked = replica.marks.collect(from, id, clean, this.#deps.now())
     if (asked === undefined || guard.state !== 'open') {
       const status = asked === undefined ? ReplicaStatus.missing : ReplicaStatus.unavailable
-      this.#parts.reply(from, { type: 'reapDropped', id, status, clean: NOTHING })
+      this.#deps.reply(from, { type: 'reapDropped', id, status, clean: NOTHING })
       return
     }
-    const dropping = { conductor: from, id, gone: noKeys(limits.reapKeys), left: asked.length }
+    const dropping = { coordinator: from, id, gone: noKeys(limits.reapKeys), left: asked.length }
     if (asked.length === 0) this.#dropped(dropping)
     const submit = (which: number) => {
       const { index, key } = asked[which]!
@@ -140,31 +140,31 @@ export class ReapAnswers {
     if (dropping.left === 0) this.#dropped(dropping)
   }
 
-  #dropped({ conductor, id, gone }: Dropping): void {
-    this.#parts.reply(conductor, { type: 'reapDropped', id, status: ReplicaStatus.ok, clean: gone })
+  #dropped({ coordinator, id, gone }: Dropping): void {
+    this.#deps.reply(coordinator, { type: 'reapDropped', id, status: ReplicaStatus.ok, clean: gone })
   }
 
-  #look(keys: readonly ReapKey[], done: () => void): void {
-    const { replica, membership } = this.#parts
+  #checkRows(keys: readonly ReapKey[], done: () => void): void {
+    const { replica, membership } = this.#deps
     const { marks } = replica
     readEach(
-      this.#parts,
+      this.#deps,
       keys.map(({ rowKey }) => rowKey),
       {
         kind: 'reaping',
         each: (row, index) => {
           const key = keys[index]!
           const isOwner = membership.ring.ownersOf(key.rowKey).includes(membership.self)
-          const isSo = replica.isDurable(key.rowKey) && isAgreed(row, key, isOwner)
-          if (!isSo) marks.touched(key.rowKey)
+          const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, isOwner)
+          if (!matches) marks.touched(key.rowKey)
         },
-        done: () => this.#lookForHints(keys, done),
+        done: () => this.#checkHints(keys, done),
       },
     )
   }
 
-  #lookForHints(keys: readonly ReapKey[], done: () => void): void {
-    const { marks, hints } = this.#parts.replica
+  #checkHints(keys: readonly ReapKey[], done: () => void): void {
+    const { marks, hints } = this.#deps.replica
     let left = keys.length
     if (left === 0) done()
     for (const { rowKey } of keys) {
@@ -176,20 +176,20 @@ export class ReapAnswers {
   }
 
   #flush(from: string, id: number): void {
-    this.#parts.flush((complete) => {
+    this.#deps.flush((complete) => {
       if (complete) this.#answer(from, id)
-      else this.#clean(from, id, ReplicaStatus.unavailable, NOTHING)
+      else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
     })
   }
 
   #answer(from: string, id: number, asked?: Uint8Array): void {
-    const found = this.#parts.replica.marks.cleanOf(from, id, asked)
+    const found = this.#deps.replica.marks.cleanOf(from, id, asked)
     const refused = found === undefined ? ReplicaStatus.missing : this.#refusal(found.state)
-    this.#clean(from, id, refused ?? ReplicaStatus.ok, found?.clean ?? NOTHING)
+    this.#reply(from, id, refused ?? ReplicaStatus.ok, found?.clean ?? NOTHING)
   }
 
-  #clean(to: string, id: number, status: ReplicaStatus, clean: Uint8Array): void {
-    this.#parts.reply(to, {
+  #reply(to: string, id: number, status: ReplicaStatus, clean: Uint8Array): void {
+    this.#deps.reply(to, {
       type: 'reapAnswer',
       id,
       status,
@@ -199,7 +199,7 @@ export class ReapAnswers {
 
   /** Why this node can vouch for nothing now. One that lost rows may hold again what it had let go of. */
   #refusal(state: Uint8Array): ReplicaStatus | undefined {
-    const { membership, guard } = this.#parts
+    const { membership, guard } = this.#deps
     if (Buffer.compare(state, membership.digest) !== 0) return ReplicaStatus.stale
     const isSound = guard.state === 'open' && !membership.own.incomplete && membership.confirmed
     return isSound ? undefined : ReplicaStatus.unavailable

@@ -12,9 +12,9 @@ import type { Effect, Input, Machine, Placement } from '../effects.js'
  * `delivered`: it is there, and the hint is gone, or stays for something newer. `gone`: there was nothing to deliver.
  * `unreadable`: what is kept cannot be read now. `failed`: the target did not take it.
  */
-export type Delivery = 'delivered' | 'gone' | 'unreadable' | 'failed'
+export type ReplayOutcome = 'delivered' | 'gone' | 'unreadable' | 'failed'
 
-export class DeliverMachine implements Machine {
+export class HintReplayMachine implements Machine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -119,7 +119,7 @@ export class DeliverMachine implements Machine {
     out.push({ kind: 'release', conversation: id, rowKey, target: this.#target, number })
   }
 
-  #finish(outcome: Delivery, out: Effect[]): void {
+  #finish(outcome: ReplayOutcome, out: Effect[]): void {
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }
 }
@@ -128,43 +128,43 @@ export class DeliverMachine implements Machine {
  * When which hints are delivered. For each target that answers: pages of its hints in the order of their keys, a few at a time, so
  * that a node that comes back is not knocked over by those who waited for it. After a failure the target is left alone for a
  * while that doubles, with jitter; then its hints are gone through from the start, which loses nothing, because what was delivered
- * is no longer there. For the same reason nothing need be remembered over a restart. How fast it goes beyond that, `grant` says.
+ * is no longer there. For the same reason nothing need be remembered over a restart. How fast it goes beyond that, `mayReplay` says.
  *
  * Small hints go in batches, also where they may go slowly: a batch is one read here, one frame and one sync there, and one sync here again, and one by one each hint would take all of that
  * from clients.
  */
 
 /** Deliveries under way to one target, and the bytes that they hold. One larger than that goes alone. */
-const AT_ONCE = 32
-const BYTES_AT_ONCE = 4 * 1024 * 1024
+const MAX_IN_FLIGHT = 32
+const MAX_BYTES_IN_FLIGHT = 4 * 1024 * 1024
 /** That begin together. One larger than that is a batch by itself. */
 const BATCH = 16
 const BATCH_BYTES = 64 * 1024
-const FIRST_REST_MS = 250
-const LONGEST_REST_MS = 30_000
+const MIN_BACKOFF_MS = 250
+const MAX_BACKOFF_MS = 30_000
 /** A target that has just come back is given up to this time to breathe; each node draws its own. */
-const BREATH_MS = 500
+const RETURN_JITTER_MS = 500
 /** After a round through all hints of a target; it doubles with each round that has met one which cannot be read now. */
-const ROUND_REST_MS = 1000
+const PASS_PAUSE_MS = 1000
 
-export interface HintAt {
+export interface HintRef {
   readonly rowKey: Uint8Array
   readonly bytes: number
 }
 
-export type HandoffEffect =
+export type ReplayEffect =
   /** Give `page` the next hints of this target, from this key on; from the start where it is undefined. */
   | { readonly kind: 'scan'; readonly target: string; readonly from: Uint8Array | undefined }
   /** Deliver, and tell `ended`. */
-  | { readonly kind: 'deliver'; readonly target: string; readonly hint: HintAt }
+  | { readonly kind: 'deliver'; readonly target: string; readonly hint: HintRef }
 
 interface Queue {
   readonly target: string
-  hints: HintAt[]
+  hints: HintRef[]
   /** Where the next page begins; undefined: at the start. */
   next: Uint8Array | undefined
   scanning: boolean
-  underWay: number
+  inFlight: number
   bytes: number
   /** Rounds in a row in which the target did not take what it was given. */
   failures: number
@@ -172,23 +172,23 @@ interface Queue {
   /** Hints of this round that could not be read, and rounds in a row that had some. */
   stuck: number
   stuckRounds: number
-  restUntilMs: number
+  pausedUntilMs: number
   away: boolean
 }
 
-export class Handoff {
+export class ReplayScheduler {
   readonly #queues = new Map<string, Queue>()
-  readonly #grant: (hints: number, bytes: number) => boolean
+  readonly #mayReplay: (hints: number, bytes: number) => boolean
 
-  /** `grant`: may so many hints of so many bytes be delivered now? Asked once for each batch; one that may not waits for the next tick. */
-  constructor(grant: (hints: number, bytes: number) => boolean = () => true) {
-    this.#grant = grant
+  /** `mayReplay`: may so many hints of so many bytes be delivered now? Asked once for each batch; one that may not waits for the next tick. */
+  constructor(mayReplay: (hints: number, bytes: number) => boolean = () => true) {
+    this.#mayReplay = mayReplay
   }
 
   /** Something is being read or delivered. */
   get active(): boolean {
-    for (const { scanning, underWay, hints } of this.#queues.values())
-      if (scanning || underWay > 0 || hints.length > 0) return true
+    for (const { scanning, inFlight, hints } of this.#queues.values())
+      if (scanning || inFlight > 0 || hints.length > 0) return true
     return false
   }
 
@@ -196,7 +196,7 @@ export class Handoff {
    * What is kept for it is on its way or soon will be, if it is there: it took what it was given last, and nothing was left behind as unreadable. One that has been away may ask before
    * the next tick has seen it come back.
    */
-  isHanding(target: string): boolean {
+  isReplayingTo(target: string): boolean {
     const queue = this.#queues.get(target)
     return queue === undefined || (!queue.failing && queue.stuckRounds === 0)
   }
@@ -207,15 +207,15 @@ export class Handoff {
     targets: Iterable<string>,
     isUp: (target: string) => boolean,
     chance: number,
-    out: HandoffEffect[],
+    out: ReplayEffect[],
   ): void {
     for (const target of targets) {
       const queue = this.#queueOf(target)
-      if (!isUp(target)) this.#rest(queue)
+      if (!isUp(target)) this.#targetDown(queue)
       else {
-        if (queue.away) queue.restUntilMs = nowMs + BREATH_MS * chance
+        if (queue.away) queue.pausedUntilMs = nowMs + RETURN_JITTER_MS * chance
         queue.away = false
-        this.#go(queue, nowMs, out)
+        this.#advance(queue, nowMs, out)
       }
     }
   }
@@ -223,10 +223,10 @@ export class Handoff {
   /** The page asked for; `next`: where the following one begins, undefined when this was the last. */
   page(
     target: string,
-    hints: readonly HintAt[],
+    hints: readonly HintRef[],
     next: Uint8Array | undefined,
     nowMs: number,
-    out: HandoffEffect[],
+    out: ReplayEffect[],
   ): void {
     const queue = this.#queueOf(target)
     queue.scanning = false
@@ -234,25 +234,25 @@ export class Handoff {
     queue.hints.push(...hints)
     queue.next = next
     if (next === undefined) this.#roundDone(queue, nowMs)
-    this.#deliver(queue, out)
+    this.#replay(queue, out)
   }
 
   /** `stuck`: what is kept cannot be read now; the others go on. `failed`: the target did not take it. */
   ended(
     target: string,
-    { bytes }: HintAt,
+    { bytes }: HintRef,
     outcome: 'done' | 'stuck' | 'failed',
     nowMs: number,
     chance: number,
-    out: HandoffEffect[],
+    out: ReplayEffect[],
   ): void {
     const queue = this.#queueOf(target)
-    queue.underWay--
+    queue.inFlight--
     queue.bytes -= bytes
     if (outcome === 'stuck') queue.stuck++
     if (outcome !== 'failed') {
       queue.failures = 0
-      this.#deliver(queue, out)
+      this.#replay(queue, out)
       return
     }
     this.#failed(queue, nowMs, chance)
@@ -265,16 +265,16 @@ export class Handoff {
     queue.stuck = 0
     if (queue.failing) return
     queue.failing = true
-    const restMs = Math.min(LONGEST_REST_MS, FIRST_REST_MS * 2 ** Math.min(queue.failures, 16))
+    const pauseMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** Math.min(queue.failures, 16))
     queue.failures++
-    queue.restUntilMs = Math.max(queue.restUntilMs, nowMs + restMs * (0.5 + chance))
+    queue.pausedUntilMs = Math.max(queue.pausedUntilMs, nowMs + pauseMs * (0.5 + chance))
   }
 
   #roundDone(queue: Queue, nowMs: number): void {
     queue.stuckRounds = queue.stuck > 0 ? queue.stuckRounds + 1 : 0
     queue.stuck = 0
-    const restMs = Math.min(LONGEST_REST_MS, ROUND_REST_MS * 2 ** Math.min(queue.stuckRounds, 16))
-    queue.restUntilMs = Math.max(queue.restUntilMs, nowMs + restMs)
+    const pauseMs = Math.min(MAX_BACKOFF_MS, PASS_PAUSE_MS * 2 ** Math.min(queue.stuckRounds, 16))
+    queue.pausedUntilMs = Math.max(queue.pausedUntilMs, nowMs + pauseMs)
   }
 
   #queueOf(target: string): Queue {
@@ -285,20 +285,20 @@ export class Handoff {
       hints: [],
       next: undefined,
       scanning: false,
-      underWay: 0,
+      inFlight: 0,
       bytes: 0,
       failures: 0,
       failing: false,
       stuck: 0,
       stuckRounds: 0,
-      restUntilMs: 0,
+      pausedUntilMs: 0,
       away: true,
     }
     this.#queues.set(target, queue)
     return queue
   }
 
-  #rest(queue: Queue): void {
+  #targetDown(queue: Queue): void {
     queue.away = true
     queue.hints = []
     queue.next = undefined
@@ -306,21 +306,21 @@ export class Handoff {
     queue.failing = false
   }
 
-  #go(queue: Queue, nowMs: number, out: HandoffEffect[]): void {
-    const { hints, underWay, scanning, next, target } = queue
-    if (hints.length > 0) this.#deliver(queue, out)
-    else if (underWay === 0 && !scanning && (next !== undefined || nowMs >= queue.restUntilMs)) {
+  #advance(queue: Queue, nowMs: number, out: ReplayEffect[]): void {
+    const { hints, inFlight, scanning, next, target } = queue
+    if (hints.length > 0) this.#replay(queue, out)
+    else if (inFlight === 0 && !scanning && (next !== undefined || nowMs >= queue.pausedUntilMs)) {
       queue.scanning = true
       queue.failing = false
       out.push({ kind: 'scan', target, from: next })
     }
   }
 
-  #deliver(queue: Queue, out: HandoffEffect[]): void {
+  #replay(queue: Queue, out: ReplayEffect[]): void {
     for (;;) {
       const { count, bytes } = nextBatch(queue)
-      if (count === 0 || !this.#grant(count, bytes)) return
-      queue.underWay += count
+      if (count === 0 || !this.#mayReplay(count, bytes)) return
+      queue.inFlight += count
       queue.bytes += bytes
       for (const hint of queue.hints.splice(0, count))
         out.push({ kind: 'deliver', target: queue.target, hint })
@@ -329,15 +329,15 @@ export class Handoff {
 }
 
 /** Its hints are the next `count`; none where there is no room for a whole one. */
-function nextBatch({ hints, underWay, bytes: bytesUnderWay }: Queue): { count: number; bytes: number } {
+function nextBatch({ hints, inFlight, bytes: bytesInFlight }: Queue): { count: number; bytes: number } {
   let count = 0
   let bytes = 0
-  if (underWay > AT_ONCE - BATCH) return { count, bytes }
+  if (inFlight > MAX_IN_FLIGHT - BATCH) return { count, bytes }
   for (const hint of hints) {
     const sum = bytes + hint.bytes
     const isTooMuch = sum > BATCH_BYTES && count > 0
-    const hasNoRoom = bytesUnderWay + sum > BYTES_AT_ONCE && underWay + count > 0
-    if (count === BATCH || isTooMuch || hasNoRoom) break
+    const isOverLimit = bytesInFlight + sum > MAX_BYTES_IN_FLIGHT && inFlight + count > 0
+    if (count === BATCH || isTooMuch || isOverLimit) break
     count++
     bytes = sum
   }

@@ -26,7 +26,7 @@ import type { SegmentLister } from './segment-lister.js'
 
 const NOTHING = new Uint8Array(0)
 
-export interface ExchangeAnswersParts {
+export interface ExchangeResponderDeps {
   readonly clock: Clock
   readonly outflow: Outflow
   readonly guard: StorageGuard
@@ -45,17 +45,17 @@ export interface ExchangeAnswersParts {
   compared(peer: string, chunk: number, same: boolean): void
 }
 
-export class ExchangeAnswers {
-  readonly #parts: ExchangeAnswersParts
+export class ExchangeResponder {
+  readonly #deps: ExchangeResponderDeps
   /** Peers for which rows are being read: one question of each at a time. */
   readonly #reading = new Set<string>()
 
-  constructor(parts: ExchangeAnswersParts) {
-    this.#parts = parts
+  constructor(deps: ExchangeResponderDeps) {
+    this.#deps = deps
   }
 
   roots(from: string, { id, ring, chunk, digest }: TreeRoots): void {
-    const { trees, shared, waits, reply, compared } = this.#parts
+    const { trees, shared, waits, reply, compared } = this.#deps
     const partitions = chunkOf(shared(from), chunk)
     const none = partitions.length === 0 ? ReplicaStatus.refused : undefined
     const busy = waits(from, chunk) ? ReplicaStatus.overloaded : undefined
@@ -74,7 +74,7 @@ export class ExchangeAnswers {
   }
 
   nodes(from: string, { id, ring, places }: TreeNodes): void {
-    const { trees, reply } = this.#parts
+    const { trees, reply } = this.#deps
     const refused =
       this.#refusal(
         ring,
@@ -96,7 +96,7 @@ export class ExchangeAnswers {
   }
 
   keys(from: string, { id, ring, from: start, segments }: SegmentKeys): void {
-    const { lister, reply } = this.#parts
+    const { lister, reply } = this.#deps
     const many = segments.length > limits.exchangeSegments
     const wrong = many || segments.some((segment) => segment >= 2 ** RING_BITS)
     const refused = this.#refusal(ring, []) ?? this.#busy(from) ?? (wrong ? ReplicaStatus.refused : undefined)
@@ -118,11 +118,11 @@ export class ExchangeAnswers {
   }
 
   rows(from: string, { id, ring, keys }: SegmentRows): void {
-    const { guard, replica, reads, outflow } = this.#parts
+    const { guard, replica, reads, outflow } = this.#deps
     const wrong = keys.length === 0 || keys.length > limits.exchangeRows
     const refused = this.#refusal(ring, []) ?? this.#busy(from) ?? (wrong ? ReplicaStatus.refused : undefined)
     if (refused !== undefined) {
-      this.#parts.reply(from, { type: 'segmentRowsFound', id, status: refused, incomplete: true, rows: [] })
+      this.#deps.reply(from, { type: 'segmentRowsFound', id, status: refused, incomplete: true, rows: [] })
       return
     }
     this.#reading.add(from)
@@ -130,7 +130,7 @@ export class ExchangeAnswers {
     const answers: { wants: boolean; object: Uint8Array }[] = []
     let [bytes, incomplete] = [0, false]
     const rowKeys = keys.map(({ rowKey }) => rowKey)
-    const mostBytes = Math.min(limits.exchangeBytes, outflow.pieceBytes)
+    const maxBytes = Math.min(limits.exchangeBytes, outflow.pieceBytes)
     // As many as fit into one answer, at least one.
     readEach({ guard, replica }, rowKeys, {
       kind: 'exchange',
@@ -139,7 +139,7 @@ export class ExchangeAnswers {
         answers.push(answer)
         incomplete ||= !known
         bytes += answer.object.length
-        return bytes < mostBytes
+        return bytes < maxBytes
       },
       done: () => {
         incomplete ||= this.#isIncomplete
@@ -158,7 +158,7 @@ export class ExchangeAnswers {
 
   /** Later, perhaps, but not so late that the peer has given up and asked for the same again. */
   #send(from: string, rows: readonly OutgoingRow[], message: SegmentRowsFound, gone: () => void): void {
-    const { clock, outflow, reply } = this.#parts
+    const { clock, outflow, reply } = this.#deps
     const untilMs = clock.monotonicMs() + limits.exchangeAnswerMs
     const drop = () => {
       this.#reading.delete(from)
@@ -173,12 +173,12 @@ export class ExchangeAnswers {
   }
 
   get #isIncomplete(): boolean {
-    return this.#parts.membership.own.incomplete
+    return this.#deps.membership.own.incomplete
   }
 
   /** Why nothing can be said of these partitions now. */
   #refusal(ring: Digest64, partitions: readonly number[]): ReplicaStatus | undefined {
-    const { membership, guard, trees } = this.#parts
+    const { membership, guard, trees } = this.#deps
     if (!sameDigest(ring, membership.ring.holding)) return ReplicaStatus.stale
     const { partitions: count } = trees.shape
     if (partitions.some((partition) => partition >= count)) return ReplicaStatus.refused
@@ -187,7 +187,7 @@ export class ExchangeAnswers {
   }
 
   #misplaced(places: readonly TreePlace[]): ReplicaStatus | undefined {
-    const { shape } = this.#parts.trees
+    const { shape } = this.#deps.trees
     const sound = places.every(({ level, node }) => level < shape.depth && node < shape.width(level))
     return sound && places.length <= limits.exchangePlaces ? undefined : ReplicaStatus.refused
   }

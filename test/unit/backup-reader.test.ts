@@ -2,7 +2,7 @@
 import test from 'ava'
 import { digestOf, makeRowKey, rowObject, sealRow, setIncomplete } from '../../src/kernel/index.js'
 import type { CopiedRange, CopyRequest } from '../../src/node/administration.js'
-import { Copies, type CopiesParts } from '../../src/node/backup/copies.js'
+import { BackupReader, type BackupReaderDeps } from '../../src/node/backup/backup-reader.js'
 import type { Failure } from '../../src/node/requests.js'
 import { Slices } from '../../src/node/slices.js'
 import type { RecordPage, ScanPage } from '../../src/node/storage/index.js'
@@ -33,7 +33,7 @@ function node() {
   const timers: (() => void)[] = []
   const ring = { digest: RING }
   const clock = { monotonicMs: () => state.nowMs, wallMs: () => 0 }
-  const parts = {
+  const deps = {
     clock,
     scheduler: { after: (_: number, work: () => void) => void timers.push(work) },
     guard: {
@@ -65,7 +65,7 @@ function node() {
       },
     },
   }
-  const copies = new Copies(parts as unknown as CopiesParts)
+  const copies = new BackupReader(deps as unknown as BackupReaderDeps)
   const ask = (of: CopyRequest['of']) => {
     let outcome: CopiedRange | Failure | undefined
     copies.begin({ of, from: new Uint8Array(0), to: undefined, deadlineMs: 1_000 }, (found) => {

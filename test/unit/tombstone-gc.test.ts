@@ -2,7 +2,7 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { Reaper, type ReaperParts } from '../../src/node/tombstones/reaper.js'
+import { Reaper, type TombstoneGcDeps } from '../../src/node/tombstones/reaper.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ReapMarks } from '../../src/protocol/reaping/marks.js'
@@ -12,7 +12,7 @@ const SELF = 'me'
 const GONE = objectOf('x', { tombstone: true })
 
 /** The only member, first owner of more tombstones than any round takes. */
-function conductor() {
+function coordinator() {
   const governor = new Governor(0, limits.background)
   const asked: number[] = []
   const scans: boolean[] = []
@@ -22,7 +22,7 @@ function conductor() {
     isLive: false,
     sinceMs: 0,
   }))
-  const parts = {
+  const deps = {
     governor,
     trees: { stale: 0 },
     everyMs: 10,
@@ -49,8 +49,8 @@ function conductor() {
         crowded: 0,
         kindOf: () => 'tombstone',
         nowMs: 0,
-        tick: (_: number, granted: () => boolean) => scans.push(granted()),
-        due: ({ most }: { most: number }) => graves.slice(0, most),
+        tick: (_: number, isAllowed: () => boolean) => scans.push(isAllowed()),
+        due: ({ maxKeys }: { maxKeys: number }) => graves.slice(0, maxKeys),
         forget: () => {},
       },
       readMany: (keys: readonly Uint8Array[], done: (rows: unknown[]) => void) =>
@@ -60,7 +60,7 @@ function conductor() {
       if (message.type === 'reapAsk') asked.push(message.keys.length)
     },
   }
-  const reaper = new Reaper(parts as unknown as ReaperParts)
+  const reaper = new Reaper(deps as unknown as TombstoneGcDeps)
   const tick = (ms: number) => {
     nowMs += ms
     governor.tick(nowMs)
@@ -70,7 +70,7 @@ function conductor() {
 }
 
 test('no round begins and no page is scanned while reaping owes units, and both do once they are paid off', (t) => {
-  const { governor, asked, scans, tick, owe } = conductor()
+  const { governor, asked, scans, tick, owe } = coordinator()
   owe(governor.grant)
   for (let ms = 0; ms < 450; ms += 25) tick(25)
   t.deepEqual([asked.length, scans.includes(true)], [0, false])
@@ -79,7 +79,7 @@ test('no round begins and no page is scanned while reaping owes units, and both 
 })
 
 test('a round takes no more keys than the grant leaves room for, and is paid for', (t) => {
-  const { governor, asked, tick } = conductor()
+  const { governor, asked, tick } = coordinator()
   tick(25)
   t.is(asked.length, 1)
   t.true(asked[0]! <= Math.max(32, governor.grant / 4), `${asked[0]} keys`)

@@ -1,65 +1,69 @@
 import test from 'ava'
-import { Handoff, type HandoffEffect, type HintAt } from '../../src/protocol/hints/deliver.js'
+import { type HintRef, type ReplayEffect, ReplayScheduler } from '../../src/protocol/hints/replay.js'
 
 const UP = () => true
 const DOWN = () => false
 
-function hints(count: number, bytes = 100): HintAt[] {
+function hints(count: number, bytes = 100): HintRef[] {
   return Array.from({ length: count }, (_, index) => ({ rowKey: Uint8Array.of(index), bytes }))
 }
 
-function tick(handoff: Handoff, nowMs: number, isUp: (target: string) => boolean = UP): HandoffEffect[] {
-  const out: HandoffEffect[] = []
+function tick(
+  handoff: ReplayScheduler,
+  nowMs: number,
+  isUp: (target: string) => boolean = UP,
+): ReplayEffect[] {
+  const out: ReplayEffect[] = []
   handoff.tick(nowMs, ['a'], isUp, 0, out)
   return out
 }
 
 function page(
-  handoff: Handoff,
-  found: readonly HintAt[],
+  handoff: ReplayScheduler,
+  found: readonly HintRef[],
   next: Uint8Array | undefined,
   nowMs: number,
-): HandoffEffect[] {
-  const out: HandoffEffect[] = []
+): ReplayEffect[] {
+  const out: ReplayEffect[] = []
   handoff.page('a', found, next, nowMs, out)
   return out
 }
 
 function ended(
-  handoff: Handoff,
-  hint: HintAt,
+  handoff: ReplayScheduler,
+  hint: HintRef,
   outcome: 'done' | 'stuck' | 'failed',
   nowMs: number,
-): HandoffEffect[] {
-  const out: HandoffEffect[] = []
+): ReplayEffect[] {
+  const out: ReplayEffect[] = []
   handoff.ended('a', hint, outcome, nowMs, 0, out)
   return out
 }
 
-const kinds = (effects: readonly HandoffEffect[]) => effects.map(({ kind }) => kind)
+const kinds = (effects: readonly ReplayEffect[]) => effects.map(({ kind }) => kind)
 
 test('nothing is asked for while the target is away; its hints are read when it is there', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   t.deepEqual(tick(handoff, 0, DOWN), [])
   t.deepEqual(tick(handoff, 10), [{ kind: 'scan', target: 'a', from: undefined }])
   t.deepEqual(tick(handoff, 20), [], 'one page at a time')
 })
 
 test('a target is being handed its hints as long as it takes them', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   const all = hints(3)
-  t.true(handoff.isHanding('a'), 'it may ask before anything was tried')
+  t.true(handoff.isReplayingTo('a'), 'it may ask before anything was tried')
   tick(handoff, 0, DOWN)
-  t.true(handoff.isHanding('a'), 'or before it was seen to be back')
+  t.true(handoff.isReplayingTo('a'), 'or before it was seen to be back')
   tick(handoff, 10)
   page(handoff, all, undefined, 20)
   ended(handoff, all[0]!, 'done', 30)
-  t.true(handoff.isHanding('a'))
+  t.true(handoff.isReplayingTo('a'))
   ended(handoff, all[1]!, 'failed', 40)
-  t.false(handoff.isHanding('a'), 'it did not take one')
+  t.false(handoff.isReplayingTo('a'), 'it did not take one')
   tick(handoff, 50, DOWN)
-  t.true(handoff.isHanding('a'), 'because it had gone')
-  const other = new Handoff()
+  t.true(handoff.isReplayingTo('a'), 'because it had gone')
+  const other = new ReplayScheduler()
   tick(other, 0)
   page(other, all, Uint8Array.of(9), 0)
   ended(other, all[0]!, 'stuck', 1)
@@ -67,14 +71,14 @@ test('a target is being handed its hints as long as it takes them', (t) => {
   ended(other, all[2]!, 'done', 1)
   tick(other, 2)
   page(other, [], undefined, 2)
-  t.false(other.isHanding('a'), 'one of a whole round could not be read')
+  t.false(other.isReplayingTo('a'), 'one of a whole round could not be read')
 })
 
 test('pages are delivered in order, a bounded number and bounded bytes at a time', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   tick(handoff, 0)
   const all = hints(60)
-  const delivered = (effects: readonly HandoffEffect[]) =>
+  const delivered = (effects: readonly ReplayEffect[]) =>
     effects.map((effect) => effect.kind === 'deliver' && effect.hint)
   t.deepEqual(delivered(page(handoff, all, Uint8Array.of(9), 0)), all.slice(0, 32))
   const next = all.slice(0, 16).map((hint) => delivered(ended(handoff, hint, 'done', 1)))
@@ -83,12 +87,12 @@ test('pages are delivered in order, a bounded number and bounded bytes at a time
   t.deepEqual(tick(handoff, 3), [{ kind: 'scan', target: 'a', from: Uint8Array.of(9) }])
   const large = hints(4, 3 * 1024 * 1024)
   t.is(page(handoff, large, undefined, 4).length, 1, 'two would be more bytes than may be under way')
-  t.is(page(new Handoff(), hints(1, 2 ** 30), undefined, 0).length, 0, 'nobody asked for this page')
+  t.is(page(new ReplayScheduler(), hints(1, 2 ** 30), undefined, 0).length, 0, 'nobody asked for this page')
 })
 
 test('a batch is granted as a whole, and holds a bounded number of bytes', (t) => {
   const asked: [number, number][] = []
-  const handoff = new Handoff((count, bytes) => {
+  const handoff = new ReplayScheduler((count, bytes) => {
     asked.push([count, bytes])
     return asked.length !== 2
   })
@@ -99,13 +103,13 @@ test('a batch is granted as a whole, and holds a bounded number of bytes', (t) =
 })
 
 test('one larger than the bound goes alone', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   tick(handoff, 0)
   t.deepEqual(kinds(page(handoff, hints(2, 2 ** 30), undefined, 0)), ['deliver'])
 })
 
 test('after a failure the target rests, longer each time, and then all is gone through from the start', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   const rests: number[] = []
   let now = 0
   for (let round = 0; round < 12; round++) {
@@ -125,7 +129,7 @@ test('after a failure the target rests, longer each time, and then all is gone t
 })
 
 test('a target that comes back is tried at once, whatever rest it had earned', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   let now = 0
   for (let round = 0; round < 8; round++) {
     while (tick(handoff, now).length === 0) now += 100
@@ -139,7 +143,7 @@ test('a target that comes back is tried at once, whatever rest it had earned', (
 })
 
 test('what cannot be read keeps nobody else waiting, and is not asked for all the time', (t) => {
-  const handoff = new Handoff()
+  const handoff = new ReplayScheduler()
   const scans: number[] = []
   for (let now = 0; now < 60_000; now += 10) {
     if (tick(handoff, now).length === 0) continue

@@ -5,13 +5,13 @@ import { ReapMarks } from '../../src/protocol/reaping/marks.js'
 import {
   allKeys,
   bothKeys,
-  Flush,
+  FlushBarrier,
   type FlushEffect,
+  type GcEffect,
+  GcRound,
   hasKey,
   keysIn,
   noKeys,
-  type ReapEffect,
-  ReapRound,
 } from '../../src/protocol/reaping/round.js'
 import { objectOf } from '../model/objects.js'
 
@@ -28,14 +28,14 @@ const candidate = (name: string, owners: string[]) => ({
 function begin() {
   const keys = [candidate('k1', ['a', 'b', 'c']), candidate('k2', ['a', 'b', 'c'])]
   const members = ['a', 'b', 'c', 'd']
-  const round = new ReapRound({ id: 7, self: 'a', members, state: STATE, keys, deadlineMs: 1_000 })
-  const out: ReapEffect[] = []
+  const round = new GcRound({ id: 7, self: 'a', members, state: STATE, keys, deadlineMs: 1_000 })
+  const out: GcEffect[] = []
   round.start(out)
   return { round, out }
 }
 
 /** What has left since the last look: to whom, and of which type. */
-function sent(out: ReapEffect[]): string[] {
+function sent(out: GcEffect[]): string[] {
   const found = out.flatMap((effect) =>
     effect.kind === 'send' ? [`${effect.message.type} ${effect.to}`] : [],
   )
@@ -44,11 +44,11 @@ function sent(out: ReapEffect[]): string[] {
 }
 
 function answer(
-  round: ReapRound,
+  round: GcRound,
   from: string,
   type: 'reapAnswer' | 'reapDropped',
   clean: number,
-  out: ReapEffect[],
+  out: GcEffect[],
   status: 0 | 2 | 4 = 0,
 ): void {
   round.step({ kind: 'answer', from, message: { type, id: 7, status, clean: Uint8Array.of(clean) } }, out)
@@ -73,7 +73,7 @@ test('nothing goes before every member has vouched twice, and the conductor lets
 })
 
 test('one member that is away, refuses or is silent stops the round and is named', (t) => {
-  const stopped = (run: (round: ReapRound, out: ReapEffect[]) => void) => {
+  const stopped = (run: (round: GcRound, out: GcEffect[]) => void) => {
     const { round, out } = begin()
     sent(out)
     run(round, out)
@@ -152,8 +152,8 @@ test('what was agreed to go is known for a while, that very state only', (t) => 
   objectDigest(object, digest)
   marks.begin('a', 7, STATE, [{ rowKey: key('k1'), digest }], 0)
   t.false(marks.isReaped(key('k1'), object))
-  t.is(marks.reap('a', 8, allKeys(1), 0), undefined)
-  t.is(marks.reap('a', 7, allKeys(1), 0)?.length, 1)
+  t.is(marks.collect('a', 8, allKeys(1), 0), undefined)
+  t.is(marks.collect('a', 7, allKeys(1), 0)?.length, 1)
   t.true(marks.isReaped(key('k1'), object))
   t.false(marks.isReaped(key('k2'), object))
   t.false(marks.isReaped(key('k1'), objectOf('y', { value: 'v' })))
@@ -163,7 +163,7 @@ test('what was agreed to go is known for a while, that very state only', (t) => 
 
 test('a flush is complete when all others have answered, and fails with the first that is away', (t) => {
   const out: FlushEffect[] = []
-  const flush = new Flush(5, ['b', 'c'], 1_000)
+  const flush = new FlushBarrier(5, ['b', 'c'], 1_000)
   flush.start(out)
   t.is(out.length, 2)
   const flushed = (from: string) =>
@@ -173,14 +173,14 @@ test('a flush is complete when all others have answered, and fails with the firs
   t.is(out.length, 2)
   flushed('c')
   t.deepEqual(out.at(-1), { kind: 'flushed', complete: true })
-  const failing = new Flush(6, ['b'], 1_000)
+  const failing = new FlushBarrier(6, ['b'], 1_000)
   const told: FlushEffect[] = []
   failing.start(told)
   failing.step({ kind: 'lost', to: 'b' }, told)
   failing.tick(1_000, told)
   t.deepEqual(told.slice(1), [{ kind: 'flushed', complete: false }])
   const alone: FlushEffect[] = []
-  new Flush(7, [], 1_000).start(alone)
+  new FlushBarrier(7, [], 1_000).start(alone)
   t.deepEqual(alone, [{ kind: 'flushed', complete: true }])
 })
 

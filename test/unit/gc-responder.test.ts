@@ -5,7 +5,7 @@ import type { LocalRow } from '../../src/node/replica/replica.js'
 import { Drain } from '../../src/node/requests/answering.js'
 import { Slices } from '../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../src/node/storage/index.js'
-import { ReapAnswers, type ReapAnswersParts } from '../../src/node/tombstones/reap-answers.js'
+import { GcResponder, type GcResponderDeps } from '../../src/node/tombstones/gc-responder.js'
 import { ReapHistory } from '../../src/protocol/reaping/history.js'
 import { ReapMarks } from '../../src/protocol/reaping/marks.js'
 import { keysIn } from '../../src/protocol/reaping/round.js'
@@ -40,7 +40,7 @@ function member() {
     digest: STATE,
     history: undefined as ReapHistory | undefined,
   }
-  const parts = {
+  const deps = {
     guard: {
       slices: new Slices({ monotonicMs: () => 0, wallMs: () => 0 }, { afterTurn: setImmediate }),
       get state() {
@@ -75,7 +75,7 @@ function member() {
     reply: (_: string, message: ReapMessage) => said.push(message),
     flush: (done: (complete: boolean) => void) => flushes.push(done),
   }
-  const answers = new ReapAnswers(parts as unknown as ReapAnswersParts)
+  const answers = new GcResponder(deps as unknown as GcResponderDeps)
   const ask = () =>
     answers.ask('a', {
       type: 'reapAsk',
