@@ -140,7 +140,7 @@ test('what is set aside says which older versions it holds', async (t) => {
   }
 })
 
-test('a database without damage is not mended', async (t) => {
+test('a database without damage is not repaired', async (t) => {
   const path = await made('sound')
   const engine = new RocksdbEngine(path)
   await asked((done) => engine.open(done))

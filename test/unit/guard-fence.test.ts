@@ -255,7 +255,7 @@ test('a batch that fails under a fence that has fallen already is looked for as 
   t.is(world.guard.stats.fences, 1)
 })
 
-test('a full disk gives up the reserve, refuses rows, and takes the reserve back when there is room', (t) => {
+test('a full disk gives up the reserve, refuses rows, and takes the reserve back when there is free space', (t) => {
   const world = World.opened()
   t.true(world.disk.reserve)
   world.disk.freeBytes = 0
@@ -343,7 +343,7 @@ test('damaged tables are taken out behind a fence: the loss is in the side file 
   t.is(new World(world.disk).open().lost, 'tail')
 })
 
-test('what cannot be mended is opened as it is, once', (t) => {
+test('what cannot be repaired is opened as it is, once', (t) => {
   const world = World.opened()
   world.engine.canRepair('full')
   world.engine.failOpens.push('io')
@@ -356,7 +356,7 @@ test('what cannot be mended is opened as it is, once', (t) => {
   t.true(world.events.includes('log storage-not-mended'))
 })
 
-test('an engine that cannot mend is not fenced for it', (t) => {
+test('an engine that cannot repair tables is not fenced for it', (t) => {
   const world = World.opened()
   world.guard.repair()
   world.timeline.run()

@@ -250,7 +250,7 @@ test('a refusal counts once, when it is one and not when it is only asked about'
   t.is(world.guard.stats.refusedFull, 2)
 })
 
-test('below the floor of free space rows are refused, removals and records are not, until there is room again', (t) => {
+test('below the floor of free space rows are refused, removals and records are not, until there is free space again', (t) => {
   const world = opened({ freeSpaceFloorBytes: 1000 })
   world.disk.freeBytes = 999
   world.timeline.advance(limits.storageMeasureMs)
@@ -276,7 +276,7 @@ test('below the floor of free space rows are refused, removals and records are n
   t.is(world.guard.state, 'open')
 })
 
-test('below the floor tombstones are taken while a quarter of it is left: else nothing could make room', (t) => {
+test('below the floor tombstones are taken while a quarter of it is left: else nothing could free space', (t) => {
   const world = opened({ freeSpaceFloorBytes: 1000 })
   let asked = 0
   const removes = (answer: boolean) => () => {
@@ -315,7 +315,7 @@ test('what waits and what was written since the last measurement count against t
   t.is(world.guard.refusal(), 'full')
 })
 
-test('near the floor what was freed counts at once: nothing is refused that has room', (t) => {
+test('near the floor what was freed counts at once: nothing is refused that fits', (t) => {
   const world = opened({ freeSpaceFloorBytes: 1000 })
   world.disk.freeBytes = 1500
   world.timeline.advance(limits.storageMeasureMs)

@@ -14,7 +14,7 @@ function keysOfOneBucket(count: number): Uint8Array[] {
   return found
 }
 
-test('lanes of one bucket are found by their key, and leave in any order', (t) => {
+test('key queues of one bucket are found by their key, and leave in any order', (t) => {
   const keys = keysOfOneBucket(5)
   for (const order of [
     [0, 1, 2, 3, 4],
@@ -36,7 +36,7 @@ test('lanes of one bucket are found by their key, and leave in any order', (t) =
   }
 })
 
-test('a lane that left holds no other', (t) => {
+test('a key queue that left holds no other', (t) => {
   const [a, b] = keysOfOneBucket(2).map((key) => new KeyQueue(key))
   const table = new KeyQueueTable<KeyQueue>()
   table.add(a!)

@@ -87,7 +87,7 @@ test('the row is read once, and what came meanwhile is applied in order', (t) =>
   t.deepEqual(valuesOf(rowObject(commit!.row)), ['a', 'b'])
 })
 
-test('nothing settles before its commit, and everything in it does', (t) => {
+test('no operation finishes before its commit, and all in it do', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), () => putRow(NOTHING, 'x', { value: 'old' }), out)
@@ -192,7 +192,7 @@ test('a row written over an unreadable one is marked incomplete and reported, un
   t.not(rowFlags(commit!.row) & ROW_FLAGS.INCOMPLETE, 0)
 })
 
-test('bytes that are no object are refused and leave the lane usable', (t) => {
+test('bytes that are no object are refused and leave the key queue usable', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, merge(1, Buffer.from('rubbish')), uncached, out)
@@ -202,7 +202,7 @@ test('bytes that are no object are refused and leave the lane usable', (t) => {
   t.is(queues.size, 0)
 })
 
-test('a lane takes so many operations and no more', (t) => {
+test('a key queue takes a bounded number of operations', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   for (let i = 0; i < limits.keyQueueOperations; i++) queues.submit(KEY, write(i + 1, 'a'), uncached, out)
@@ -228,7 +228,7 @@ const drop = (object: Uint8Array, ticket = 1): KeyOperation => ({
 const faults = (out: readonly KeyEffect[]) =>
   out.flatMap((effect) => (effect.kind === 'settled' ? [effect.fault] : []))
 
-test('a row is let go of only while it is what was agreed upon', (t) => {
+test('a row is dropped only while it is what was agreed upon', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   const old = putRow(NOTHING, 'x', { tombstone: true })
@@ -285,7 +285,7 @@ test('in one flush with a write after it, a drop is a commit of its own, and the
   t.deepEqual(faults(out), [undefined, undefined])
 })
 
-test('where there is no row, what was let go of is not taken back; anything else is', (t) => {
+test('where there is no row, what was dropped is not taken back; anything else is', (t) => {
   const reaped = objectOf('x', { tombstone: true })
   const queues = new KeyQueues(
     new ActorSource('00000000000000aa', 1),
@@ -334,7 +334,7 @@ test('a clock grows by an entry with each unclean stop, and comes down to what i
   t.deepEqual(faults(out), [undefined])
 })
 
-test('what a clock has shed does not come back with a copy of what was agreed upon, and old contexts still say what they said', (t) => {
+test('what a clock has pruned does not come back with a copy of what was agreed upon, and old contexts still say what they said', (t) => {
   const old = oldRow(20)
   const queues = new KeyQueues(
     new ActorSource('00000000000000aa', 1),
@@ -353,7 +353,7 @@ test('what a clock has shed does not come back with a copy of what was agreed up
   t.is(spareEntries(rowObject(replaced!.row)), 20, 'its entries are back, until the next round')
 })
 
-test('an owner that lost its row takes what is left of an object whose clock was shed', (t) => {
+test('an owner that lost its row takes what is left of an object whose clock was pruned', (t) => {
   const old = oldRow(20)
   const queues = new KeyQueues(new ActorSource('00000000000000aa', 1), HEAP, () => true)
   const out: KeyEffect[] = []

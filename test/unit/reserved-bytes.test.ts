@@ -39,7 +39,7 @@ function freeSpaceFor(world: World, values: number): void {
   world.timeline.advance(limits.storageMeasureMs)
 }
 
-test('many writes of one turn are admitted only as far as there is room, rows and hints alike', (t) => {
+test('many writes of one turn are admitted only as far as there is free space, rows and hints alike', (t) => {
   const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES })
   world.open()
   const replica = replicaUpon(world)
@@ -109,7 +109,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('wait'), ms: fc.nat(500) }) },
 )
 
-test('nothing is promised any more when all is at rest, whatever failed on the way', (t) => {
+test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
   const ends = new Set<string>()
   const durability = fc.constantFrom('fsync', 'buffered')
   const history = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), durability, (steps, mode) => {

@@ -54,7 +54,7 @@ test('where much else lies between them it is left, until more of them went', as
   t.is(compacted[1]![0], 0)
 })
 
-test('a call compacts only so much, and none is made without room for it', async (t) => {
+test('a call compacts only so much, and none is made without free space for it', async (t) => {
   const { remove, compacted } = compaction({ size: () => 100 })
   remove(0, 100)
   await later()

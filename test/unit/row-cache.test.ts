@@ -142,7 +142,7 @@ test('without a budget nothing is kept', (t) => {
   t.is(cache.bytes, 0)
 })
 
-test('a row made in lent room is kept where it is, however much later it becomes durable', (t) => {
+test('a row made in the memory of the cache is kept where it is, however much later it becomes durable', (t) => {
   const cache = new RowCache(4_000_000)
   const made = Array.from({ length: 40 }, (_, i) => {
     const name = keyOf(`key${i}`)

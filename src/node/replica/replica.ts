@@ -4,14 +4,7 @@
  */
 
 import { empty } from '../../fifo.js'
-import {
-  liveCount,
-  mergeObjects,
-  mergeObjectsBound,
-  ROW_FLAGS,
-  rowFlags,
-  rowObject,
-} from '../../kernel/index.js'
+import { mergeObjects, mergeObjectsBound, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { LocalFault } from '../../protocol/effects.js'
@@ -303,10 +296,6 @@ function merged(row: LocalRow, kept: RecordRead): LocalRow {
 export function localFault(kind: StorageFault['kind'] | undefined): LocalFault | undefined {
   if (kind === undefined) return undefined
   return kind === 'full' || kind === 'overloaded' ? kind : 'unavailable'
-}
-
-function isLive(object: Uint8Array | undefined): boolean {
-  return object !== undefined && liveCount(object) > 0
 }
 
 /**
