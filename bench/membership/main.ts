@@ -6,7 +6,7 @@
  */
 import { parseArgs } from 'node:util'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
-import { duty, withHanding } from '../../src/protocol/membership/moves.js'
+import { nextTransferStep, withTransferRecord } from '../../src/protocol/membership/moves.js'
 import {
   type Act,
   type Change,
@@ -45,7 +45,7 @@ function facts(number: number): MemberFacts {
 }
 
 /** So many members, and nothing on its way. */
-function settled(): ClusterState {
+function current(): ClusterState {
   const numbers = Array.from({ length: MEMBERS }, (_, i) => i + 1)
   const changes: Change[] = numbers.map((stamp) => ({
     ...{
@@ -84,7 +84,7 @@ class Node {
     const adopted: MembershipEffect[] = []
     membership.persisted(adopted)
     for (const effect of adopted) if (effect.kind === 'spread') effect.news()
-    this.#handover.plan(membership.ring, membership.state.moves?.handings ?? [])
+    this.#handover.plan(membership.ring, membership.state.moves?.transfers ?? [])
   }
 
   change(act: Act): void {
@@ -95,17 +95,19 @@ class Node {
   /** A member records all that it has to; false: it has nothing to record. */
   record(member: string): boolean {
     const { state, ring } = this.membership
-    const handed = new Map<number, readonly string[]>()
-    const released = new Set<number>()
+    const transferred = new Map<number, readonly string[]>()
+    const cutoverAcked = new Set<number>()
     for (const [partition, lists] of ring.moving) {
-      const due = duty(member, partition, lists, state.moves?.handings ?? [])
-      if (due === 'hand') handed.set(partition, lists.versions.at(-1)!.list)
-      if (due === 'release') released.add(partition)
+      const due = nextTransferStep(member, partition, lists, state.moves?.transfers ?? [])
+      if (due === 'transfer') transferred.set(partition, lists.pending.at(-1)!.list)
+      if (due === 'ackCutover') cutoverAcked.add(partition)
     }
-    if (handed.size + released.size === 0) return false
+    if (transferred.size + cutoverAcked.size === 0) return false
     const { level, name: table } = ring.table
     const version = { level, table, gone: removed(state) }
-    this.take(withMoves(state, withHanding(movesOf(state), member, version, handed, released)))
+    this.take(
+      withMoves(state, withTransferRecord(movesOf(state), member, version, transferred, cutoverAcked)),
+    )
     return true
   }
 }
@@ -116,7 +118,7 @@ function took(work: () => void): number {
   return performance.now() - beganMs
 }
 
-const state = settled()
+const state = current()
 tableOf(state.birth, state.changes)
 const node = new Node(state)
 const acts: Act[] = [

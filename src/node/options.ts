@@ -45,7 +45,7 @@ export interface NodeOptions {
   readonly weight: number
   /**
    * Peer addresses to join through; with an empty directory and none, a new cluster begins. Where this node's own is among them, a cluster begins when all the others are there
-   * and have none (protocol/membership/birth.ts). A member dials them when it misses another one.
+   * and have none (protocol/membership/bootstrap.ts). A member dials them when it misses another one.
    */
   readonly join: readonly string[]
   /** An empty directory begins a new cluster whatever `join` names, and a cluster of its own stays one although others know this node as a member of theirs. */

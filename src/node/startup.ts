@@ -4,7 +4,7 @@
  */
 import { limits } from '../limits.js'
 import type { Trees } from '../protocol/entropy/trees.js'
-import { farewell } from '../protocol/membership/replacement.js'
+import { removalMessage } from '../protocol/membership/replacement.js'
 import type { ClusterState, MemberFacts } from '../protocol/membership/state.js'
 import { mergeStates, presentMembers, removed } from '../protocol/membership/state.js'
 import { decodeState, encodeState } from '../protocol/membership/state-codec.js'
@@ -190,7 +190,7 @@ export class Startup {
       return this.#fail(this.#nobody((error as Error).message))
     }
     if (removed(state).includes(identity.nodeId))
-      return this.#listener.failed({ kind: 'removed', message: farewell(state, identity.nodeId) })
+      return this.#listener.failed({ kind: 'removed', message: removalMessage(state, identity.nodeId) })
     const wrong = this.#contradiction(identity, state)
     if (wrong !== undefined) return this.#listener.failed({ kind: 'config', message: wrong })
     const start = () => this.#start(identity, state, report, this.#hex(8), false, rebuild)

@@ -13,7 +13,7 @@ import {
   successorOf,
   weightAndZone,
 } from '../protocol/membership/state.js'
-import { machinesIn } from '../protocol/membership/table.js'
+import { hostsByProcess } from '../protocol/membership/table.js'
 import { speaksOf } from '../protocol/membership/versions.js'
 import { runOf } from '../protocol/reaping/history.js'
 import { WireError } from '../wire/bytes.js'
@@ -113,7 +113,9 @@ function ofAnyBuild(member: MemberView): MemberView {
 }
 
 function isJoined({ state }: Membership, id: string): boolean {
-  return machinesIn(state.changes).has(id) || state.changes.some((one) => isArrival(one) && one.member === id)
+  return (
+    hostsByProcess(state.changes).has(id) || state.changes.some((one) => isArrival(one) && one.member === id)
+  )
 }
 
 /** `joining`: nothing is read from it yet, as its rows are still on their way. */

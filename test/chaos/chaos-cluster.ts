@@ -7,7 +7,7 @@ import { until } from '../cluster/until.js'
 import { MysqlServer } from '../mysql-server.js'
 import { ChaosNode } from './chaos-node.js'
 import type { ChaosEngine } from './options.js'
-import type { Machine } from './probe.js'
+import type { HostCapabilities } from './probe.js'
 import { Wires } from './wires.js'
 
 export const BUCKET = 'chaos'
@@ -53,7 +53,7 @@ export class ChaosCluster {
   /** Makes disks, proxies and nodes n1, n2 …, starts them and waits until all see all. */
   static async start(
     runDirectory: string,
-    machine: Machine,
+    host: HostCapabilities,
     { nodes: count, engines, canary }: ClusterWish,
   ): Promise<ChaosCluster> {
     const ports = await freePorts(3 * count)
@@ -90,7 +90,7 @@ export class ChaosCluster {
           ...(engine === 'mysql' ? server : []),
         ],
         runDirectory,
-        machine,
+        host,
         canary,
       })
     })

@@ -7,7 +7,7 @@ import { TestNode } from '../cluster/test-node.js'
 import { NodeDisk } from './node-disk.js'
 import type { ChaosEngine } from './options.js'
 import { CANARY_VARIABLE } from './plant-canary.js'
-import type { Machine } from './probe.js'
+import type { HostCapabilities } from './probe.js'
 
 export interface ChaosNodeSetup {
   readonly engine: ChaosEngine
@@ -16,7 +16,7 @@ export interface ChaosNodeSetup {
   readonly peerPort: number
   readonly flags: readonly string[]
   readonly runDirectory: string
-  readonly machine: Machine
+  readonly host: HostCapabilities
   /** A known bug of the simulator's that the node is to have. */
   readonly canary: string | undefined
 }
@@ -41,13 +41,13 @@ export class ChaosNode {
   #tampered = false
   #tracer: ChildProcess | undefined
 
-  constructor({ engine, name, port, peerPort, runDirectory, machine, canary, ...setup }: ChaosNodeSetup) {
+  constructor({ engine, name, port, peerPort, runDirectory, host, canary, ...setup }: ChaosNodeSetup) {
     this.engine = engine
     this.name = name
-    this.disk = new NodeDisk(runDirectory, name, machine.disk)
+    this.disk = new NodeDisk(runDirectory, name, host.disk)
     this.#clockFile = join(runDirectory, `${name}.clock`)
     const env = {
-      ...(machine.fakeTime !== undefined && this.#fakeClock(machine.fakeTime)),
+      ...(host.fakeTime !== undefined && this.#fakeClock(host.fakeTime)),
       ...(canary !== undefined && { [CANARY_VARIABLE]: canary, NODE_OPTIONS: `--import ${PLANTER}` }),
     }
     const flags = ['--engine', engine, ...setup.flags]

@@ -1,11 +1,11 @@
 /** One client: works on the keys of all workloads through any node, one request after the other, and believes only what it is told. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../sim/prng.js'
-import { Asker, type Held, type Write, type Writes } from './asker.js'
 import type { ChaosCluster } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
 import type { History } from './history.js'
 import { type Keys, SLOTS, type Slot } from './keys.js'
+import { type Held, RecordingClient, type Write, type Writes } from './recording-client.js'
 
 const THINK_MS = 40
 const TIMEOUTS_MS = [400, 1_500, 4_000]
@@ -24,14 +24,14 @@ export interface Surroundings {
 export class Client {
   readonly #around: Surroundings
   readonly #prng: Prng
-  readonly #asker: Asker
+  readonly #asker: RecordingClient
   readonly #home: ChaosNode
   readonly #held = new Map<string, Held[]>()
 
   constructor(name: string, around: Surroundings, prng: Prng) {
     this.#around = around
     this.#prng = prng
-    this.#asker = new Asker(name, around.history, around.writes)
+    this.#asker = new RecordingClient(name, around.history, around.writes)
     this.#home = prng.pick(around.cluster.nodes)
   }
 

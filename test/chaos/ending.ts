@@ -1,13 +1,13 @@
 /** The end of a run: all faults end, the cluster must come back, serve and become alike; then every key is read at every node. */
 import { until } from '../cluster/until.js'
 import type { Invariant } from '../sim/check/violation.js'
-import { Asker, type Writes } from './asker.js'
 import type { ChaosCluster } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
 import { quorum } from './client.js'
 import type { Ring } from './disk-rows.js'
 import type { History } from './history.js'
 import type { Keys } from './keys.js'
+import { RecordingClient, type Writes } from './recording-client.js'
 
 /** Deadlines in time that this process was awake; an hour would be as right, only less convenient. */
 const WHOLE_MS = 180_000
@@ -19,7 +19,7 @@ const TIMEOUT_MS = 10_000
 const SERVED_KEYS = 60
 const LIST_LIMIT = 500
 
-export interface EndingParts {
+export interface EndingDeps {
   readonly cluster: ChaosCluster
   readonly history: History
   readonly writes: Writes
@@ -49,23 +49,23 @@ export class Ending {
   convergedMs = 0
   /** Of the cluster as it was before it stopped. */
   ring: Ring | undefined
-  readonly #parts: EndingParts
-  readonly #asker: Asker
+  readonly #deps: EndingDeps
+  readonly #asker: RecordingClient
 
-  constructor(parts: EndingParts) {
-    this.#parts = parts
-    this.#asker = new Asker('ending', parts.history, parts.writes)
+  constructor(deps: EndingDeps) {
+    this.#deps = deps
+    this.#asker = new RecordingClient('ending', deps.history, deps.writes)
   }
 
   async run(): Promise<void> {
-    const { cluster, history } = this.#parts
+    const { cluster, history } = this.#deps
     await this.heal()
     const healedMs = performance.now()
     await this.#step('A4', () => cluster.untilWhole(WHOLE_MS))
     await this.#step('A5', () => this.#serve())
     await this.#step('A8', () => this.#handOver())
-    await this.#step('A4', () => this.#mend())
-    await this.#step('A4', () => this.#becomeAlike())
+    await this.#step('A4', () => this.#repairTables())
+    await this.#step('A4', () => this.#converge())
     this.convergedMs = Math.round(performance.now() - healedMs)
     history.note(`all replicas are alike after ${this.convergedMs} ms`)
     await this.#step('A4', () => this.#readEverywhere())
@@ -79,7 +79,7 @@ export class Ending {
 
   /** Everything is put right that a nemesis may have left. */
   async heal(): Promise<void> {
-    const { cluster, history } = this.#parts
+    const { cluster, history } = this.#deps
     history.note('all faults end')
     cluster.wires.heal()
     for (const node of cluster.nodes) {
@@ -105,7 +105,7 @@ export class Ending {
 
   /** Keys old and new take a write at the quorum, through every node. */
   async #serve(): Promise<void> {
-    const { cluster, writes, keys } = this.#parts
+    const { cluster, writes, keys } = this.#deps
     const all = [...keys.all]
     const step = Math.max(1, Math.floor(all.length / SERVED_KEYS))
     const w = quorum(cluster.n)
@@ -134,8 +134,8 @@ export class Ending {
   }
 
   /** Every node has looked at all its tables, has taken out what was damaged, and has what it lost again. */
-  async #mend(): Promise<void> {
-    const { cluster } = this.#parts
+  async #repairTables(): Promise<void> {
+    const { cluster } = this.#deps
     for (const { name, process } of cluster.nodes)
       await until(
         `${name} has its trees, and no damaged table`,
@@ -150,7 +150,7 @@ export class Ending {
   }
 
   async #handOver(): Promise<void> {
-    const { cluster } = this.#parts
+    const { cluster } = this.#deps
     for (const { name } of cluster.nodes)
       await until(
         `${name} has handed over all hints`,
@@ -160,8 +160,8 @@ export class Ending {
   }
 
   /** Nobody reads: each replica of each key says what it holds until all say the same. Once alike, a key stays so. */
-  async #becomeAlike(): Promise<void> {
-    const { cluster, keys } = this.#parts
+  async #converge(): Promise<void> {
+    const { cluster, keys } = this.#deps
     const waiting = new Set(keys.all)
     const round = async (): Promise<boolean> => {
       const node = cluster.nodes[0] as ChaosNode
@@ -182,7 +182,7 @@ export class Ending {
 
   /** Every key at every node, each by that node's own copy; and once by all copies. */
   async #readEverywhere(): Promise<void> {
-    const { cluster, keys } = this.#parts
+    const { cluster, keys } = this.#deps
     for (const node of cluster.nodes)
       await inParallel([...keys.all], 8, (key) => this.#read(node, key, 1, true))
     await inParallel([...keys.all], 8, (key) =>
@@ -196,7 +196,7 @@ export class Ending {
   }
 
   async #listEverywhere(): Promise<void> {
-    for (const node of this.#parts.cluster.nodes) {
+    for (const node of this.#deps.cluster.nodes) {
       const ask = async () => (await this.#asker.list(node, '', LIST_LIMIT, TIMEOUT_MS, true)).type === 'ok'
       await until(`${node.name} lists all keys`, ask, READ_MS)
     }

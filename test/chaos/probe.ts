@@ -8,7 +8,7 @@ import { FAULTS, type Fault } from './schedule.js'
 /** What the nodes' directories are on. */
 export type DiskKind = 'loop' | 'tmpfs' | 'plain'
 
-export interface Machine {
+export interface HostCapabilities {
   readonly disk: DiskKind
   /** A library that fakes the wall clock. */
   readonly fakeTime: string | undefined
@@ -19,7 +19,7 @@ export interface Machine {
 const MOUNT_WHY = 'no file system may be mounted here'
 
 /** `scratch` is a directory of this run. */
-export function probe(scratch: string): Machine {
+export function probe(scratch: string): HostCapabilities {
   const disk = isIsolated() ? diskKind(scratch) : 'plain'
   const fakeTime = findFakeTime()
   const cannot = new Map<Fault, string>()
@@ -35,8 +35,8 @@ export function probe(scratch: string): Machine {
 }
 
 /** Faults that are asked for and can be done. */
-export function possible(machine: Machine, asked: readonly Fault[] = FAULTS): Fault[] {
-  return asked.filter((fault) => !machine.cannot.has(fault))
+export function possible(host: HostCapabilities, asked: readonly Fault[] = FAULTS): Fault[] {
+  return asked.filter((fault) => !host.cannot.has(fault))
 }
 
 function diskKind(scratch: string): DiskKind {

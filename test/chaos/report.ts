@@ -5,7 +5,7 @@ import { gitCommit } from '../sim/git-commit.js'
 import type { HistoryEvent } from './history.js'
 import type { Meter } from './meter.js'
 import type { Options } from './options.js'
-import type { Machine } from './probe.js'
+import type { HostCapabilities } from './probe.js'
 import type { Fault } from './schedule.js'
 
 /** What every run puts to the test, as it should be. */
@@ -47,13 +47,13 @@ export function verdictLines({ checked, violations }: Verdict): string[] {
 /** Which faults ran and which could not; a fault that was asked for and never came up is named too. */
 export function faultLines(
   asked: readonly Fault[],
-  machine: Machine,
+  host: HostCapabilities,
   struck: ReadonlyMap<Fault, number>,
 ): string[] {
   const ran = asked.filter((fault) => struck.has(fault)).map((fault) => `${fault} ${struck.get(fault)}`)
   const missed = asked.filter((fault) => !struck.has(fault))
   const why = missed.map(
-    (fault) => `${fault} (${machine.cannot.get(fault) ?? 'the time was over before its turn'})`,
+    (fault) => `${fault} (${host.cannot.get(fault) ?? 'the time was over before its turn'})`,
   )
   return [`faults run: ${ran.join(', ') || 'none'}`, `faults not run: ${why.join(', ') || 'none'}`]
 }

@@ -6,7 +6,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { SingleBar } from 'cli-progress'
 import type { Invariant } from '../sim/check/violation.js'
 import { Prng } from '../sim/prng.js'
-import { Writes } from './asker.js'
 import { ChaosCluster } from './chaos-cluster.js'
 import { Client } from './client.js'
 import { judgeRows } from './disk-rows.js'
@@ -17,7 +16,8 @@ import { Keys } from './keys.js'
 import { Meter } from './meter.js'
 import { Nemeses } from './nemeses.js'
 import type { Options } from './options.js'
-import { type Machine, possible, probe } from './probe.js'
+import { type HostCapabilities, possible, probe } from './probe.js'
+import { Writes } from './recording-client.js'
 import { availabilityLines, faultLines, meterLines, replayLine, verdictLines } from './report.js'
 import { FAULTS, NETWORK_FAULTS, NODE_FAULTS, schedule } from './schedule.js'
 
@@ -26,14 +26,14 @@ const BAR_MS = 250
 /** Resolves to the exit code. */
 export async function run(options: Options): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'rotunda-chaos-'))
-  const machine = probe(directory)
-  const cluster = await ChaosCluster.start(directory, machine, options)
+  const host = probe(directory)
+  const cluster = await ChaosCluster.start(directory, host, options)
   // What was started must not outlive whoever asked for it.
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => cluster.end().then(() => process.exit(130)))
   let isSound = false
   try {
-    isSound = await trouble(directory, cluster, machine, options)
+    isSound = await trouble(directory, cluster, host, options)
   } finally {
     await cluster.end()
     if (isSound && !options.keep) rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
@@ -46,7 +46,7 @@ export async function run(options: Options): Promise<number> {
 async function trouble(
   directory: string,
   cluster: ChaosCluster,
-  machine: Machine,
+  host: HostCapabilities,
   options: Options,
 ): Promise<boolean> {
   const history = new History(join(directory, 'history.jsonl'))
@@ -54,7 +54,7 @@ async function trouble(
   const meter = new Meter(cluster)
   const metering = new AbortController()
   const watching = meter.watch(metering.signal)
-  const struck = await strike(parts, machine, options)
+  const struck = await strike(parts, host, options)
   const ending = new Ending(parts)
   await ending.run()
   metering.abort()
@@ -78,7 +78,7 @@ async function trouble(
   const isAll = options.only.length === FAULTS.length
   const lines = [
     `seed ${options.seed}: ${options.nodes} nodes, ${options.clients} clients, ${options.durationMs / 1_000} s of faults`,
-    ...faultLines(options.only, machine, struck),
+    ...faultLines(options.only, host, struck),
     ...availabilityLines(history.events),
     `judged: ${acknowledged} acknowledged writes, ${reads} reads (${finalReads} of them in the end), ${listings} listings, ${rows} keys on disks`,
     ending.failing === undefined
@@ -95,12 +95,12 @@ async function trouble(
 /** Clients work while both lanes of faults strike; resolves with what struck when all of them have ended. */
 async function strike(
   parts: { cluster: ChaosCluster; history: History; writes: Writes; keys: Keys },
-  machine: Machine,
+  host: HostCapabilities,
   { seed, durationMs, nodes, clients, only }: Options,
 ): Promise<Nemeses['struck']> {
   const over = new AbortController()
   const nemeses = new Nemeses(parts.cluster, parts.history, over.signal)
-  const faults = possible(machine, only)
+  const faults = possible(host, only)
   const course = { nodes, durationMs }
   const onNodes = schedule(
     seed,

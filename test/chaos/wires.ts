@@ -10,8 +10,9 @@
  * A cut way holds bytes and closings back, as lost packets do that are sent again and again: they arrive when it heals, if both ends
  * are still there.
  */
-import { Passage } from './passage.js'
+
 import { PeerProxy } from './peer-proxy.js'
+import { ProxiedConnection } from './proxied-connection.js'
 
 export interface Way {
   cut: boolean
@@ -24,7 +25,7 @@ export interface Way {
 export class Wires {
   readonly #ways = new Map<string, Way>()
   readonly #proxies: PeerProxy[] = []
-  readonly #passages = new Set<Passage>()
+  readonly #passages = new Set<ProxiedConnection>()
   /** Bits that were changed so far. */
   corrupted = 0
 
@@ -36,7 +37,7 @@ export class Wires {
     addresses: ReadonlyMap<string, string>,
   ): Promise<void> {
     const proxy = new PeerProxy((dialler) => {
-      const passage = new Passage(dialler, targetPort, {
+      const passage = new ProxiedConnection(dialler, targetPort, {
         target: name,
         addresses,
         way: (from, to) => this.way(from, to),
@@ -87,7 +88,7 @@ export class Wires {
     for (const passage of [...this.#passages]) passage.reset()
   }
 
-  #each(one: string, other: string, act: (passage: Passage) => void): number {
+  #each(one: string, other: string, act: (passage: ProxiedConnection) => void): number {
     const pair = [...this.#passages].filter((passage) => passage.joins(one, other))
     for (const passage of pair) act(passage)
     return pair.length

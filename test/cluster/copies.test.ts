@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { KEYS, Load, putMany, readsBack, settled } from './load.js'
+import { KEYS, Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -34,7 +34,7 @@ async function change(
   t.is(plan.movedPartitions, n > before ? (n - before) * Q : 0)
   t.true(plan.moves.every(({ from, to }) => (n > before ? from : to) === null))
   t.is((await rotunda(['ring', 'copies', `${n}`, '--url', n1.url])).code, 0)
-  await settled(nodes, ALL)
+  await untilRebalanced(nodes, ALL)
   for (const node of nodes) {
     const seen = await node.json<{ n: number; r: number; w: number }>('/v1/cluster')
     t.deepEqual([seen.n, seen.r, seen.w], [n, Math.floor(n / 2) + 1, Math.floor(n / 2) + 1])
@@ -57,7 +57,7 @@ test.serial('from three copies to five and back under load: nothing fails, and q
   const cluster = await TestCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })
   const { nodes } = cluster
   for (const node of nodes) node.launch()
-  await settled(nodes, ALL)
+  await untilRebalanced(nodes, ALL)
   await putMany(nodes[0]!)
   const load = new Load(() => nodes, 4)
   const same = await rotunda(['ring', 'copies', '3', '--url', nodes[0]!.url])

@@ -7,7 +7,7 @@ import { connect } from '../../src/client/node.js'
 import { Certificates } from '../model/certificates.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { Load, putMany, readsBack, settled } from './load.js'
+import { Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -41,7 +41,7 @@ test.serial('a member comes to use three cores, then two, and leaves with both',
   await n1.stop()
   n1.launch('--cores', '3')
   const names = ['n1', 'n1/2', 'n1/3', 'n2', 'n3']
-  await settled([n1, n2, n3], names)
+  await untilRebalanced([n1, n2, n3], names)
   const { members, partitions } = await n2.json<Ring>('/v1/cluster/ring')
   const owned = new Map(names.map((name) => [name, 0]))
   for (const owners of partitions) {
@@ -57,17 +57,17 @@ test.serial('a member comes to use three cores, then two, and leaves with both',
   const second = pidOf(n1, 'n1/2')
   process.kill(second, 'SIGKILL')
   await until('it is started again', async () => ![second, undefined].includes(pidOf(n1, 'n1/2')))
-  await settled([n1, n2, n3], names)
+  await untilRebalanced([n1, n2, n3], names)
 
   const third = pidOf(n1, 'n1/3')
   await n1.kill()
   await until('they end with the first', async () => !isAlive(third))
   n1.launch()
-  await settled([n1, n2, n3], names)
+  await untilRebalanced([n1, n2, n3], names)
 
   await n1.stop()
   n1.launch('--cores', '2')
-  await settled([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n3'])
+  await untilRebalanced([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n3'])
   await until(
     'its directory is set aside',
     async () => !existsSync(join(n1.setup.directory, 'core-3', 'rows')),
@@ -78,7 +78,7 @@ test.serial('a member comes to use three cores, then two, and leaves with both',
   t.is((await rotunda(['leave', 'n1', '--url', n2.url])).code, 0)
   t.is((await n1.ended()).code, 0)
   await load.stop()
-  await settled([n2, n3], ['n2', 'n3'])
+  await untilRebalanced([n2, n3], ['n2', 'n3'])
   await readsBack(t, [n2, n3], load)
 })
 
@@ -106,7 +106,7 @@ async function useDirectly(t: ExecutionContext, node: TestNode, ca?: string): Pr
 test.serial('all processes of a member answer at its ports', async (t) => {
   const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--cores', '3'] })
   const [n1] = cluster.nodes as [TestNode]
-  await settled([n1], ['n1', 'n1/2', 'n1/3'])
+  await untilRebalanced([n1], ['n1', 'n1/2', 'n1/3'])
   await useDirectly(t, n1)
   for (let key = 0; key < 9; key++)
     t.is((await http('PUT', kv(n1.url, 'plain', `k${key}`), { body: `${key}` })).status, 204)
@@ -129,7 +129,7 @@ test.serial('all processes of a member answer at its ports by TLS', async (t) =>
   const tls = ['--tls-cert', certificate, '--tls-key', key]
   const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--cores', '3', ...tls], ca })
   const [n1] = cluster.nodes as [TestNode]
-  await settled([n1], ['n1', 'n1/2', 'n1/3'])
+  await untilRebalanced([n1], ['n1', 'n1/2', 'n1/3'])
   await useDirectly(t, n1, ca)
 })
 
@@ -147,7 +147,7 @@ async function put(node: TestNode, key: string): Promise<number | string> {
 onPosix('clients wait for no process that is gone, and meet none that is not ready', async (t) => {
   const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--cores', '2'] })
   const [n1] = cluster.nodes as [TestNode]
-  await settled([n1], ['n1', 'n1/2'])
+  await untilRebalanced([n1], ['n1', 'n1/2'])
   const second = pidOf(n1, 'n1/2')
   const puts: Promise<number | string>[] = []
   process.kill(second, 'SIGSTOP')
@@ -166,7 +166,7 @@ onPosix('clients wait for no process that is gone, and meet none that is not rea
 onPosix('a process that hangs does not keep its member from stopping', async (t) => {
   const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--cores', '2'] })
   const [n1] = cluster.nodes as [TestNode]
-  await settled([n1], ['n1', 'n1/2'])
+  await untilRebalanced([n1], ['n1', 'n1/2'])
   const second = pidOf(n1, 'n1/2')
   process.kill(second, 'SIGSTOP')
   t.is((await n1.stop()).code, 0)
@@ -176,7 +176,7 @@ onPosix('a process that hangs does not keep its member from stopping', async (t)
 onPosix('a member drains once, also where all of its processes are told to stop', async (t) => {
   const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--cores', '2', '--drain', '1'] })
   const [n1] = cluster.nodes as [TestNode]
-  await settled([n1], ['n1', 'n1/2'])
+  await untilRebalanced([n1], ['n1', 'n1/2'])
   process.kill(pidOf(n1, 'n1/2'), 'SIGTERM')
   t.is((await n1.stop()).code, 0)
   // What two processes write arrives in no certain order: their clocks tell.
@@ -210,7 +210,7 @@ test.serial('a member that stops refuses nothing that has reached one of its pro
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n1.stop()
   n1.launch('--cores', '2')
-  await settled([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n3'])
+  await untilRebalanced([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n3'])
   const workers = Array.from({ length: 40 }, (_, worker) => putOn(n1, worker))
   await until(
     'both work',
@@ -224,7 +224,7 @@ test.serial('a member that stops refuses nothing that has reached one of its pro
 test.serial('clients of other members notice nothing when one stops', async (t) => {
   const cluster = await TestCluster.start(t, { flags: ['--cores', '2'] })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-  await settled([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n2/2', 'n3', 'n3/2'])
+  await untilRebalanced([n1, n2, n3], ['n1', 'n1/2', 'n2', 'n2/2', 'n3', 'n3/2'])
   let isOver = false
   const answers = new Set<number | string>()
   const workers = Array.from({ length: 24 }, async (_, worker) => {

@@ -7,7 +7,7 @@ import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { TestCluster } from './cluster.js'
 import { freePorts } from './free-ports.js'
 import { http, kv } from './http.js'
-import { Load, putMany, readsBack, settled } from './load.js'
+import { Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -141,20 +141,20 @@ test.serial(
     const cluster = await TestCluster.prepare(t, { nodes: 4 })
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     for (const node of [n1, n2, n3]) node.launch()
-    await settled([n1, n2, n3], ['n1', 'n2', 'n3'])
+    await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
     await putMany(n1)
     const load = new Load(() => [n1], 4)
     n4.launch('--engine', 'lmdb')
-    await settled([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
+    await untilRebalanced([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
     t.is((await rotunda(['leave', 'n2', '--url', n1.url, '--wait'])).code, 0)
     t.is((await n2.ended()).code, 0)
-    await settled([n1, n3, n4], ['n1', 'n3', 'n4'])
+    await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])
     await n3.stop()
     renameSync(n3.setup.directory, `${n3.setup.directory}-before`)
     n3.launch('--engine', 'log')
     await n3.untilReady()
     await until('n3 is filled again', async () => (await n3.metric('rebuilding')) === 0)
-    await settled([n1, n3, n4], ['n1', 'n3', 'n4'])
+    await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])
     await load.stop()
     await readsBack(t, [n1, n3, n4], load)
   },

@@ -66,7 +66,7 @@ export async function putMany(node: TestNode): Promise<void> {
 }
 
 /** Everybody sees these members, and no partition on its way. */
-export async function settled(nodes: readonly TestNode[], names: readonly string[]): Promise<void> {
+export async function untilRebalanced(nodes: readonly TestNode[], names: readonly string[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.untilReady(MOVED_MS)))
   for (const node of nodes)
     await until(

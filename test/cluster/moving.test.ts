@@ -2,7 +2,7 @@
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { KEYS, Load, putMany, readsBack, settled } from './load.js'
+import { KEYS, Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -24,13 +24,13 @@ test.serial(
     const cluster = await TestCluster.prepare(t, { nodes: 4 })
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     for (const node of [n1, n2, n3]) node.launch()
-    await settled([n1, n2, n3], ['n1', 'n2', 'n3'])
+    await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
     await putMany(n1)
     let asked: readonly TestNode[] = [n1, n2, n3]
     const load = new Load(() => asked, 4)
     n4.launch()
     await n4.untilReady()
-    await settled([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
+    await untilRebalanced([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
     const { members, partitions } = await n4.json<Ring>('/v1/cluster/ring')
     const index = members.findIndex(({ name }) => name === 'n4')
     t.is(partitions.filter((owners) => owners.includes(index)).length, 192, 'its share of 256 × 3 copies')
@@ -39,7 +39,7 @@ test.serial(
     t.is(code, 0)
     t.regex(stdout.toString(), /n2 is leaving/)
     t.is((await n2.ended()).code, 0, 'it stops by itself')
-    await settled([n1, n3, n4], ['n1', 'n3', 'n4'])
+    await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])
     await load.stop()
     await readsBack(t, [n1, n3, n4], load)
     n2.launch()
@@ -63,7 +63,7 @@ test.serial('a dead member is removed, and its partitions are held by all of the
     ),
   )
   t.is((await rotunda(['remove', 'n4', '--url', n1.url])).code, 0)
-  await settled([n1, n2, n3], ['n1', 'n2', 'n3'])
+  await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
   for (let i = 0; i < KEYS; i++)
     t.is((await http('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
   n4.launch()

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { KEYS, Load, putMany, readsBack, settled } from './load.js'
+import { KEYS, Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -51,7 +51,7 @@ test.serial(
     const cluster = await TestCluster.prepare(t, { nodes: 5 })
     const [n1, n2, n3, n4, n5] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode, TestNode]
     for (const node of [n1, n2, n3, n4]) node.launch()
-    await settled([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
+    await untilRebalanced([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
     await putMany(n1)
     n5.launch('--replace', 'n2')
     t.is((await n5.ended()).code, 1, 'n2 is alive')
@@ -61,7 +61,7 @@ test.serial(
     for (const node of [n1, n3, n4]) await untilDown(node, 'n2')
     const load = new Load(() => [n1, n3, n4], 4)
     n5.launch('--replace', 'n2')
-    await settled([n1, n3, n4, n5], ['n1', 'n3', 'n4', 'n5'])
+    await untilRebalanced([n1, n3, n4, n5], ['n1', 'n3', 'n4', 'n5'])
     t.deepEqual(await partitionsOf(n5, 'n5'), owned, 'exactly what n2 owned')
     await until('clients have worked for a while', () => load.requests > 200)
     await load.stop()
@@ -85,7 +85,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   const cluster = await TestCluster.prepare(t, { nodes: 4 })
   const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   for (const node of [n1, n2, n3]) node.launch()
-  await settled([n1, n2, n3], ['n1', 'n2', 'n3'])
+  await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
   await putMany(n1)
   const alive = await rotunda(['replace', 'n2', 'n4', '--url', n1.url])
   t.is(alive.code, 2)
@@ -108,7 +108,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   t.regex(said, /n2 is replaced, for ever/)
   t.regex(said, /wait for n4, which cannot be reached: start it/)
   t.regex(said, /All partitions are where they belong/)
-  await settled([n1, n3, n4], ['n1', 'n3', 'n4'])
+  await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])
   for (let i = 1; i < KEYS; i++)
     t.is((await http('GET', `${kv(n4.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
 })
@@ -121,7 +121,7 @@ test.serial(
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     n1.launch()
     n2.launch()
-    await settled([n1, n2], ['n1', 'n2'])
+    await untilRebalanced([n1, n2], ['n1', 'n2'])
     await putMany(n1)
     const knowsNewcomer = (node: TestNode) => async () =>
       (await node.json<Cluster>('/v1/cluster').catch(() => undefined))?.members.some(
@@ -137,7 +137,7 @@ test.serial(
     n3.launch('--join', `127.0.0.1:${n2.setup.peerPort}`)
     await until('n2 lets n3 in', knowsNewcomer(n2))
     n1.launch()
-    await settled([n1, n2, n3], ['n1', 'n2', 'n3'])
+    await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
     for (let i = 0; i < KEYS; i++)
       t.is((await http('GET', `${kv(n3.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
   },

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { TestCluster } from './cluster.js'
 import { http } from './http.js'
-import { Load, putMany, readsBack, settled } from './load.js'
+import { Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -70,7 +70,7 @@ test.serial(
     const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     const three = [n1, n2, n3]
     for (const node of three) node.launch()
-    await settled(three, ['n1', 'n2', 'n3'])
+    await untilRebalanced(three, ['n1', 'n2', 'n3'])
     const strict = await http('PUT', `${n1.url}/v1/buckets/load`, {
       body: '{"sloppy":false}',
       headers: { 'Content-Type': 'application/json' },
@@ -95,12 +95,12 @@ test.serial(
 
     t.is((await n2.stop()).code, 0)
     n2.launch()
-    await settled(three, ['n1', 'n2', 'n3'])
+    await untilRebalanced(three, ['n1', 'n2', 'n3'])
     t.regex(n2.lines.join('\n'), /trees-kept/, 'trees outlive a restart')
     t.is((await ringOf(n2)).q, MORE, 'although it is still told of 64')
 
     n4.launch()
-    await settled(cluster.nodes, ['n1', 'n2', 'n3', 'n4'])
+    await untilRebalanced(cluster.nodes, ['n1', 'n2', 'n3', 'n4'])
     const { members, partitions } = await ringOf(n4)
     for (const index of members.keys())
       t.is(partitions.filter((owners) => owners.includes(index)).length, (3 * MORE) / 4)

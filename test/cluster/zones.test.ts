@@ -3,7 +3,7 @@ import { Agent } from 'node:http'
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { settled } from './load.js'
+import { untilRebalanced } from './load.js'
 import type { TestNode } from './test-node.js'
 
 const Q = 64
@@ -13,7 +13,7 @@ const BUCKET = 'zones'
 const REPEATED = 300
 
 /** Sixteen parts in all, but nobody holds a partition twice: the two largest hold all of them, the others share the third copy by their weights. */
-const MACHINES = [
+const HOSTS = [
   { weight: 1, zone: 'c', due: Q / 4 },
   { weight: 1, zone: 'c', due: Q / 4 },
   { weight: 2, zone: 'c', due: Q / 2 },
@@ -27,9 +27,9 @@ interface Ring {
 }
 
 async function started(cluster: TestCluster): Promise<void> {
-  for (const [index, { weight, zone }] of MACHINES.entries())
+  for (const [index, { weight, zone }] of HOSTS.entries())
     cluster.nodes[index]!.launch('--weight', `${weight}`, '--zone', zone)
-  await settled(
+  await untilRebalanced(
     cluster.nodes,
     cluster.nodes.map(({ setup }) => setup.name),
   )
@@ -76,15 +76,15 @@ test.serial('weights 1, 1, 2, 4, 8 in three zones: each machine gets its due of 
   const { nodes } = cluster
   await started(cluster)
   const { members, partitions } = await nodes[0]!.json<Ring>('/v1/cluster/ring')
-  const machineOf = members.map(({ name }) => Number(name.slice(1)) - 1)
+  const hostOf = members.map(({ name }) => Number(name.slice(1)) - 1)
   for (const owners of partitions) {
-    const zones = owners.map((owner) => MACHINES[machineOf[owner]!]!.zone)
+    const zones = owners.map((owner) => HOSTS[hostOf[owner]!]!.zone)
     t.is(new Set(zones).size, 3, 'every partition is in all three zones')
   }
   const before = await written(nodes)
   t.deepEqual(await forEach(nodes, KEYS, put), [])
   const rows = (await written(nodes)).map((count, node) => count - before[node]!)
-  const shares = rows.map((count, node) => count / ((KEYS * MACHINES[node]!.due) / Q))
+  const shares = rows.map((count, node) => count / ((KEYS * HOSTS[node]!.due) / Q))
   t.log(`rows of each node, as a share of its due: ${shares.map((share) => share.toFixed(3)).join(', ')}`)
   for (const share of shares) t.true(Math.abs(share - 1) < 0.05, `${share} of its due`)
 })
@@ -96,7 +96,7 @@ for (const lost of ['a', 'b', 'c'])
     const { nodes } = cluster
     await started(cluster)
     t.deepEqual(await forEach(nodes, REPEATED, put), [])
-    const isLost = (_: TestNode, index: number) => MACHINES[index]!.zone === lost
+    const isLost = (_: TestNode, index: number) => HOSTS[index]!.zone === lost
     await Promise.all(nodes.filter(isLost).map((node) => node.kill()))
     const left = nodes.filter((node, index) => !isLost(node, index))
     t.deepEqual(await forEach(left, REPEATED, get), [])

@@ -7,7 +7,7 @@
  */
 
 import { quorum } from '../../src/protocol/coordinator/quorum.js'
-import { duty, withHanding } from '../../src/protocol/membership/moves.js'
+import { nextTransferStep, withTransferRecord } from '../../src/protocol/membership/moves.js'
 import { Ring, sameDigest } from '../../src/protocol/membership/ring.js'
 import {
   type Act,
@@ -95,7 +95,7 @@ export class MovingCluster {
   }
 
   /** Everybody hears everything and does what is left to do. False: it does not come to an end. */
-  settle(): boolean {
+  promote(): boolean {
     for (let round = 0; round < 60; round++) {
       const alive = this.nodes.filter((node) => node !== this.#dead)
       const all = alive.map(({ state }) => state).reduce(mergeStates)
@@ -190,18 +190,21 @@ export class MovingCluster {
   #doDuty(node: ModelNode): void {
     const { state, ring } = node
     if (departedFor(node) || node === this.#dead) return
-    const handed = new Map<number, readonly string[]>()
-    const released = new Set<number>()
+    const transferred = new Map<number, readonly string[]>()
+    const cutoverAcked = new Set<number>()
     for (const [partition, lists] of ring.moving) {
-      const due = duty(node.id, partition, lists, state.moves?.handings ?? [])
-      const list = lists.versions.at(-1)!.list
-      if (due === 'release') released.add(partition)
-      else if (due === 'hand' && this.#handOver(node, partition, list)) handed.set(partition, list)
+      const due = nextTransferStep(node.id, partition, lists, state.moves?.transfers ?? [])
+      const list = lists.pending.at(-1)!.list
+      if (due === 'ackCutover') cutoverAcked.add(partition)
+      else if (due === 'transfer' && this.#handOver(node, partition, list)) transferred.set(partition, list)
     }
-    if (handed.size + released.size === 0) return
+    if (transferred.size + cutoverAcked.size === 0) return
     const { level, name: table } = ring.table
     const version = { level, table, gone: removed(state) }
-    this.#adopt(node, withMoves(state, withHanding(movesOf(state), node.id, version, handed, released)))
+    this.#adopt(
+      node,
+      withMoves(state, withTransferRecord(movesOf(state), node.id, version, transferred, cutoverAcked)),
+    )
   }
 
   /** An exchange with each: it needs both sides to know the same holders. */

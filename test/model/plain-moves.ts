@@ -3,122 +3,134 @@
  * does with less work must come to the same.
  */
 import {
-  type Handing,
-  handingOrder,
+  type CurrentOwners,
   listText,
   type Moves,
   type PartitionLists,
-  type Settled,
+  type PendingOwners,
   sameNodes,
   splitMoves,
-  type Version,
+  type TransferRecord,
+  transferOrder,
 } from '../../src/protocol/membership/moves.js'
 
 export function plainMerge(one: Moves, other: Moves): Moves {
-  const partitions = Math.max(one.settled.length, other.settled.length)
+  const partitions = Math.max(one.current.length, other.current.length)
   const [a, b] = [splitMoves(one, partitions), splitMoves(other, partitions)]
-  const settled = a.settled.map((one, partition) => later(one, b.settled[partition]!))
-  const handings = [...a.handings, ...b.handings].sort(handingOrder)
-  const merged: Handing[] = []
-  for (const handing of handings) {
+  const current = a.current.map((one, partition) => later(one, b.current[partition]!))
+  const transfers = [...a.transfers, ...b.transfers].sort(transferOrder)
+  const merged: TransferRecord[] = []
+  for (const record of transfers) {
     const last = merged.at(-1)
-    if (last !== undefined && handingOrder(last, handing) === 0)
-      merged[merged.length - 1] = union(last, handing)
-    else merged.push(handing)
+    if (last !== undefined && transferOrder(last, record) === 0)
+      merged[merged.length - 1] = union(last, record)
+    else merged.push(record)
   }
   const left = [...new Set([...a.left, ...b.left])].sort()
-  return settle({ settled, handings: merged, left })
+  return promote({ current, transfers: merged, left })
 }
 
 /** Of equal level there is one list only, unless a directory is an old copy: then any fixed choice will do. */
-function later(a: Settled, b: Settled): Settled {
+function later(a: CurrentOwners, b: CurrentOwners): CurrentOwners {
   if (a.level !== b.level) return a.level > b.level ? a : b
   return listText(a.list) >= listText(b.list) ? a : b
 }
 
-function union(a: Handing, b: Handing): Handing {
-  const handed = new Map([...a.handed, ...b.handed])
-  return { ...a, handed, released: new Set([...a.released, ...b.released]) }
+function union(a: TransferRecord, b: TransferRecord): TransferRecord {
+  const transferred = new Map([...a.transferred, ...b.transferred])
+  return { ...a, transferred, cutoverAcked: new Set([...a.cutoverAcked, ...b.cutoverAcked]) }
 }
 
 /** Versions that everybody concerned has released become the settled ones, and what was recorded up to them is forgotten. */
-function settle({ settled: before, handings, left }: Moves): Moves {
-  if (handings.length === 0) return { settled: before, handings, left }
-  const settled = [...before]
-  const touched = new Set(handings.flatMap(({ handed }) => [...handed.keys()]))
-  for (const partition of touched) settled[partition] = advanced(partition, settled[partition]!, handings)
-  const kept = handings.map((handing) => withoutSettled(handing, settled))
+function promote({ current: before, transfers, left }: Moves): Moves {
+  if (transfers.length === 0) return { current: before, transfers, left }
+  const current = [...before]
+  const touched = new Set(transfers.flatMap(({ transferred }) => [...transferred.keys()]))
+  for (const partition of touched) current[partition] = advanced(partition, current[partition]!, transfers)
+  const kept = transfers.map((record) => withoutPromoted(record, current))
   return {
-    settled,
-    handings: kept.filter(({ handed, released }) => handed.size + released.size > 0),
+    current,
+    transfers: kept.filter(({ transferred, cutoverAcked }) => transferred.size + cutoverAcked.size > 0),
     left,
   }
 }
 
-function advanced(partition: number, from: Settled, handings: readonly Handing[]): Settled {
-  let settled = from
+function advanced(
+  partition: number,
+  from: CurrentOwners,
+  transfers: readonly TransferRecord[],
+): CurrentOwners {
+  let current = from
   for (;;) {
-    const versions = versionsOf(partition, settled.level, handings)
-    const next = versions.find((version, index) => {
-      const older = olderThan(settled.list, versions, index)
-      const isComplete = haveAll('handed', partition, version, older, handings)
-      return isComplete && haveAll('released', partition, version, older, handings)
+    const pending = pendingOf(partition, current.level, transfers)
+    const next = pending.find((candidate, index) => {
+      const older = olderOwners(current.list, pending, index)
+      const isComplete = allRecorded('transferred', partition, candidate, older, transfers)
+      return isComplete && allRecorded('cutoverAcked', partition, candidate, older, transfers)
     })
-    if (next === undefined) return settled
-    settled = { level: next.level, list: next.list }
+    if (next === undefined) return current
+    current = { level: next.level, list: next.list }
   }
 }
 
-function withoutSettled(handing: Handing, settled: readonly Settled[]): Handing {
-  const isOpen = (partition: number) => handing.level > settled[partition]!.level
-  const handed = new Map([...handing.handed].filter(([partition]) => isOpen(partition)))
-  return { ...handing, handed, released: new Set([...handing.released].filter(isOpen)) }
+function withoutPromoted(record: TransferRecord, current: readonly CurrentOwners[]): TransferRecord {
+  const isOpen = (partition: number) => record.level > current[partition]!.level
+  const transferred = new Map([...record.transferred].filter(([partition]) => isOpen(partition)))
+  return { ...record, transferred, cutoverAcked: new Set([...record.cutoverAcked].filter(isOpen)) }
 }
 
 /** Those of which anything was recorded, above this level. */
-function versionsOf(partition: number, above: number, handings: readonly Handing[]): Version[] {
-  const versions: Version[] = []
-  for (const { level, table, gone, handed } of handings) {
-    const list = handed.get(partition)
+function pendingOf(partition: number, above: number, transfers: readonly TransferRecord[]): PendingOwners[] {
+  const pending: PendingOwners[] = []
+  for (const { level, table, gone, transferred } of transfers) {
+    const list = transferred.get(partition)
     if (list === undefined || level <= above) continue
-    const last = versions.at(-1)
-    if (last?.level !== level || last.table !== table) versions.push({ level, table, gone, list })
+    const last = pending.at(-1)
+    if (last?.level !== level || last.table !== table) pending.push({ level, table, gone, list })
   }
-  return versions
+  return pending
 }
 
-function olderThan(settled: readonly string[], versions: readonly Version[], index: number): string[] {
-  const nodes = new Set(settled)
-  for (const { list } of versions.slice(0, index)) for (const node of list) nodes.add(node)
+function olderOwners(current: readonly string[], pending: readonly PendingOwners[], index: number): string[] {
+  const nodes = new Set(current)
+  for (const { list } of pending.slice(0, index)) for (const node of list) nodes.add(node)
   return [...nodes]
 }
 
 /** Have all of these, but those removed under the version's table, recorded this of the partition? */
-function haveAll(
-  what: 'handed' | 'released',
+function allRecorded(
+  what: 'transferred' | 'cutoverAcked',
   partition: number,
-  version: Version,
+  candidate: PendingOwners,
   older: readonly string[],
-  handings: readonly Handing[],
+  transfers: readonly TransferRecord[],
 ): boolean {
   return older.every(
     (node) =>
-      version.gone.includes(node) || handingOf(node, version, handings)?.[what].has(partition) === true,
+      candidate.gone.includes(node) || recordOf(node, candidate, transfers)?.[what].has(partition) === true,
   )
 }
 
-function handingOf(by: string, { level, table }: Version, handings: readonly Handing[]): Handing | undefined {
-  return handings.find((one) => one.by === by && one.level === level && one.table === table)
+function recordOf(
+  by: string,
+  { level, table }: PendingOwners,
+  transfers: readonly TransferRecord[],
+): TransferRecord | undefined {
+  return transfers.find((one) => one.by === by && one.level === level && one.table === table)
 }
 
-export function plainLists(partition: number, { settled, handings }: Moves, target: Version): PartitionLists {
-  const { level, list } = settled[partition]!
-  const versions = versionsOf(partition, level, handings)
-  if (versions.length === 0 && sameNodes(list, target.list)) return { settled: list, versions, complete: -1 }
-  const last = versions.at(-1)
-  if (last?.level !== target.level || last.table !== target.table) versions.push(target)
-  const complete = versions.findLastIndex((version, index) =>
-    haveAll('handed', partition, version, olderThan(list, versions, index), handings),
+export function plainLists(
+  partition: number,
+  { current, transfers }: Moves,
+  target: PendingOwners,
+): PartitionLists {
+  const { level, list } = current[partition]!
+  const pending = pendingOf(partition, level, transfers)
+  if (pending.length === 0 && sameNodes(list, target.list)) return { current: list, pending, complete: -1 }
+  const last = pending.at(-1)
+  if (last?.level !== target.level || last.table !== target.table) pending.push(target)
+  const complete = pending.findLastIndex((candidate, index) =>
+    allRecorded('transferred', partition, candidate, olderOwners(list, pending, index), transfers),
   )
-  return { settled: list, versions, complete }
+  return { current: list, pending, complete }
 }

@@ -1,6 +1,12 @@
 /** Partitions on their way to other owners: no history of changes, gossip and requests loses a write or makes a read go back; and states merge alike in any order. */
 import test from 'ava'
-import { duty, listsOf, type Moves, mergeMoves, withHanding } from '../../src/protocol/membership/moves.js'
+import {
+  listsOf,
+  type Moves,
+  mergeMoves,
+  nextTransferStep,
+  withTransferRecord,
+} from '../../src/protocol/membership/moves.js'
 import { decodeMoves, encodeMoves } from '../../src/protocol/membership/moves-codec.js'
 import { Ring } from '../../src/protocol/membership/ring.js'
 import {
@@ -33,7 +39,7 @@ test('with any number of concurrent joins, leaves, splits and changes of N no ac
       const broken = cluster.step()
       if (broken !== undefined) return t.fail(`history ${seed}, step ${step}: ${broken}`)
     }
-    if (!cluster.settle()) return t.fail(`history ${seed} does not settle`)
+    if (!cluster.promote()) return t.fail(`history ${seed} does not settle`)
     const lost = cluster.lost()
     if (lost !== undefined) return t.fail(`history ${seed}: ${lost}`)
     counts.acknowledged += cluster.acknowledged
@@ -51,7 +57,7 @@ test('nor where one of them dies for ever and is removed or replaced meanwhile',
       const broken = cluster.step()
       if (broken !== undefined) return t.fail(`history ${seed}, step ${step}: ${broken}`)
     }
-    if (!cluster.settle()) return t.fail(`history ${seed} does not settle`)
+    if (!cluster.promote()) return t.fail(`history ${seed} does not settle`)
     const lost = cluster.lost()
     if (lost !== undefined) return t.fail(`history ${seed}: ${lost}`)
     counts.acknowledged += cluster.acknowledged
@@ -94,21 +100,21 @@ function partsOf({ digest, holding, table, n, members, owners, holders, moving }
 /** Somebody has recorded some of what it has to record. */
 function goneOn(state: ClusterState, ring: Ring, chance: Chance): ClusterState {
   const by = ring.members[chance(ring.members.length)]!
-  const handed = new Map<number, readonly string[]>()
-  const released = new Set<number>()
+  const transferred = new Map<number, readonly string[]>()
+  const cutoverAcked = new Set<number>()
   for (const [partition, lists] of ring.moving) {
-    const due = duty(by, partition, lists, state.moves?.handings ?? [])
-    if (due === 'hand' && chance(3) > 0) handed.set(partition, lists.versions.at(-1)!.list)
-    if (due === 'release' && chance(3) > 0) released.add(partition)
+    const due = nextTransferStep(by, partition, lists, state.moves?.transfers ?? [])
+    if (due === 'transfer' && chance(3) > 0) transferred.set(partition, lists.pending.at(-1)!.list)
+    if (due === 'ackCutover' && chance(3) > 0) cutoverAcked.add(partition)
   }
-  if (handed.size + released.size === 0) return state
+  if (transferred.size + cutoverAcked.size === 0) return state
   const { level, name: table } = ring.table
   const version = { level, table, gone: removed(state) }
-  return withMoves(state, withHanding(movesOf(state), by, version, handed, released))
+  return withMoves(state, withTransferRecord(movesOf(state), by, version, transferred, cutoverAcked))
 }
 
 test('what is taken over from what was known before is what would be worked out anew: merged moves, lists in force, bytes', (t) => {
-  let [moved, settled] = [0, 0]
+  let [moved, current] = [0, 0]
   for (let seed = 1; seed <= HISTORIES; seed++) {
     const chance = chanceOf(20_000 + seed)
     const cluster = new MovingCluster(2 + chance(3), 1 + chance(5), chance, seed % 2 === 0)
@@ -138,10 +144,10 @@ test('what is taken over from what was known before is what would be worked out 
       if (Buffer.compare(bytes, encodeState(anew(state))) !== 0) return t.fail(`history ${seed}: bytes`)
       t.deepEqual(movesOf(decodeState(Buffer.from(bytes))), moves, `history ${seed}: read again`)
       moved += ring.moving.size
-      settled += Math.max(0, left - ring.moving.size)
+      current += Math.max(0, left - ring.moving.size)
     }
   }
-  t.true(moved > HISTORIES && settled > HISTORIES, JSON.stringify({ moved, settled }))
+  t.true(moved > HISTORIES && current > HISTORIES, JSON.stringify({ moved, current }))
 })
 
 test('bytes that name a list twice, or members out of order, mean what they mean and are not passed on', (t) => {

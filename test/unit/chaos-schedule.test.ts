@@ -2,7 +2,7 @@
 import test from 'ava'
 import { Keys } from '../chaos/keys.js'
 import { optionsFrom, UsageError } from '../chaos/options.js'
-import type { Machine } from '../chaos/probe.js'
+import type { HostCapabilities } from '../chaos/probe.js'
 import { possible } from '../chaos/probe.js'
 import { availabilityLines, faultLines, verdictLines } from '../chaos/report.js'
 import { FAULTS, NETWORK_FAULTS, NODE_FAULTS, schedule } from '../chaos/schedule.js'
@@ -49,13 +49,13 @@ test('the command line: what it takes and what it refuses', (t) => {
 })
 
 test('what the machine cannot do is not run, and said so; it never counts as passed', (t) => {
-  const machine: Machine = {
+  const host: HostCapabilities = {
     disk: 'plain',
     fakeTime: undefined,
     cannot: new Map([['clock-jump', 'no library']]),
   }
-  t.false(possible(machine).includes('clock-jump'))
-  t.deepEqual(faultLines(['kill', 'pause', 'clock-jump'], machine, new Map([['kill', 2]])), [
+  t.false(possible(host).includes('clock-jump'))
+  t.deepEqual(faultLines(['kill', 'pause', 'clock-jump'], host, new Map([['kill', 2]])), [
     'faults run: kill 2',
     'faults not run: pause (the time was over before its turn), clock-jump (no library)',
   ])

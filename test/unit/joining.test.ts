@@ -2,7 +2,11 @@
 import test from 'ava'
 import { MembershipChanges } from '../../src/node/membership/changes.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
-import { awaited, placeInVain, withReplacement } from '../../src/protocol/membership/replacement.js'
+import {
+  placeholderFacts,
+  staleReservation,
+  withReplacement,
+} from '../../src/protocol/membership/replacement.js'
 import { Sponsor, type SponsorView } from '../../src/protocol/membership/sponsor.js'
 import {
   type ClusterState,
@@ -11,7 +15,7 @@ import {
   nextChange,
   removed,
   withChange,
-  withChangeOfNothing,
+  withChangeWithoutTransfer,
   withFacts,
 } from '../../src/protocol/membership/state.js'
 import type { JoinRequest } from '../../src/wire/messages.js'
@@ -30,7 +34,7 @@ function factsOf(id: string, name: string, session = id.slice(16)): MemberFacts 
   }
 }
 
-function joined(state: ClusterState, facts: MemberFacts, with_ = withChangeOfNothing): ClusterState {
+function joined(state: ClusterState, facts: MemberFacts, with_ = withChangeWithoutTransfer): ClusterState {
   const act = { kind: 'join', member: facts.id, weight: 1, zone: '' } as const
   return withFacts(with_(state, nextChange(state, N1, act, 1)), facts)
 }
@@ -44,7 +48,7 @@ const THREE = [N1, N2, N3].reduce((state, id, at) => joined(state, factsOf(id, `
 } as ClusterState)
 
 /** The place of n3 is kept for n4. */
-const KEPT = withReplacement(THREE, N1, { old: N3, newcomer: awaited(PLACE, 'n4') }, 1)
+const KEPT = withReplacement(THREE, N1, { old: N3, newcomer: placeholderFacts(PLACE, 'n4') }, 1)
 
 function promised(): { membership: Membership; sponsor: Sponsor } {
   const membership = new Membership(THREE, THREE.facts[1]!)
@@ -75,16 +79,16 @@ test('a promise holds on while the outcome is known and cannot be written', (t) 
 })
 
 test('a place is kept in vain for a machine that is in already under another id', (t) => {
-  t.is(placeInVain(KEPT, N1), undefined)
+  t.is(staleReservation(KEPT, N1), undefined)
   const twice = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))
-  t.is(placeInVain(twice, N4)?.id, PLACE)
-  t.is(placeInVain(twice, N1), undefined, 'that machine says so itself')
-  t.is(placeInVain(KEPT, PLACE), undefined, 'its own')
+  t.is(staleReservation(twice, N4)?.id, PLACE)
+  t.is(staleReservation(twice, N1), undefined, 'that machine says so itself')
+  t.is(staleReservation(KEPT, PLACE), undefined, 'its own')
 })
 
 test('what one start was given twice it gives up once, and another machine of that name keeps what it has', (t) => {
   const inVain = (facts: MemberFacts) =>
-    placeInVain(mergeStates(withFacts(KEPT, facts), joined(THREE, factsOf(N4, 'n4'), withChange)), N4)
+    staleReservation(mergeStates(withFacts(KEPT, facts), joined(THREE, factsOf(N4, 'n4'), withChange)), N4)
   t.is(inVain(factsOf(PLACE, 'n4', factsOf(N4, 'n4').session))?.id, PLACE)
   t.is(inVain({ ...factsOf(PLACE, 'n4'), peerAddress: 'other:2' }), undefined)
 })
@@ -125,10 +129,10 @@ const TWICE = mergeStates(
 )
 
 test('a machine that was let in twice, without its disk the second time, gives up the member that it is no more', (t) => {
-  t.is(placeInVain(TWICE, AGAIN)?.id, ONCE)
-  t.is(placeInVain(TWICE, N1), undefined, 'that machine says so itself')
+  t.is(staleReservation(TWICE, AGAIN)?.id, ONCE)
+  t.is(staleReservation(TWICE, N1), undefined, 'that machine says so itself')
   const elsewhere = { ...factsOf(ONCE, 'n4'), revision: 1, peerAddress: 'other:2' }
-  t.is(placeInVain(withFacts(TWICE, elsewhere), AGAIN), undefined, 'it may be another machine')
+  t.is(staleReservation(withFacts(TWICE, elsewhere), AGAIN), undefined, 'it may be another machine')
 })
 
 test('the last member that owns anything is not given up', (t) => {
@@ -136,7 +140,7 @@ test('the last member that owns anything is not given up', (t) => {
     const act = { kind: 'leave', member, weight: 1, zone: '' } as const
     return withChange(state, nextChange(state, N1, act, 1))
   }, TWICE)
-  t.is(placeInVain(going, AGAIN), undefined)
+  t.is(staleReservation(going, AGAIN), undefined)
 })
 
 test('of two members with one name the one that is away is removed or replaced, and the one that is there leaves', (t) => {

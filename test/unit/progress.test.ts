@@ -1,24 +1,28 @@
 /** How far moves are, how fast they go, and whom they wait for. */
 import test from 'ava'
-import type { Handing, PartitionLists } from '../../src/protocol/membership/moves.js'
-import { bytesMoving, Pacemaker, waitsFor } from '../../src/protocol/transfer/progress.js'
+import type { PartitionLists, TransferRecord } from '../../src/protocol/membership/moves.js'
+import { bytesMoving, ProgressMeter, waitsFor } from '../../src/protocol/transfer/progress.js'
 
 const TARGET = { level: 5, table: 'f'.repeat(16), gone: ['b'], list: ['a', 'c', 'd'] }
 /** b died, and d takes its place. */
 const MOVING = new Map<number, PartitionLists>([
-  [3, { settled: ['a', 'b', 'c'], versions: [TARGET], complete: -1 }],
-  [4, { settled: ['a', 'b', 'c'], versions: [TARGET], complete: -1 }],
+  [3, { current: ['a', 'b', 'c'], pending: [TARGET], complete: -1 }],
+  [4, { current: ['a', 'b', 'c'], pending: [TARGET], complete: -1 }],
 ])
 
-function handed(by: string, partitions: readonly number[], released: readonly number[] = []): Handing {
+function transferred(
+  by: string,
+  partitions: readonly number[],
+  cutoverAcked: readonly number[] = [],
+): TransferRecord {
   const { level, table, gone, list } = TARGET
   const lists = new Map(partitions.map((partition) => [partition, list]))
-  return { by, level, table, gone, handed: lists, released: new Set(released) }
+  return { by, level, table, gone, transferred: lists, cutoverAcked: new Set(cutoverAcked) }
 }
 
 test('those who have to hand over are named, the dead one is not, and a new owner only while it is away', (t) => {
   t.deepEqual(
-    waitsFor(MOVING, [handed('a', [3])], (member) => member !== 'd'),
+    waitsFor(MOVING, [transferred('a', [3])], (member) => member !== 'd'),
     [
       { member: 'c', task: 'hand-over', partitions: 2 },
       { member: 'd', task: 'receive', partitions: 2 },
@@ -26,7 +30,7 @@ test('those who have to hand over are named, the dead one is not, and a new owne
     ],
   )
   t.deepEqual(
-    waitsFor(MOVING, [handed('a', [3, 4]), handed('c', [3])], () => true),
+    waitsFor(MOVING, [transferred('a', [3, 4]), transferred('c', [3])], () => true),
     [{ member: 'c', task: 'hand-over', partitions: 1 }],
   )
 })
@@ -34,28 +38,28 @@ test('those who have to hand over are named, the dead one is not, and a new owne
 test('where all have handed over, it waits for those who have not let go', (t) => {
   const complete = new Map([...MOVING].map(([partition, lists]) => [partition, { ...lists, complete: 0 }]))
   t.deepEqual(
-    waitsFor(complete, [handed('a', [3, 4], [3, 4]), handed('c', [3, 4], [3])], () => false),
+    waitsFor(complete, [transferred('a', [3, 4], [3, 4]), transferred('c', [3, 4], [3])], () => false),
     [{ member: 'c', task: 'let-go', partitions: 1 }],
   )
 })
 
 test('the pace is that of the last minute; before it is known nothing is promised', (t) => {
-  const pacemaker = new Pacemaker()
-  pacemaker.look(0, 'x', 100)
-  t.deepEqual(pacemaker.pace(500, 90), { perSecond: undefined, leftMs: undefined })
-  t.deepEqual(pacemaker.pace(10_000, 80), { perSecond: 2, leftMs: 40_000 })
-  for (let ms = 1_000; ms <= 120_000; ms += 1_000) pacemaker.look(ms, 'x', 80)
-  t.deepEqual(pacemaker.pace(120_000, 80), { perSecond: 0, leftMs: undefined }, 'it stands still')
-  pacemaker.look(121_000, 'y', 300)
-  t.deepEqual(pacemaker.pace(123_000, 300).perSecond, 0, 'another table begins anew')
-  pacemaker.look(130_000, 'y', 0)
-  t.deepEqual(pacemaker.pace(140_000, 0), { perSecond: undefined, leftMs: undefined }, 'nothing moves')
+  const meter = new ProgressMeter()
+  meter.sample(0, 'x', 100)
+  t.deepEqual(meter.pace(500, 90), { perSecond: undefined, leftMs: undefined })
+  t.deepEqual(meter.pace(10_000, 80), { perSecond: 2, leftMs: 40_000 })
+  for (let ms = 1_000; ms <= 120_000; ms += 1_000) meter.sample(ms, 'x', 80)
+  t.deepEqual(meter.pace(120_000, 80), { perSecond: 0, leftMs: undefined }, 'it stands still')
+  meter.sample(121_000, 'y', 300)
+  t.deepEqual(meter.pace(123_000, 300).perSecond, 0, 'another table begins anew')
+  meter.sample(130_000, 'y', 0)
+  t.deepEqual(meter.pace(140_000, 0), { perSecond: undefined, leftMs: undefined }, 'nothing moves')
 })
 
 test('bytes of partitions that move: once for each new owner, until all have handed over, and what is here of them', (t) => {
-  const lists = (settled: string[], list: string[], complete = -1): PartitionLists => ({
-    settled,
-    versions: [{ ...TARGET, list }],
+  const lists = (current: string[], list: string[], complete = -1): PartitionLists => ({
+    current,
+    pending: [{ ...TARGET, list }],
     complete,
   })
   const moving = new Map([

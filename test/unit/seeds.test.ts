@@ -1,6 +1,6 @@
 /** When a member dials the addresses that it was started with, and whom a rumour is told. */
 import test from 'ava'
-import { Seeds, someOf } from '../../src/node/membership/keeper.js'
+import { randomSample, SeedDialer } from '../../src/node/membership/keeper.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import { Prng } from '../sim/prng.js'
 
@@ -18,7 +18,7 @@ function world(addresses: readonly string[], afterMs = AFTER_MS) {
       facts: ids.map((id) => ({ id })),
     },
   } as unknown as Membership
-  const seeds = new Seeds({
+  const seeds = new SeedDialer({
     ...{ membership, addresses, afterMs, peers: { isConnected: (id) => connected.has(id) } },
     network: {
       dial: (address) => dialled.push(address),
@@ -55,11 +55,11 @@ test('without seeds, or where it is switched off, nobody is dialled', (t) => {
 
 test('some of many: as many as wanted, no one twice, each as likely as any; all of few', (t) => {
   const prng = new Prng('some of')
-  t.deepEqual(someOf([1, 2, 3], 3, prng), [1, 2, 3])
+  t.deepEqual(randomSample([1, 2, 3], 3, prng), [1, 2, 3])
   const counts = new Map<number, number>()
   const all = Array.from({ length: 10 }, (_, at) => at)
   for (let round = 0; round < 5000; round++) {
-    const some = someOf(all, 4, prng)
+    const some = randomSample(all, 4, prng)
     t.is(new Set(some).size, 4)
     for (const one of some) counts.set(one, (counts.get(one) ?? 0) + 1)
   }

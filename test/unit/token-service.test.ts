@@ -1,7 +1,7 @@
 /** The token service of several members, with clocks, disks and a network that the test controls. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { Tokens, type TokensParts } from '../../src/node/membership/tokens.js'
+import { type TokenServiceDeps, Tokens } from '../../src/node/membership/tokens.js'
 import {
   decodeTokens,
   encodeTokens,
@@ -80,7 +80,7 @@ class Members {
     }
   }
 
-  #partsOf(self: string): TokensParts {
+  #partsOf(self: string): TokenServiceDeps {
     const ignore = () => {}
     return {
       clock: { monotonicMs: () => this.#nowMs, wallMs: () => this.wallMs },

@@ -4,7 +4,12 @@ import { decodeIdentity, encodeIdentity } from '../../src/node/records.js'
 import type { ClusterState, MemberFacts } from '../../src/protocol/membership/state.js'
 import { mergeStates } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
-import { asFacts, isOddOneOut, readableByAll, versionsInUse } from '../../src/protocol/membership/versions.js'
+import {
+  asFacts,
+  isIncompatibleNode,
+  readableByAll,
+  versionsInUse,
+} from '../../src/protocol/membership/versions.js'
 import { WireError } from '../../src/wire/bytes.js'
 import { FIRST, highestCommon, mismatch, type Speaks } from '../../src/wire/versions.js'
 
@@ -72,11 +77,11 @@ test('the storage version in use is what all have recorded, and never falls', (t
 })
 
 test('one that most others refuse is the odd one out, unless somebody talked to it', (t) => {
-  t.true(isOddOneOut(2, 2, false))
-  t.false(isOddOneOut(2, 2, true))
-  t.false(isOddOneOut(2, 1, false))
-  t.true(isOddOneOut(1, 1, false))
-  t.false(isOddOneOut(0, 0, false))
+  t.true(isIncompatibleNode(2, 2, false))
+  t.false(isIncompatibleNode(2, 2, true))
+  t.false(isIncompatibleNode(2, 1, false))
+  t.true(isIncompatibleNode(1, 1, false))
+  t.false(isIncompatibleNode(0, 0, false))
 })
 
 test('facts that say nothing new are written as before; what they say survives the codec and merging', (t) => {

@@ -299,7 +299,7 @@ export class Entropy implements Service {
   #waitsForTransfer({ peer, partitions }: Chunk, nowMs: number): boolean {
     const { ring, self } = this.#deps.membership
     const isInTransfer = (partition: number): boolean => {
-      const settled = ring.moving.get(partition)?.settled
+      const settled = ring.moving.get(partition)?.current
       return settled !== undefined && !(settled.includes(self) && settled.includes(peer))
     }
     if (ring.moving.size === 0 || !partitions.some(isInTransfer)) return false

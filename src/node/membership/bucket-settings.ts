@@ -58,7 +58,7 @@ export class BucketSettings implements Service {
     if (waiting.length === 0) return
     this.#waiting = []
     for (const one of waiting) {
-      if (this.#isInForce(one)) one.done({ status: 'ok' })
+      if (this.#isAdopted(one)) one.done({ status: 'ok' })
       else this.#waiting.push(one)
     }
   }
@@ -72,7 +72,7 @@ export class BucketSettings implements Service {
     for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
   }
 
-  #isInForce({ bucket, stamp }: Waiting): boolean {
+  #isAdopted({ bucket, stamp }: Waiting): boolean {
     return this.#membership.state.buckets.some((one) => one.bucket === bucket && one.stamp >= stamp)
   }
 }

@@ -15,11 +15,11 @@ import { isPartitionCount } from '../../protocol/membership/change-codec.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { noMajorityText, RemovalVote, turnoutOf } from '../../protocol/membership/removal-vote.js'
 import {
-  awaited,
-  membersMeant,
-  placeInVain,
-  severalNamed,
-  vacant,
+  ambiguousNameText,
+  findMembers,
+  findReplaceable,
+  placeholderFacts,
+  staleReservation,
   withReplacement,
 } from '../../protocol/membership/replacement.js'
 import {
@@ -35,18 +35,18 @@ import {
   weightAndZone,
   withChange,
 } from '../../protocol/membership/state.js'
-import { machineOf, type Table } from '../../protocol/membership/table.js'
+import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Peers } from './peers.js'
 
 /** Acts that wait for the disk at a time. */
-const WAITING = 64
+const MAX_WAITING = 64
 /** A vote gets half of its request's time, and at most this much. */
 const LONGEST_VOTE_MS = 10_000
 
-interface ChangesParts {
+interface ChangesDeps {
   readonly membership: Membership
   readonly clock: Clock
   readonly log: Pick<Log, 'info'>
@@ -73,20 +73,20 @@ interface Voting {
 }
 
 export class MembershipChanges {
-  readonly #parts: ChangesParts
+  readonly #deps: ChangesDeps
   #waiting: Waiting[] = []
   #voting: Voting | undefined
   #votes = 0
 
-  constructor(parts: ChangesParts) {
-    this.#parts = parts
+  constructor(deps: ChangesDeps) {
+    this.#deps = deps
   }
 
   record(request: ChangeRequest | ClusterChangeRequest, done: Waiting['done']): void {
     if (request.kind === 'split' || request.kind === 'copies') return this.#recordOfCluster(request, done)
     if (request.kind === 'replace') return this.#replace(request, done)
-    const { membership, peers } = this.#parts
-    const member = concerned(request, membership, peers)
+    const { membership, peers } = this.#deps
+    const member = resolveMember(request, membership, peers)
     if ('status' in member) return done(member)
     const { id } = member
     const refusal = this.#refusal(request, id)
@@ -97,9 +97,10 @@ export class MembershipChanges {
   }
 
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
-    const { ring } = this.#parts.membership
+    const { ring } = this.#deps.membership
     const amount = amountOf(request, ring.table)
-    const isBusy = this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? later(MOVING) : undefined)
+    const isBusy =
+      this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? notReady(MOVING) : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
     else this.#write(clusterAct(request.kind, amount), request.deadlineMs, done)
@@ -108,23 +109,23 @@ export class MembershipChanges {
   /** The place is kept for a machine with the name `by`, which has not come yet. */
   #replace(request: ChangeRequest, done: Waiting['done']): void {
     const { member, by = '', deadlineMs, force } = request
-    const { membership, peers, clock, newId } = this.#parts
+    const { membership, peers, clock, newId } = this.#deps
     const { state, self } = membership
     const isBusy = this.#isBusy()
     if (isBusy !== undefined) return done(isBusy)
     if (presentMembers(state).some(({ name, id }) => name === by || id === by))
-      return done(refused(named(by)))
-    const old = vacant(membership, member, (id) => peers.isConnected(id))
-    if ('verdict' in old) return done(old.verdict === 'later' ? later(MOVING) : refused(old.reason))
+      return done(refused(nameTakenText(by)))
+    const old = findReplaceable(membership, member, (id) => peers.isConnected(id))
+    if ('verdict' in old) return done(old.verdict === 'later' ? notReady(MOVING) : refused(old.reason))
     if (force !== true) return this.#beginVote(request, old.id, done)
-    const newcomer = awaited(newId(), by)
+    const newcomer = placeholderFacts(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
     const replaced = withReplacement(state, self, { old: old.id, newcomer }, clock.wallMs())
     this.#offer(replaced, { isIn, deadlineMs, done })
   }
 
   #beginVote(request: ChangeRequest, member: string, done: Waiting['done']): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const untilMs = nowMs + Math.min(LONGEST_VOTE_MS, (request.deadlineMs - nowMs) / 2)
     const vote = new RemovalVote(++this.#votes, member, this.#connected(), untilMs)
     this.#voting = { vote, request, member, done }
@@ -134,14 +135,14 @@ export class MembershipChanges {
   /** A member has answered the question of a vote. */
   voted(from: string, answer: JoinPrepared): void {
     this.#voting?.vote.answer(from, answer)
-    this.#advanceVote(this.#parts.clock.monotonicMs())
+    this.#advanceVote(this.#deps.clock.monotonicMs())
   }
 
   #advanceVote(nowMs: number): void {
     if (this.#voting === undefined) return
     const { vote, request, member, done } = this.#voting
     if (!vote.isOver(nowMs)) {
-      for (const voter of vote.due(nowMs)) this.#parts.send(voter, vote.question)
+      for (const voter of vote.due(nowMs)) this.#deps.send(voter, vote.question)
       return
     }
     this.#voting = undefined
@@ -152,7 +153,7 @@ export class MembershipChanges {
   }
 
   #voteRefusal(vote: RemovalVote, { kind, member, by }: ChangeRequest): Failure | undefined {
-    const { state, self } = this.#parts.membership
+    const { state, self } = this.#deps.membership
     const [objector] = vote.objecting
     if (objector !== undefined) {
       const name = factsOf(state, objector)?.name ?? objector
@@ -174,15 +175,15 @@ export class MembershipChanges {
 
   /** The connected processes of other members. */
   #connected(): string[] {
-    const { membership, peers } = this.#parts
+    const { membership, peers } = this.#deps
     const { state, self } = membership
     return presentMembers(state)
       .map(({ id }) => id)
-      .filter((id) => machineOf(state, id) !== machineOf(state, self) && peers.isConnected(id))
+      .filter((id) => hostOf(state, id) !== hostOf(state, self) && peers.isConnected(id))
   }
 
   #write(act: Act, deadlineMs: number, done: Waiting['done']): void {
-    const { membership, clock } = this.#parts
+    const { membership, clock } = this.#deps
     const { state, self } = membership
     const change = nextChange(state, self, act, clock.wallMs())
     const { stamp, author } = change
@@ -192,50 +193,50 @@ export class MembershipChanges {
   }
 
   #offer(state: ClusterState, waiting: Waiting): void {
-    if (this.#waiting.length >= WAITING) return waiting.done({ status: 'error', code: 'OVERLOADED' })
+    if (this.#waiting.length >= MAX_WAITING) return waiting.done({ status: 'error', code: 'OVERLOADED' })
     this.#waiting.push(waiting)
-    this.#parts.offer(state)
+    this.#deps.offer(state)
   }
 
   /** The membership state in force is another one. */
   adopted(): void {
-    this.#giveUpPlace()
+    this.#dropStaleReservation()
     const waiting = this.#waiting
     if (waiting.length === 0) return
     this.#waiting = []
-    const { state } = this.#parts.membership
+    const { state } = this.#deps.membership
     for (const one of waiting) {
       if (one.isIn(state)) one.done(this.#changed)
       else this.#waiting.push(one)
     }
-    if (presentMembers(state).length === 1) this.#parts.confirm()
+    if (presentMembers(state).length === 1) this.#deps.confirm()
   }
 
   /** Partitions would wait for ever for a machine that is in already. */
-  #giveUpPlace(): void {
-    const { membership, clock, log } = this.#parts
+  #dropStaleReservation(): void {
+    const { membership, clock, log } = this.#deps
     const { latest, self, confirmed } = membership
-    const place = confirmed ? placeInVain(latest, self) : undefined
+    const place = confirmed ? staleReservation(latest, self) : undefined
     if (place === undefined) return
     log.info('place-given-up', { member: place.name, id: place.id })
     const act = { kind: 'remove', member: place.id, weight: 1, zone: '' } as const
-    this.#parts.offer(withChange(latest, nextChange(latest, self, act, clock.wallMs())))
+    this.#deps.offer(withChange(latest, nextChange(latest, self, act, clock.wallMs())))
   }
 
   get #changed(): Changed {
-    const { moving, table } = this.#parts.membership.ring
+    const { moving, table } = this.#deps.membership.ring
     return { status: 'ok', moving: moving.size, partitions: table.partitions, copies: table.copies }
   }
 
   #isBusy(): Failure | undefined {
     const isBusy = this.#voting !== undefined || this.#waiting.length > 0
-    return isBusy ? later('Another change is being written.') : undefined
+    return isBusy ? notReady('Another change is being written.') : undefined
   }
 
   /** Until it has heard a member, this node's view of the cluster may be outdated. */
   #unconfirmed(): Failure | undefined {
-    if (this.#parts.membership.confirmed) return undefined
-    return later(this.#connected().length === 0 ? ALONE : JUST_STARTED)
+    if (this.#deps.membership.confirmed) return undefined
+    return notReady(this.#connected().length === 0 ? ALONE : JUST_STARTED)
   }
 
   /** Call often. */
@@ -249,7 +250,7 @@ export class MembershipChanges {
   }
 
   #refusal({ kind, member }: ChangeRequest, id: string): Failure | undefined {
-    const { membership, peers } = this.#parts
+    const { membership, peers } = this.#deps
     const { ring, self, state } = membership
     const isBusy = this.#isBusy()
     if (isBusy !== undefined) return isBusy
@@ -257,13 +258,13 @@ export class MembershipChanges {
       const isHere = (core: string) => core === self || peers.isConnected(core)
       if (ring.table.cores.of(id).some(isHere))
         return refused(`${member} is alive: let it leave, which transfers its partitions to others.`)
-      return ring.table.machines.length === 1 ? refused(LAST) : undefined
+      return ring.table.hosts.length === 1 ? refused(LAST) : undefined
     }
     const unconfirmed = this.#unconfirmed()
     if (unconfirmed !== undefined) return unconfirmed
-    if (ring.moving.size > 0) return later(MOVING)
+    if (ring.moving.size > 0) return notReady(MOVING)
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
-    return kind === 'leave' && ring.table.machines.length === 1 ? refused(LAST) : undefined
+    return kind === 'leave' && ring.table.hosts.length === 1 ? refused(LAST) : undefined
   }
 }
 
@@ -277,7 +278,7 @@ function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: strin
   return { ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) }
 }
 
-function named(by: string): string {
+function nameTakenText(by: string): string {
   return `A member named ${by} is there already, with partitions of its own: a place is kept for a machine that has not joined yet.`
 }
 
@@ -285,31 +286,35 @@ function refused(message: string): Failure {
   return { status: 'error', code: 'BAD_PARAM', message }
 }
 
-function later(message: string): Failure {
+function notReady(message: string): Failure {
   return { status: 'error', code: 'NOT_READY', message }
 }
 
 /** Which member an operator means, where a change of one is asked for. */
 
 /** Of several with one name those that are gone can be removed or replaced, and whatever else is asked for concerns those that are there. */
-export function concerned(
-  { kind, member: named }: { readonly kind: string; readonly member: string },
+export function resolveMember(
+  { kind, member: nameTakenText }: { readonly kind: string; readonly member: string },
   { state, self }: Membership,
   peers: Pick<Peers, 'isConnected'>,
 ): MemberFacts | Failure {
   const isOfGone = kind === 'remove' || kind === 'replace'
   const isLikely = (id: string) => (id === self || peers.isConnected(id)) !== isOfGone
-  const [member, ...others] = membersMeant(state, named, isLikely)
+  const [member, ...others] = findMembers(state, nameTakenText, isLikely)
   if (member === undefined)
-    return { status: 'error', code: 'NOT_FOUND', message: `No present member is named ${named}.` }
-  const machine = machineOf(state, member.id)
-  if (machine !== member.id) {
-    const name = factsOf(state, machine)?.name ?? machine
-    const message = `${named} is a process of ${name}, which is a member as a whole: name ${name}.`
+    return { status: 'error', code: 'NOT_FOUND', message: `No present member is named ${nameTakenText}.` }
+  const host = hostOf(state, member.id)
+  if (host !== member.id) {
+    const name = factsOf(state, host)?.name ?? host
+    const message = `${nameTakenText} is a process of ${name}, which is a member as a whole: name ${name}.`
     return { status: 'error', code: 'BAD_PARAM', message }
   }
   if (others.length === 0) return member
-  return { status: 'error', code: 'BAD_PARAM', message: severalNamed(named, [member, ...others]) }
+  return {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: ambiguousNameText(nameTakenText, [member, ...others]),
+  }
 }
 
 /** Acts that concern the whole cluster: it gets more partitions, or another N. What is to be recorded, or why nothing is. */

@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { Birth, type BirthEffect, isStray } from '../../protocol/membership/birth.js'
+import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/membership/bootstrap.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   decodeBatch,
@@ -22,15 +22,15 @@ import type { RunningNode } from '../running.js'
 /** Shared out at random between this and twice as much, so that two that wait do not meet again and again. */
 const ASK_EVERY_MS = 100
 const ANSWER_MS = 12_000
-const TELL_EVERY_MS = 5000
+const LOG_EVERY_MS = 5000
 /** The first word of what it waits for comes sooner: whoever has just started it may be looking. */
-const TELL_FIRST_MS = 1000
+const LOG_FIRST_MS = 1000
 /** An address that may lead to others, too, is dialled again so often. */
-const LOOSE_MS = 1000
+const REDIAL_MS = 1000
 /** Members that called here, and are dialled in turn. */
-const MOST_CALLERS = 8
+const MAX_CALLERS = 8
 
-interface JoinerParts {
+interface JoinerDeps {
   readonly network: Network
   readonly random: Random
   readonly log: Log
@@ -48,65 +48,65 @@ interface JoinerParts {
 }
 
 export class Joiner {
-  readonly #parts: JoinerParts
+  readonly #deps: JoinerDeps
   readonly #up: string[] = []
   readonly #storageOf = new Map<string, number>()
-  readonly #birth: Birth
+  readonly #bootstrap: Bootstrap
   readonly #callers = new Set<string>()
   #asked = ''
   #id = 0
-  #againMs = 0
-  #toldMs = 0
-  #looseMs = 0
+  #retryAtMs = 0
+  #logAtMs = 0
+  #redialAtMs = 0
   #reason = 'no member has answered yet'
   #over = false
 
-  constructor(parts: JoinerParts) {
-    this.#parts = parts
-    const { request, addresses, unfit } = parts
-    this.#birth = new Birth({
+  constructor(deps: JoinerDeps) {
+    this.#deps = deps
+    const { request, addresses, unfit } = deps
+    this.#bootstrap = new Bootstrap({
       self: request.nodeId,
       ownAddress: request.peerAddress,
       list: addresses,
       unfit,
     })
-    for (const address of addresses) if (!this.#birth.isOwn(address)) parts.network.dial(address)
+    for (const address of addresses) if (!this.#bootstrap.isOwn(address)) deps.network.dial(address)
   }
 
   /** What it waits for, in a sentence without its end. */
   get waitsFor(): string {
     if (this.#up.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
-    if (this.#parts.knownIn !== undefined)
+    if (this.#deps.knownIn !== undefined)
       return 'the node goes over to the cluster that knows it as a member, and waits for one of its nodes to answer'
-    return `no cluster has been found yet: ${this.#birth.waitsFor}`
+    return `no cluster has been found yet: ${this.#bootstrap.waitsFor}`
   }
 
   /** How many nodes the cluster begins with, where they agreed on that; else 1. */
   get company(): number {
-    return this.#birth.isListed ? this.#birth.nodes : 1
+    return this.#bootstrap.isListed ? this.#bootstrap.nodes : 1
   }
 
   peerUp(peer: string, hello: Hello): void {
     if (hello.clusterId === '') {
       const { name, peerAddress, births = false } = hello
-      return this.#run((out) => this.#birth.newcomerUp(peer, { name, peerAddress, births }, out))
+      return this.#run((out) => this.#bootstrap.newcomerUp(peer, { name, peerAddress, births }, out))
     }
     if (this.#up.includes(peer)) return
-    this.#birth.memberUp(peer)
+    this.#bootstrap.memberUp(peer)
     this.#up.push(peer)
     this.#storageOf.set(peer, hello.storageMin)
-    this.#againMs = 0
+    this.#retryAtMs = 0
   }
 
   peerDown(peer: string): void {
     const at = this.#up.indexOf(peer)
     if (at >= 0) this.#up.splice(at, 1)
     if (this.#asked === peer) this.#asked = ''
-    this.#birth.peerDown(peer)
+    this.#bootstrap.peerDown(peer)
   }
 
   dialReached(address: string, peer: string): void {
-    this.#birth.reached(address, peer)
+    this.#bootstrap.reached(address, peer)
   }
 
   /**
@@ -114,18 +114,18 @@ export class Joiner {
    * whom to join, it may be meant to lead to another cluster.
    */
   sought({ peerAddress, clusterId }: Hello): void {
-    const isMeant = this.#birth.isListed || clusterId === this.#parts.knownIn
-    if (this.#over || !isMeant || this.#callers.size >= MOST_CALLERS) return
-    if (this.#callers.has(peerAddress) || this.#parts.addresses.includes(peerAddress)) return
+    const isMeant = this.#bootstrap.isListed || clusterId === this.#deps.knownIn
+    if (this.#over || !isMeant || this.#callers.size >= MAX_CALLERS) return
+    if (this.#callers.has(peerAddress) || this.#deps.addresses.includes(peerAddress)) return
     this.#callers.add(peerAddress)
-    this.#parts.network.dial(peerAddress)
+    this.#deps.network.dial(peerAddress)
   }
 
   dialFailed(address: string, reason: string): void {
-    if (reason.startsWith('same-node')) return this.#birth.reached(address, this.#parts.request.nodeId)
-    this.#birth.failed(address, reason.replace(/^[a-z-]+: /, ''))
+    if (reason.startsWith('same-node')) return this.#bootstrap.reached(address, this.#deps.request.nodeId)
+    this.#bootstrap.failed(address, reason.replace(/^[a-z-]+: /, ''))
     if (/^(bad-proof|other-cluster|no-common-version)/.test(reason))
-      this.#end(() => this.#parts.refused(`Cannot join through ${address}: ${reason}`))
+      this.#end(() => this.#deps.refused(`Cannot join through ${address}: ${reason}`))
   }
 
   frame(peer: string, bytes: Uint8Array): void {
@@ -133,76 +133,76 @@ export class Joiner {
       decodeBatch(bytes, (message) => {
         if (message.type === 'joinAnswer' && peer === this.#asked && message.id === this.#id)
           this.#answered(message, this.#storageOf.get(peer) ?? 1)
-        else if (message.type === 'birth') this.#run((out) => this.#birth.hear(peer, message, out))
+        else if (message.type === 'birth') this.#run((out) => this.#bootstrap.hear(peer, message, out))
       })
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#parts.network.drop(peer, error.message)
+      this.#deps.network.drop(peer, error.message)
     }
   }
 
   tick(nowMs: number): void {
     if (this.#over) return
-    this.#run((out) => this.#birth.tick(nowMs, out))
+    this.#run((out) => this.#bootstrap.tick(nowMs, out))
     if (this.#over) return
-    if (nowMs >= this.#looseMs) this.#dialAnew(nowMs)
-    if (nowMs >= this.#toldMs) {
-      if (this.#toldMs > 0)
-        this.#parts.log.info('waiting-to-join', { through: this.#parts.addresses, reason: this.waitsFor })
-      this.#toldMs = nowMs + (this.#toldMs > 0 ? TELL_EVERY_MS : TELL_FIRST_MS)
+    if (nowMs >= this.#redialAtMs) this.#redial(nowMs)
+    if (nowMs >= this.#logAtMs) {
+      if (this.#logAtMs > 0)
+        this.#deps.log.info('waiting-to-join', { through: this.#deps.addresses, reason: this.waitsFor })
+      this.#logAtMs = nowMs + (this.#logAtMs > 0 ? LOG_EVERY_MS : LOG_FIRST_MS)
     }
-    if (this.#againMs === -1) this.#rest(nowMs)
-    if (nowMs < this.#againMs || this.#up.length === 0) return
-    this.#againMs = nowMs + ANSWER_MS
-    this.#ask(this.#up[this.#parts.random.below(this.#up.length)]!)
+    if (this.#retryAtMs === -1) this.#backOff(nowMs)
+    if (nowMs < this.#retryAtMs || this.#up.length === 0) return
+    this.#retryAtMs = nowMs + ANSWER_MS
+    this.#ask(this.#up[this.#deps.random.below(this.#up.length)]!)
   }
 
   /** Behind a balancer there may be a member, while this node holds a connection with another one that has no cluster either. */
-  #dialAnew(nowMs: number): void {
-    this.#looseMs = nowMs + LOOSE_MS
+  #redial(nowMs: number): void {
+    this.#redialAtMs = nowMs + REDIAL_MS
     if (this.#up.length > 0) return
-    for (const address of this.#birth.loose) {
-      this.#parts.network.undial(address)
-      this.#parts.network.dial(address)
+    for (const address of this.#bootstrap.indirectAddresses) {
+      this.#deps.network.undial(address)
+      this.#deps.network.dial(address)
     }
   }
 
   /** Nothing is dialled any more. */
   close(): void {
     this.#over = true
-    for (const address of [...this.#parts.addresses, ...this.#callers]) this.#parts.network.undial(address)
+    for (const address of [...this.#deps.addresses, ...this.#callers]) this.#deps.network.undial(address)
   }
 
-  #run(step: (out: BirthEffect[]) => void): void {
+  #run(step: (out: BootstrapEffect[]) => void): void {
     if (this.#over) return
-    const out: BirthEffect[] = []
+    const out: BootstrapEffect[] = []
     step(out)
     for (const effect of out) {
       if (effect.kind === 'tell') this.#send(effect.to, effect.message)
-      else this.#end(() => this.#parts.begin())
+      else this.#end(() => this.#deps.begin())
     }
   }
 
   #send(peer: string, message: Message): boolean {
     const writer = new ByteWriter(512)
     encodeMessage(writer, message)
-    return this.#parts.network.send(peer, 'control', [writer.take()]) === 'sent'
+    return this.#deps.network.send(peer, 'control', [writer.take()]) === 'sent'
   }
 
   #ask(peer: string): void {
     this.#asked = peer
-    this.#id = this.#parts.random.below(0x7fff_ffff) + 1
-    if (!this.#send(peer, { type: 'joinRequest', id: this.#id, ...this.#parts.request })) this.#againMs = 0
+    this.#id = this.#deps.random.below(0x7fff_ffff) + 1
+    if (!this.#send(peer, { type: 'joinRequest', id: this.#id, ...this.#deps.request })) this.#retryAtMs = 0
   }
 
   #answered(answer: JoinAnswer, storageInUse: number): void {
     this.#asked = ''
-    if (answer.verdict === 'accepted') this.#end(() => this.#parts.accepted(answer, storageInUse))
-    else if (answer.verdict === 'refused') this.#end(() => this.#parts.refused(answer.reason))
+    if (answer.verdict === 'accepted') this.#end(() => this.#deps.accepted(answer, storageInUse))
+    else if (answer.verdict === 'refused') this.#end(() => this.#deps.refused(answer.reason))
     else {
       this.#reason = answer.reason
-      this.#againMs = -1
-      this.#parts.log.debug('join-later', { reason: answer.reason })
+      this.#retryAtMs = -1
+      this.#deps.log.debug('join-later', { reason: answer.reason })
     }
   }
 
@@ -213,8 +213,8 @@ export class Joiner {
   }
 
   /** Not at once: others may be joining, too. */
-  #rest(nowMs: number): void {
-    this.#againMs = nowMs + ASK_EVERY_MS + this.#parts.random.below(ASK_EVERY_MS)
+  #backOff(nowMs: number): void {
+    this.#retryAtMs = nowMs + ASK_EVERY_MS + this.#deps.random.below(ASK_EVERY_MS)
   }
 }
 

@@ -10,7 +10,7 @@ import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
-import { awaited, farewell } from '../../protocol/membership/replacement.js'
+import { placeholderFacts, removalMessage } from '../../protocol/membership/replacement.js'
 import { Sponsor, type SponsorView } from '../../protocol/membership/sponsor.js'
 import {
   type ClusterState,
@@ -22,10 +22,10 @@ import {
   withChange,
   withFacts,
 } from '../../protocol/membership/state.js'
-import { machineOf } from '../../protocol/membership/table.js'
+import { hostOf } from '../../protocol/membership/table.js'
 import {
   asFacts,
-  isOddOneOut,
+  isIncompatibleNode,
   readableByAll,
   speaksOf,
   type VersionsInUse,
@@ -53,9 +53,9 @@ import type { Peers } from './peers.js'
 
 const PERSIST_AGAIN_MS = 500
 /** Between the last word of a node that leaves and its end, if somebody has heard it; else it waits as long again. */
-const GOODBYE_MS = 1_000
+const LEAVE_WAIT_MS = 1_000
 
-interface KeeperParts {
+interface MembershipServiceDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -83,35 +83,35 @@ interface KeeperParts {
 
 export class Keeper implements Service {
   readonly takes: Takes
-  readonly #parts: KeeperParts
+  readonly #deps: MembershipServiceDeps
   readonly #sponsor: Sponsor
   /** What operators ask for. */
   readonly changes: MembershipChanges
-  readonly versions: Versions
-  readonly #seeds: Seeds
+  readonly versions: VersionNegotiation
+  readonly #seeds: SeedDialer
   readonly #cores: OwnCores
   #stopped = false
-  #isSayingGoodbye = false
+  #isLeaving = false
 
-  constructor(parts: KeeperParts) {
-    this.#parts = parts
-    this.#sponsor = new Sponsor(parts.membership)
+  constructor(deps: MembershipServiceDeps) {
+    this.#deps = deps
+    this.#sponsor = new Sponsor(deps.membership)
     this.takes = { ...this.#gossip(), ...this.#joining() }
-    const { membership, clock, log, peers, network, guard, fatal } = parts
-    const newId = () => Buffer.from(parts.random.bytes(16)).toString('hex')
+    const { membership, clock, log, peers, network, guard, fatal } = deps
+    const newId = () => Buffer.from(deps.random.bytes(16)).toString('hex')
     const offer = (state: ClusterState) => this.offer(state)
     const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
     const confirm = () => this.#run((out) => membership.confirm(out))
     this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer, send, confirm })
-    const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = parts
-    this.#seeds = new Seeds({ network, membership, peers, addresses, afterMs })
-    membership.understandsNews = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_NEWS
+    const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = deps
+    this.#seeds = new SeedDialer({ network, membership, peers, addresses, afterMs })
+    membership.supportsDeltas = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_NEWS
     const describe = (now: Speaks) => this.describeSelf({ speaks: now })
-    this.versions = new Versions({ clock, log, guard, membership, peers, speaks, describe, fatal })
+    this.versions = new VersionNegotiation({ clock, log, guard, membership, peers, speaks, describe, fatal })
     const wireInUse = () => this.versions.inUse.wire
     this.#cores = new OwnCores({
-      wanted: parts.cores,
-      told: parts.coresChanged,
+      wanted: deps.cores,
+      onChanged: deps.coresChanged,
       membership,
       clock,
       log,
@@ -127,7 +127,7 @@ export class Keeper implements Service {
 
   /** Nodes that this one does not talk to, and why. */
   get refusedNodes(): readonly RefusedNode[] {
-    const { membership, network } = this.#parts
+    const { membership, network } = this.#deps
     const ids = new Set(network.withOtherSecret?.())
     const withOtherSecret = membership.state.facts
       .filter(({ id, name }) => ids.has(id) && !isCoreName(name))
@@ -140,13 +140,13 @@ export class Keeper implements Service {
 
   /** Opens the connections that the adopted state calls for; a member alone needs nobody to confirm who it is. */
   begin(freshlyJoined: boolean, forgotOthers: boolean): void {
-    const { membership, guard } = this.#parts
+    const { membership, guard } = this.#deps
     this.#connect()
-    if (membership.hasLeft) this.#goodbye()
+    if (membership.hasLeft) this.#beginLeaving()
     if (membership.ring.members.length > 1) guard.sharedWithOthers()
     if (forgotOthers) return
-    const alone = presentMembers(this.#parts.membership.state).length === 1
-    if (alone || freshlyJoined) this.#run((out) => this.#parts.membership.confirm(out))
+    const alone = presentMembers(this.#deps.membership.state).length === 1
+    if (alone || freshlyJoined) this.#run((out) => this.#deps.membership.confirm(out))
   }
 
   stop(): void {
@@ -155,7 +155,7 @@ export class Keeper implements Service {
 
   peerUp(peer: string, hello: Hello): void {
     this.versions.peerUp(hello)
-    if (!this.#parts.peers.isStranger(peer)) this.#run((out) => this.#parts.membership.greet(peer, out))
+    if (!this.#deps.peers.isStranger(peer)) this.#run((out) => this.#deps.membership.greet(peer, out))
   }
 
   away({ kind, to }: Away): void {
@@ -163,10 +163,10 @@ export class Keeper implements Service {
   }
 
   tick(nowMs: number): void {
-    const { membership, peers, random, clock } = this.#parts
+    const { membership, peers, random, clock } = this.#deps
     this.changes.expire(nowMs)
-    this.versions.look()
-    this.#cores.look()
+    this.versions.tick()
+    this.#cores.tick()
     this.#seeds.tick(nowMs)
     this.#run((out) => {
       membership.tick(nowMs, peers.ids, random.below(0x1_0000_0000), out)
@@ -176,31 +176,31 @@ export class Keeper implements Service {
 
   /** What this node has found out, or was asked to record. In force when it is on the disk. */
   offer(state: ClusterState): void {
-    this.#run((out) => this.#parts.membership.offer(state, out))
+    this.#run((out) => this.#deps.membership.offer(state, out))
   }
 
   describeSelf(change: Partial<MemberFacts>): void {
-    this.#run((out) => this.#parts.membership.describeSelf(change, out))
+    this.#run((out) => this.#deps.membership.describeSelf(change, out))
   }
 
   /** Sets or drops what an operator wants for a bucket; the stamp of the change. */
   setBucket(bucket: string, properties: BucketProperties | undefined): number {
     let stamp = 0
     this.#run((out) => {
-      stamp = this.#parts.membership.setBucket(bucket, properties, out)
+      stamp = this.#deps.membership.setBucket(bucket, properties, out)
     })
     return stamp
   }
 
   /** From a peer that counts by other lists of owners: takes its state over and tells it what it lacks. True when a state is about to be adopted that says more than the one in force. */
   learn(from: string, state: Uint8Array): boolean {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     this.#run((out) => membership.compareWith(from, state, out))
     return membership.isAdopting
   }
 
   #gossip(): Takes {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const hear = (from: string, message: Message) =>
       this.#run((out) => membership.message(from, message, out))
     return { gossipDigest: hear, gossipState: hear, gossipSummary: hear, gossipNews: hear }
@@ -209,7 +209,7 @@ export class Keeper implements Service {
   /** What is said of nodes that ask to be let in. */
   #joining(): Takes {
     const sponsor = this.#sponsor
-    const { clock, membership } = this.#parts
+    const { clock, membership } = this.#deps
     const nowMs = () => clock.monotonicMs()
     return {
       joinRequest: (from, message) =>
@@ -229,12 +229,12 @@ export class Keeper implements Service {
   }
 
   #view(): SponsorView {
-    const { replica, clock, peers } = this.#parts
+    const { replica, clock, peers } = this.#deps
     return {
       empty: replica.isEmpty,
       wallMs: clock.wallMs(),
       isUp: (peer) => peers.isConnected(peer),
-      speaks: (peer) => spoken(peers.helloOf(peer)),
+      speaks: (peer) => versionsFromHello(peers.helloOf(peer)),
     }
   }
 
@@ -242,11 +242,11 @@ export class Keeper implements Service {
     const out: MembershipEffect[] = []
     step(out)
     for (const effect of out) this.#perform(effect)
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   #perform(effect: MembershipEffect): void {
-    const { outbox } = this.#parts
+    const { outbox } = this.#deps
     switch (effect.kind) {
       case 'persist':
         this.#persist(effect.state)
@@ -265,7 +265,7 @@ export class Keeper implements Service {
         this.#superseded(effect.boot)
         return
       case 'confirmed':
-        this.#parts.confirmed()
+        this.#deps.confirmed()
         return
       default:
         effect satisfies never
@@ -275,24 +275,24 @@ export class Keeper implements Service {
   /** A node that was let in proved that it knows the cluster's secret. */
   #answered({ verdict, nodeId }: JoinAnswer): void {
     if (verdict !== 'accepted') return
-    const { audit, membership } = this.#parts
+    const { audit, membership } = this.#deps
     const facts = membership.state.facts.find(({ id }) => id === nodeId)
     const what = { member: nodeId, name: facts?.name, peerAddress: facts?.peerAddress }
     audit?.record({ act: 'join', by: { secret: true }, from: null, what, outcome: 'done' })
   }
 
   #spread(state: Message, news: () => Message): void {
-    const { outbox, peers, random, membership } = this.#parts
-    for (const peer of peers.ids) if (!membership.understandsNews(peer)) outbox.post(peer, 'control', state)
-    const others = peers.ids.filter((peer) => membership.understandsNews(peer))
-    const partners = someOf(others, limits.gossipPartners, random)
+    const { outbox, peers, random, membership } = this.#deps
+    for (const peer of peers.ids) if (!membership.supportsDeltas(peer)) outbox.post(peer, 'control', state)
+    const others = peers.ids.filter((peer) => membership.supportsDeltas(peer))
+    const partners = randomSample(others, limits.gossipPartners, random)
     if (partners.length === 0) return
     const message = news()
     for (const peer of partners) outbox.post(peer, 'control', message)
   }
 
   #persist(state: Uint8Array): void {
-    const { guard, membership, scheduler, log } = this.#parts
+    const { guard, membership, scheduler, log } = this.#deps
     guard.write([{ type: 'system', name: RECORDS.membership, value: state }], (fault) => {
       if (this.#stopped) return
       if (fault === undefined) this.#run((out) => membership.persisted(out))
@@ -306,65 +306,65 @@ export class Keeper implements Service {
   }
 
   #adopted(ringChanged: boolean): void {
-    const { membership, log, guard } = this.#parts
+    const { membership, log, guard } = this.#deps
     this.#connect()
     this.versions.adopted()
     const own = membership.state.facts.find(({ id }) => id === membership.self)
     // What the storage lost is now on the disk as this node's own fact: the guard need not tell it again.
     if (own?.incomplete === true) guard.lossRecorded()
     if (removed(membership.state).includes(membership.self)) {
-      this.#parts.fatal({ kind: 'removed', message: farewell(membership.state, membership.self) })
+      this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
       return
     }
-    if (membership.hasLeft) this.#goodbye()
+    if (membership.hasLeft) this.#beginLeaving()
     if (membership.ring.members.length > 1) guard.sharedWithOthers()
     if (ringChanged)
       log.info('ring-changed', { members: membership.ring.members.length, n: membership.ring.n })
     this.#run((out) => this.#sponsor.adopted(out))
-    this.#parts.adopted(ringChanged)
+    this.#deps.adopted(ringChanged)
     this.changes.adopted()
   }
 
   /** This node has left. Were nobody to know it when it ends, the others would wait for it for ever. */
-  #goodbye(): void {
-    this.#parts.replica.retire()
-    if (this.#isSayingGoodbye) return
-    this.#isSayingGoodbye = true
-    this.#endWhenHeard()
+  #beginLeaving(): void {
+    this.#deps.replica.retire()
+    if (this.#isLeaving) return
+    this.#isLeaving = true
+    this.#exitOnceAcknowledged()
   }
 
-  #endWhenHeard(): void {
-    const { membership, scheduler, log, fatal } = this.#parts
-    scheduler.after(GOODBYE_MS, () => {
+  #exitOnceAcknowledged(): void {
+    const { membership, scheduler, log, fatal } = this.#deps
+    scheduler.after(LEAVE_WAIT_MS, () => {
       if (this.#stopped) return
       if (membership.isKnownToHaveLeft) return fatal({ kind: 'left', message: LEFT })
-      log.warn('leaving-unheard', { peers: this.#parts.peers.ids.length })
-      this.#endWhenHeard()
+      log.warn('leaving-unheard', { peers: this.#deps.peers.ids.length })
+      this.#exitOnceAcknowledged()
     })
   }
 
   #connect(): void {
-    const { membership, network } = this.#parts
+    const { membership, network } = this.#deps
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
     // A machine that has not come yet has no address.
     const dialled = others.filter(({ peerAddress }) => peerAddress !== '')
     network.setPeers(dialled.map(({ id, peerAddress, name }) => ({ id, address: peerAddress, name })))
-    this.#parts.outbox.keepOnly(new Set(others.map(({ id }) => id)))
+    this.#deps.outbox.keepOnly(new Set(others.map(({ id }) => id)))
   }
 
   #superseded(boot: number): void {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const message = `Other members have seen start ${boot} of this node, and this directory knows only ${membership.own.boot}: it is an old copy, or another process runs under its identity.`
     const join = presentMembers(membership.state)
       .filter(({ id, peerAddress }) => id !== membership.self && peerAddress !== '')
       .map(({ peerAddress }) => peerAddress)
-    this.#parts.fatal({ kind: 'superseded', message, join })
+    this.#deps.fatal({ kind: 'superseded', message, join })
   }
 }
 
 const EMPTY = new Uint8Array(0)
 
-function spoken(hello: Hello | undefined): Speaks {
+function versionsFromHello(hello: Hello | undefined): Speaks {
   if (hello === undefined) return FIRST
   const { wireMin, wireMax, storageMin, storageMax } = hello
   return { wire: { min: wireMin, max: wireMax }, storage: { min: storageMin, max: storageMax } }
@@ -373,7 +373,11 @@ function spoken(hello: Hello | undefined): Speaks {
 const LEFT = 'This node has left the cluster: all that it held is with other members.'
 
 /** At most `count` of them, any as likely as any other; all of them, in their order and without chance, where they are no more. */
-export function someOf<T>(all: readonly T[], count: number, random: Pick<Random, 'below'>): readonly T[] {
+export function randomSample<T>(
+  all: readonly T[],
+  count: number,
+  random: Pick<Random, 'below'>,
+): readonly T[] {
   if (all.length <= count) return all
   const left = [...all]
   return Array.from({ length: count }, (_, at) => {
@@ -409,7 +413,7 @@ export class Company {
   }
 
   get isTooSmall(): boolean {
-    return this.#membership.ring.machines < this.awaitedMembers
+    return this.#membership.ring.hosts < this.awaitedMembers
   }
 }
 
@@ -419,7 +423,7 @@ export class Company {
  * What answers there and is of another cluster is refused by the handshake.
  */
 
-interface SeedsParts {
+interface SeedDialerDeps {
   readonly network: Pick<Network, 'dial' | 'undial'>
   readonly membership: Membership
   readonly peers: { isConnected(id: string): boolean }
@@ -428,24 +432,24 @@ interface SeedsParts {
   readonly afterMs: number | undefined
 }
 
-export class Seeds {
-  readonly #parts: SeedsParts
+export class SeedDialer {
+  readonly #deps: SeedDialerDeps
   readonly #afterMs: number
   readonly #dialled = new Set<string>()
   /** Since when somebody is missing; undefined: nobody is. */
   #missingSinceMs: number | undefined
 
-  constructor(parts: SeedsParts) {
-    this.#parts = parts
-    this.#afterMs = parts.afterMs ?? limits.seedsAfterMs
+  constructor(deps: SeedDialerDeps) {
+    this.#deps = deps
+    this.#afterMs = deps.afterMs ?? limits.seedsAfterMs
   }
 
   tick(nowMs: number): void {
-    const { membership, peers, addresses } = this.#parts
+    const { membership, peers, addresses } = this.#deps
     if (addresses.length === 0 || this.#afterMs === 0) return
     const { state, self, own } = membership
     const others = presentMembers(state).filter(({ id }) => id !== self)
-    if (others.every(({ id }) => peers.isConnected(id))) return this.#rest()
+    if (others.every(({ id }) => peers.isConnected(id))) return this.#undialAll()
     this.#missingSinceMs ??= nowMs
     if (nowMs - this.#missingSinceMs < this.#afterMs) return
     for (const address of addresses) if (address !== own.peerAddress) this.#dial(address)
@@ -454,23 +458,23 @@ export class Seeds {
   #dial(address: string): void {
     if (this.#dialled.has(address)) return
     this.#dialled.add(address)
-    this.#parts.network.dial(address)
+    this.#deps.network.dial(address)
   }
 
-  #rest(): void {
+  #undialAll(): void {
     this.#missingSinceMs = undefined
-    for (const address of this.#dialled) this.#parts.network.undial(address)
+    for (const address of this.#dialled) this.#deps.network.undial(address)
     this.#dialled.clear()
   }
 }
 
 /** Sees to it that this member is made of as many processes as it was told to be: records that, and keeps a place for each further one, which joins under its name. */
 
-interface OwnCoresParts {
+interface OwnCoresDeps {
   /** Undefined: it leaves the member as it is. */
   readonly wanted: number | undefined
   /** Hears the names of all further processes that the cluster knows, as soon as they are others. */
-  told(names: readonly string[]): void
+  onChanged(names: readonly string[]): void
   readonly membership: Membership
   readonly clock: Pick<Clock, 'wallMs'>
   readonly log: Pick<Log, 'info' | 'warn'>
@@ -480,23 +484,23 @@ interface OwnCoresParts {
 }
 
 class OwnCores {
-  readonly #parts: OwnCoresParts
+  readonly #deps: OwnCoresDeps
   #hasWarned = false
   #lookedAt: ClusterState | undefined
   #names: readonly string[] = []
 
-  constructor(parts: OwnCoresParts) {
-    this.#parts = parts
+  constructor(deps: OwnCoresDeps) {
+    this.#deps = deps
   }
 
   /** Call often. */
-  look(): void {
-    this.#tell()
-    const { wanted, membership, wireInUse } = this.#parts
+  tick(): void {
+    this.#reportChanges()
+    const { wanted, membership, wireInUse } = this.#deps
     if (wanted === undefined || !membership.confirmed || membership.isAdopting) return
     const { self, state, ring } = membership
-    const { machines, cores } = ring.table
-    if (!machines.includes(self) || departed(state).has(self)) return
+    const { hosts, cores } = ring.table
+    if (!hosts.includes(self) || departed(state).has(self)) return
     const further = cores.of(self).slice(1)
     if (further.length + 1 === wanted) return
     if (wireInUse() >= WIRE_OF_CORE_ADDRESSES) this.#record(further, wanted)
@@ -504,25 +508,25 @@ class OwnCores {
   }
 
   /** Those that still have to hand something over are among them. */
-  #tell(): void {
-    const { membership, told } = this.#parts
+  #reportChanges(): void {
+    const { membership, onChanged } = this.#deps
     const { state, self } = membership
     if (state === this.#lookedAt) return
     this.#lookedAt = state
-    const cores = presentMembers(state).filter(({ id }) => id !== self && machineOf(state, id) === self)
+    const cores = presentMembers(state).filter(({ id }) => id !== self && hostOf(state, id) === self)
     const names = [...new Set(cores.map(({ name }) => name))].sort()
     if (names.join() === this.#names.join()) return
     this.#names = names
-    told(names)
+    onChanged(names)
   }
 
   #record(before: readonly string[], wanted: number): void {
-    const { membership, clock, log, newId, offer } = this.#parts
+    const { membership, clock, log, newId, offer } = this.#deps
     const { self, state, own } = membership
     const kept = before.slice(0, wanted - 1)
     const added: MemberFacts[] = []
     while (kept.length + added.length < wanted - 1)
-      added.push(awaited(newId(), coreName(own.name, kept.length + added.length + 2)))
+      added.push(placeholderFacts(newId(), coreName(own.name, kept.length + added.length + 2)))
     const cores = [...kept, ...added.map(({ id }) => id)]
     log.info('cores-changed', { before: before.length + 1, now: wanted })
     const act = { kind: 'cores', member: self, weight: 1, zone: '', cores } as const
@@ -534,13 +538,13 @@ class OwnCores {
     if (this.#hasWarned) return
     this.#hasWarned = true
     const reason = 'a member runs a version that knows nothing of cores; upgrade it, and this one uses more'
-    this.#parts.log.warn('cores-wait', { reason })
+    this.#deps.log.warn('cores-wait', { reason })
   }
 }
 
 /** The versions in use at this node, and the nodes that it does not talk to because theirs are others, or because they are of another cluster. */
 
-interface VersionsParts {
+interface VersionNegotiationDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Log
   readonly guard: StorageGuard
@@ -556,8 +560,8 @@ interface Refused extends RefusedNode {
   readonly atMs: number
 }
 
-export class Versions {
-  readonly #parts: VersionsParts
+export class VersionNegotiation {
+  readonly #deps: VersionNegotiationDeps
   #inUse: VersionsInUse
   /** A storage version that all members could read and that this directory has not recorded yet. */
   #next = 0
@@ -566,9 +570,9 @@ export class Versions {
   /** By node id, the latest last. */
   readonly #refused = new Map<string, Refused>()
 
-  constructor(parts: VersionsParts) {
-    this.#parts = parts
-    this.#inUse = versionsInUse(parts.membership.state, this.#own)
+  constructor(deps: VersionNegotiationDeps) {
+    this.#deps = deps
+    this.#inUse = versionsInUse(deps.membership.state, this.#own)
   }
 
   get inUse(): VersionsInUse {
@@ -581,7 +585,7 @@ export class Versions {
   }
 
   get #own(): Speaks {
-    return speaksOf(this.#parts.membership.own)
+    return speaksOf(this.#deps.membership.own)
   }
 
   /** The wire version to use towards this peer: the one in use, or a lower one if its build has become an earlier one since it was last heard. */
@@ -591,7 +595,7 @@ export class Versions {
 
   /** The highest wire version that this peer and this node speak: for what concerns nobody else. */
   wireWith(peer: string): number {
-    const hello = this.#parts.peers.helloOf(peer)
+    const hello = this.#deps.peers.helloOf(peer)
     if (hello === undefined) return this.#own.wire.min
     const theirs = { min: hello.wireMin, max: hello.wireMax }
     return highestCommon(this.#own.wire, theirs) ?? this.#own.wire.min
@@ -599,7 +603,7 @@ export class Versions {
 
   /** Call when another membership state is in force. */
   adopted(): void {
-    const { membership, log } = this.#parts
+    const { membership, log } = this.#deps
     const before = this.#inUse
     const now = versionsInUse(membership.state, this.#own, before)
     this.#next = readableByAll(membership.state, this.#own)
@@ -614,8 +618,8 @@ export class Versions {
   }
 
   /** Call often: records the storage version that is to come, when every other member is there and can read it. */
-  look(): void {
-    const { membership, peers, guard } = this.#parts
+  tick(): void {
+    const { membership, peers, guard } = this.#deps
     const version = this.#next
     if (version <= this.#own.storage.min || this.#writing || !membership.confirmed) return
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
@@ -630,10 +634,10 @@ export class Versions {
   }
 
   #recorded(version: number): void {
-    const { log, speaks, describe } = this.#parts
+    const { log, speaks, describe } = this.#deps
     log.info('storage-version-recorded', { storage: version })
-    const told = asFacts(speaks, version).speaks
-    if (told !== undefined) describe(told)
+    const advertised = asFacts(speaks, version).speaks
+    if (advertised !== undefined) describe(advertised)
   }
 
   /** A node that knows the secret and this one do not talk to each other. */
@@ -647,24 +651,24 @@ export class Versions {
       build,
       why,
       reason,
-      atMs: this.#parts.clock.monotonicMs(),
+      atMs: this.#deps.clock.monotonicMs(),
     })
     const [oldest] = this.#refused.keys()
     if (this.#refused.size > limits.refusedNodes && oldest !== undefined) this.#refused.delete(oldest)
-    if (why === 'no-common-version') this.#endIfOdd(reason)
+    if (why === 'no-common-version') this.#exitIfIncompatible(reason)
   }
 
   /** Those of the last minutes. */
   get refusedNodes(): readonly RefusedNode[] {
-    const sinceMs = this.#parts.clock.monotonicMs() - limits.refusedNodeMs
+    const sinceMs = this.#deps.clock.monotonicMs() - limits.refusedNodeMs
     return [...this.#refused.values()].filter(({ atMs }) => atMs >= sinceMs)
   }
 
-  #endIfOdd(reason: string): void {
-    const { membership, fatal } = this.#parts
+  #exitIfIncompatible(reason: string): void {
+    const { membership, fatal } = this.#deps
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
     const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
-    if (!isOddOneOut(others.length, refusing.length, this.#wasHeard)) return
+    if (!isIncompatibleNode(others.length, refusing.length, this.#wasHeard)) return
     const message = `Most members of the cluster and this node have no version in common. ${reason}. Its data directory is untouched: start it with a build that they can talk to.`
     fatal({ kind: 'fault', message })
   }

@@ -3,7 +3,7 @@
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { Detector } from '../../protocol/liveness/detector.js'
+import { FailureDetector } from '../../protocol/liveness/detector.js'
 import type { Message } from '../../wire/messages.js'
 import type { Service, Takes } from '../service.js'
 
@@ -22,7 +22,7 @@ type PeerState = 'up' | 'suspected' | 'down'
 
 interface Peer {
   readonly hello: Hello
-  readonly detector: Detector
+  readonly detector: FailureDetector
   /** Since when it is connected and answers. */
   upSinceMs: number
   lastHeardMs: number
@@ -40,7 +40,7 @@ export class Peers {
   #listed: readonly string[] | undefined
 
   connected(hello: Hello, nowMs: number): void {
-    const detector = new Detector(nowMs)
+    const detector = new FailureDetector(nowMs)
     this.#connected.set(hello.nodeId, {
       hello,
       detector,
@@ -144,26 +144,26 @@ export class Peers {
   /** Those of them that are not much further away than the nearest: another region, or a node that is slow, costs a request more than it gains. */
   near(ids: readonly string[]): readonly string[] {
     let nearestMs = Number.POSITIVE_INFINITY
-    for (const id of ids) nearestMs = Math.min(nearestMs, this.#awayMs(id))
+    for (const id of ids) nearestMs = Math.min(nearestMs, this.#baseRoundTripMs(id))
     const mostMs = Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
-    return ids.every((id) => this.#awayMs(id) <= mostMs)
+    return ids.every((id) => this.#baseRoundTripMs(id) <= mostMs)
       ? ids
-      : ids.filter((id) => this.#awayMs(id) <= mostMs)
+      : ids.filter((id) => this.#baseRoundTripMs(id) <= mostMs)
   }
 
   /** How long a message from this peer takes, about; 0: not known yet. */
   wayMs(id: string): number {
-    const awayMs = this.#awayMs(id)
-    return awayMs === Number.POSITIVE_INFINITY ? 0 : awayMs / 2
+    const baseRoundTripMs = this.#baseRoundTripMs(id)
+    return baseRoundTripMs === Number.POSITIVE_INFINITY ? 0 : baseRoundTripMs / 2
   }
 
-  #awayMs(id: string): number {
-    return this.#connected.get(id)?.detector.awayMs ?? Number.POSITIVE_INFINITY
+  #baseRoundTripMs(id: string): number {
+    return this.#connected.get(id)?.detector.baseRoundTripMs ?? Number.POSITIVE_INFINITY
   }
 
   /** Looks at every member that is connected. */
-  watch(look: (id: string, detector: Detector) => void): void {
-    for (const id of this.ids) look(id, this.#connected.get(id)!.detector)
+  watch(check: (id: string, detector: FailureDetector) => void): void {
+    for (const id of this.ids) check(id, this.#connected.get(id)!.detector)
   }
 
   /** How long a request may take this peer before somebody else is asked as well, in ms. */
@@ -182,7 +182,7 @@ export class Peers {
   }
 
   /** It owes a round trip from now on. */
-  distrust(id: string): void {
+  requireRoundTrip(id: string): void {
     const peer = this.#connected.get(id)
     if (peer !== undefined) peer.owesRoundTrip = true
   }
@@ -220,10 +220,10 @@ const PAUSE_MS = 1000
 const BACKLOG_MS = 500
 
 /** How often a peer of which nothing is wanted is probed; in a large cluster less often, so that the sum stays the same. */
-const REST_MS = 1000
-const REST_MS_PER_PEER = 10
+const IDLE_PROBE_MS = 1000
+const IDLE_PROBE_MS_PER_PEER = 10
 
-interface WatchParts {
+interface PeerMonitorDeps {
   readonly random: Random
   readonly log: Log
   readonly peers: Peers
@@ -237,20 +237,20 @@ interface WatchParts {
 
 export class Watch implements Service {
   readonly hears: Takes = { pong: (from, { id }) => this.#pong(from, id) }
-  readonly #parts: WatchParts
+  readonly #deps: PeerMonitorDeps
   #lastTurnMs: number
   #backlogUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(nowMs: number, parts: WatchParts) {
+  constructor(nowMs: number, deps: PeerMonitorDeps) {
     this.#lastTurnMs = nowMs
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** A turn begins: notices when the process has stood still. */
   enter(nowMs: number): number {
     if (nowMs - this.#lastTurnMs > PAUSE_MS) {
       this.#backlogUntilMs = nowMs + BACKLOG_MS
-      this.#stoodStill(nowMs - this.#lastTurnMs)
+      this.#paused(nowMs - this.#lastTurnMs)
     }
     this.#lastTurnMs = nowMs
     return nowMs
@@ -262,49 +262,49 @@ export class Watch implements Service {
   }
 
   tick(nowMs: number): void {
-    const { peers, counts, log } = this.#parts
-    const restMs = Math.max(REST_MS, peers.ids.length * REST_MS_PER_PEER)
+    const { peers, counts, log } = this.#deps
+    const idleMs = Math.max(IDLE_PROBE_MS, peers.ids.length * IDLE_PROBE_MS_PER_PEER)
     peers.watch((peer, detector) => {
-      if (detector.look(nowMs)) {
+      if (detector.check(nowMs)) {
         counts.suspicions++
         log.warn('peer-suspected', { peer })
-        this.#parts.suspected(peer)
+        this.#deps.suspected(peer)
         // Should it be heard again, what it sent before may come first.
-        this.#distrust(peer)
+        this.#requireRoundTrip(peer)
       }
       if (!detector.probeDue(nowMs)) return
-      detector.probed(nowMs, restMs, this.#jitter())
+      detector.probed(nowMs, idleMs, this.#jitter())
       counts.probes++
-      this.#parts.probe(peer, { type: 'ping', id: PING.probe })
+      this.#deps.probe(peer, { type: 'ping', id: PING.probe })
     })
   }
 
   /** An answer of this peer has come. */
   answered(peer: string, nowMs: number): void {
-    if (this.#parts.peers.answered(peer, nowMs)) this.#parts.log.info('peer-answers-again', { peer })
+    if (this.#deps.peers.answered(peer, nowMs)) this.#deps.log.info('peer-answers-again', { peer })
   }
 
   /** Only this ping says that all that was sent before it has arrived. */
   #pong(from: string, id: number): void {
-    if (id === PING.probe) this.#parts.peers.probeAnswered(from, this.#lastTurnMs)
-    else this.#parts.peers.madeRoundTrip(from)
+    if (id === PING.probe) this.#deps.peers.probeAnswered(from, this.#lastTurnMs)
+    else this.#deps.peers.madeRoundTrip(from)
   }
 
-  #stoodStill(forMs: number): void {
-    const { counts, log, peers } = this.#parts
+  #paused(forMs: number): void {
+    const { counts, log, peers } = this.#deps
     counts.pauses++
     log.warn('stood-still', { forMs: Math.round(forMs) })
-    for (const peer of peers.ids) this.#distrust(peer)
+    for (const peer of peers.ids) this.#requireRoundTrip(peer)
   }
 
   /** Takes no writes that it passes on, until it is certain that they have not been on their way for long. */
-  #distrust(peer: string): void {
-    this.#parts.peers.distrust(peer)
-    this.#parts.reply(peer, { type: 'ping', id: PING.roundTrip })
+  #requireRoundTrip(peer: string): void {
+    this.#deps.peers.requireRoundTrip(peer)
+    this.#deps.reply(peer, { type: 'ping', id: PING.roundTrip })
   }
 
   /** 0.75 to 1.25: nodes that began at the same moment do not probe at the same moments for ever. */
   #jitter(): number {
-    return 0.75 + this.#parts.random.below(512) / 1024
+    return 0.75 + this.#deps.random.below(512) / 1024
   }
 }

@@ -43,7 +43,7 @@ import type { Peers } from './peers.js'
 const COMPARE_EVERY_MS = 1_000
 const WRITE_AGAIN_MS = 500
 
-export interface TokensParts {
+export interface TokenServiceDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
@@ -72,7 +72,7 @@ interface Proposal extends Omit<Waiting, 'change'> {
 
 export class Tokens implements Service {
   readonly takes: Takes
-  readonly #parts: TokensParts
+  readonly #deps: TokenServiceDeps
   /** All records, as on the disk. */
   #stored: readonly TokenRecord[] = []
   /** The records that are not retired. */
@@ -90,8 +90,8 @@ export class Tokens implements Service {
   #waiting: Waiting[] = []
   readonly #proposals = new Set<Proposal>()
 
-  constructor(parts: TokensParts) {
-    this.#parts = parts
+  constructor(deps: TokenServiceDeps) {
+    this.#deps = deps
     this.takes = {
       tokensDigest: (from, { digest }) => {
         if (Buffer.compare(digest, this.#digest) !== 0) this.#tell([from], this.#book.records, true)
@@ -101,7 +101,7 @@ export class Tokens implements Service {
         for (const record of decodeTokens(tokens)) this.#arbitrate(from, record)
       },
     }
-    parts.guard.readSystem(RECORDS.tokens, (value) => this.#resume(value))
+    deps.guard.readSystem(RECORDS.tokens, (value) => this.#resume(value))
   }
 
   get book(): TokenBook {
@@ -116,9 +116,9 @@ export class Tokens implements Service {
       this.#publish(revoked(record))
       return this.#answerWhenWritten(deadlineMs, done)
     }
-    if (record.grants.some(({ exact }) => exact) && this.#parts.wireInUse() < WIRE_OF_EXACT_SCOPES)
+    if (record.grants.some(({ exact }) => exact) && this.#deps.wireInUse() < WIRE_OF_EXACT_SCOPES)
       return done(refusal('A scope for one bucket (read=BUCKET) works once all members are upgraded'))
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     this.#proposals.add({ record, deadlineMs, done, aloneAtMs: (nowMs + deadlineMs) / 2 })
     this.#advanceProposals(nowMs)
   }
@@ -143,7 +143,7 @@ export class Tokens implements Service {
       const message = 'The change was not written here in time; it is in force all the same.'
       for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
     }
-    const { peers } = this.#parts
+    const { peers } = this.#deps
     if (nowMs < this.#compareAtMs) return
     this.#compareAtMs = nowMs + COMPARE_EVERY_MS
     this.#updateBook()
@@ -165,7 +165,7 @@ export class Tokens implements Service {
 
   /** False if this node is the arbiter. */
   #askArbiter(proposal: Proposal): boolean {
-    const { peers, membership, outbox, wireWith, wake } = this.#parts
+    const { peers, membership, outbox, wireWith, wake } = this.#deps
     const [arbiter] = peers.ids
       .filter(
         (peer) => peer < membership.self && peers.isUp(peer) && wireWith(peer) >= WIRE_OF_TOKEN_PROPOSALS,
@@ -211,7 +211,7 @@ export class Tokens implements Service {
 
   #publish(record: TokenRecord): void {
     this.#learn([record])
-    this.#tell(this.#parts.peers.ids, [record], false)
+    this.#tell(this.#deps.peers.ids, [record], false)
   }
 
   #answerWhenWritten(deadlineMs: number, done: Waiting['done']): void {
@@ -221,13 +221,13 @@ export class Tokens implements Service {
 
   /** Whoever knows of none has nothing to tell, and is told by those who do. */
   #compare(peer: string): void {
-    if (this.#stored.length === 0 || this.#parts.wireWith(peer) < WIRE_OF_TOKENS) return
-    this.#parts.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
-    this.#parts.wake()
+    if (this.#stored.length === 0 || this.#deps.wireWith(peer) < WIRE_OF_TOKENS) return
+    this.#deps.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
+    this.#deps.wake()
   }
 
   #tell(peers: readonly string[], records: readonly TokenRecord[], asks: boolean): void {
-    const { outbox, wireWith, wake } = this.#parts
+    const { outbox, wireWith, wake } = this.#deps
     const message: TokensKnown = { type: 'tokensKnown', id: 0, asks, tokens: encodeTokens(records) }
     for (const peer of peers) if (wireWith(peer) >= WIRE_OF_TOKENS) outbox.post(peer, 'control', message)
     wake()
@@ -236,9 +236,9 @@ export class Tokens implements Service {
   #hear(from: string, { asks, tokens }: TokensKnown): void {
     const theirs = decodeTokens(tokens)
     this.#learn(theirs)
-    this.#advanceProposals(this.#parts.clock.monotonicMs())
+    this.#advanceProposals(this.#deps.clock.monotonicMs())
     if (!asks) return
-    const wallMs = this.#parts.clock.wallMs()
+    const wallMs = this.#deps.clock.wallMs()
     const known = new Map(theirs.map((record) => [record.hash, record]))
     const lacking = this.#stored.filter((record) => {
       const one = known.get(record.hash)
@@ -251,7 +251,7 @@ export class Tokens implements Service {
   #learn(records: readonly TokenRecord[]): void {
     const merged = mergeTokens(this.#stored, records)
     if (merged === this.#stored) return
-    this.#stored = pruneRetired(merged, this.#parts.clock.wallMs())
+    this.#stored = pruneRetired(merged, this.#deps.clock.wallMs())
     this.#updateBook()
     this.#changes++
     this.#write()
@@ -259,7 +259,7 @@ export class Tokens implements Service {
 
   /** Follows the wall clock in both directions. */
   #updateBook(): void {
-    const wallMs = this.#parts.clock.wallMs()
+    const wallMs = this.#deps.clock.wallMs()
     const records = this.#stored.filter((record) => !isRetired(record, wallMs))
     const before = this.#book.records
     if (records.length === before.length && records.every((record, at) => record === before[at])) return
@@ -274,7 +274,7 @@ export class Tokens implements Service {
       if (value !== undefined) this.#learn(decodeTokens(value))
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#parts.log.warn('tokens-unreadable', { reason: `${error.message}; other members tell them anew` })
+      this.#deps.log.warn('tokens-unreadable', { reason: `${error.message}; other members tell them anew` })
     }
     this.#write()
   }
@@ -284,15 +284,15 @@ export class Tokens implements Service {
     this.#isWriting = true
     const changes = this.#changes
     const value = encodeTokens(this.#stored)
-    this.#parts.guard.write([{ type: 'system', name: RECORDS.tokens, value }], (fault) => {
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.tokens, value }], (fault) => {
       this.#isWriting = false
       if (fault === undefined) {
         this.#written = changes
         this.#answer()
         this.#write()
       } else {
-        this.#parts.log.warn('tokens-not-written', { reason: fault.message })
-        this.#writeAtMs = this.#parts.clock.monotonicMs() + WRITE_AGAIN_MS
+        this.#deps.log.warn('tokens-not-written', { reason: fault.message })
+        this.#writeAtMs = this.#deps.clock.monotonicMs() + WRITE_AGAIN_MS
       }
     })
   }

@@ -7,9 +7,9 @@ import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.j
 import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
-import { type Prospect, prospectOf } from '../../protocol/membership/table.js'
+import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
-import { amountOf, amountRefusal, concerned } from '../membership/changes.js'
+import { amountOf, amountRefusal, resolveMember } from '../membership/changes.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 
@@ -26,27 +26,27 @@ export function plan(
   const { state, ring, self } = membership
   // No member records its own removal: another one would.
   const gone = act.kind === 'replace' ? act.replaced : act.kind === 'remove' ? act.member : undefined
-  const isOwn = gone === ring.table.cores.machineOf(self)
-  const author = isOwn ? (ring.table.machines.find((id) => id !== gone) ?? self) : self
-  let prospect: Prospect
+  const isOwn = gone === ring.table.cores.hostOf(self)
+  const author = isOwn ? (ring.table.hosts.find((id) => id !== gone) ?? self) : self
+  let preview: ChangePreview
   try {
-    prospect = prospectOf(state.birth, state.changes, author, act)
+    preview = previewChange(state.birth, state.changes, author, act)
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return refused(error.message)
   }
   const nameOf = (id: string) => factsOf(state, id)?.name ?? newcomerOf(request) ?? id
   const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self))
-  const { after } = prospect
+  const { after } = preview
   return {
     status: 'ok',
     partitions: { before: ring.partitions, after: after.partitions },
     copies: { before: ring.table.copies, after: after.n },
     moving: ring.moving.size,
-    moves: prospect.plan.moves.map((move) =>
+    moves: preview.plan.moves.map((move) =>
       planned(move, nameOf, sizes.of(ring.partitions / after.partitions)),
     ),
-    members: sharesOf(membership, prospect, nameOf),
+    members: sharesOf(membership, preview, nameOf),
     known: sizes.known,
   }
 }
@@ -90,14 +90,14 @@ export function sizesOf(trees: Trees, isHeld: (partition: number) => boolean): S
 
 function sharesOf(
   { ring }: Membership,
-  { after }: Prospect,
+  { after }: ChangePreview,
   nameOf: (id: string) => string,
 ): readonly PlannedShare[] {
   const { table } = ring
   const [owned, willOwn] = [new Map<string, number>(), new Map<string, number>()]
   for (const list of table.lists) {
     for (const core of list) {
-      const id = table.cores.machineOf(core)
+      const id = table.cores.hostOf(core)
       owned.set(id, (owned.get(id) ?? 0) + 1)
     }
   }
@@ -114,10 +114,10 @@ function sharesOf(
     const index = members.indexOf(id)
     return index < 0 ? undefined : ({ partitions: counts.get(id) ?? 0, due: dues[index]! } satisfies Share)
   }
-  return [...new Set([...table.machines, ...after.members])]
+  return [...new Set([...table.hosts, ...after.members])]
     .map((id) => ({
       name: nameOf(id),
-      before: share(table.machines, table.dues, owned, id),
+      before: share(table.hosts, table.dues, owned, id),
       after: share(after.members, after.dues, willOwn, id),
     }))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -134,11 +134,11 @@ function actOf(request: PlanRequest, membership: Membership, peers: Connected): 
     const { member, weight = 1, zone = '' } = request
     return { kind: 'join', member: idOfNewcomer(member), weight, zone }
   }
-  const known = concerned(request, membership, peers)
+  const known = resolveMember(request, membership, peers)
   if ('status' in known) return known
   if (departed(state).has(known.id)) return refused(`${request.member} is leaving already`)
   const isGoing = request.kind === 'leave' || request.kind === 'remove'
-  if (isGoing && ring.table.machines.length === 1) return refused('The last member cannot go')
+  if (isGoing && ring.table.hosts.length === 1) return refused('The last member cannot go')
   return memberActOf(request, known.id, weightAndZone(state, known.id))
 }
 

@@ -7,26 +7,26 @@ import type { Log } from '../../ports/log.js'
 import { type Governor, SWEEP_UNITS } from '../../protocol/background/governor.js'
 import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { withHanding } from '../../protocol/membership/moves.js'
+import { withTransferRecord } from '../../protocol/membership/moves.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { departed, factsOf, movesOf, removed, withMoves } from '../../protocol/membership/state.js'
 import { Handover } from '../../protocol/transfer/handover.js'
-import { bytesMoving, Pacemaker, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
+import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { Holes } from './holes.js'
+import { Cleanup } from './cleanup.js'
 import type { Outflow } from './outflow.js'
 import { sizesOf } from './planning.js'
-import { Sweep } from './sweep.js'
+import { UnreadableRows } from './unreadable-rows.js'
 
 /** Facts of so long are recorded together: each record goes to every member. */
 const RECORD_EVERY_MS = 200
 
-interface TransfersParts {
+interface RebalancerDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
@@ -44,38 +44,38 @@ export class Transfers implements Service {
   readonly handover: Handover
   /** Rows that left, and those that wait for it. */
   readonly outflow: Outflow
-  readonly sweep: Sweep
-  readonly holes: Holes
-  readonly #parts: TransfersParts
+  readonly sweep: Cleanup
+  readonly holes: UnreadableRows
+  readonly #deps: RebalancerDeps
   #recordMs = 0
   /** Counts the barriers that were begun. */
   #barrier = 0
   /** To be told when what was under way has landed; undefined: nobody waits. */
-  #landing: (() => boolean) | undefined
-  readonly #pacemaker = new Pacemaker()
+  #isDrained: (() => boolean) | undefined
+  readonly #progressMeter = new ProgressMeter()
 
-  constructor(parts: TransfersParts) {
-    this.#parts = parts
-    const { membership, outflow } = parts
+  constructor(deps: RebalancerDeps) {
+    this.#deps = deps
+    const { membership, outflow } = deps
     this.outflow = outflow
     this.handover = new Handover(membership.self, (peer) => factsOf(membership.state, peer)?.boot ?? 0)
-    this.sweep = new Sweep(parts)
-    this.holes = new Holes(parts)
+    this.sweep = new Cleanup(deps)
+    this.holes = new UnreadableRows(deps)
     this.adopted()
   }
 
   /** Partitions that are on their way, as this node sees it. */
   get moving(): number {
-    return this.#parts.membership.ring.moving.size
+    return this.#deps.membership.ring.moving.size
   }
 
   /** How far the present change is; undefined where nothing moves. */
   progress(isThere: (member: string) => boolean): MoveView | undefined {
-    const { membership, clock, outflow } = this.#parts
+    const { membership, clock, outflow } = this.#deps
     const { state, ring, self } = membership
     const left = this.moving
     if (left === 0) return undefined
-    const { perSecond, leftMs } = this.#pacemaker.pace(clock.monotonicMs(), left)
+    const { perSecond, leftMs } = this.#progressMeter.pace(clock.monotonicMs(), left)
     const isHere = (member: string) => member === self || isThere(member)
     return {
       partitions: partitionsMoved(state, ring),
@@ -85,7 +85,7 @@ export class Transfers implements Service {
       rowsSent: outflow.rowsSent,
       bytesSent: outflow.bytesSent,
       ...this.#bytesMoving,
-      waitsFor: waitsFor(ring.moving, state.moves?.handings ?? [], isHere).map(({ member, ...rest }) => {
+      waitsFor: waitsFor(ring.moving, state.moves?.transfers ?? [], isHere).map(({ member, ...rest }) => {
         return { id: member, name: factsOf(state, member)?.name ?? member, isThere: isHere(member), ...rest }
       }),
     }
@@ -93,10 +93,10 @@ export class Transfers implements Service {
 
   /** A new owner has a part of its partitions, which says nothing of how large they are. */
   get #bytesMoving(): Pick<MoveView, 'bytesMoving' | 'bytesArrived'> {
-    const { membership, trees } = this.#parts
+    const { membership, trees } = this.#deps
     const { ring, self } = membership
     const isWhole = (partition: number) =>
-      (ring.moving.get(partition)?.settled ?? ring.owners[partition]!).includes(self)
+      (ring.moving.get(partition)?.current ?? ring.owners[partition]!).includes(self)
     const { of } = sizesOf(trees, isWhole)
     const here = (partition: number) => (trees.isReady(partition) ? trees.bytesOf(partition) : 0)
     const { all, arrived } = bytesMoving(self, ring.moving, of(1), here)
@@ -108,19 +108,19 @@ export class Transfers implements Service {
   }
 
   adopted(): void {
-    const { membership, replica } = this.#parts
-    const isNew = this.handover.plan(membership.ring, membership.state.moves?.handings ?? [])
-    this.sweep.look()
+    const { membership, replica } = this.#deps
+    const isNew = this.handover.plan(membership.ring, membership.state.moves?.transfers ?? [])
+    this.sweep.rescan()
     if (!isNew) return
     this.#barrier++
-    this.#landing = replica.submitBarrier()
+    this.#isDrained = replica.submitBarrier()
   }
 
   tick(nowMs: number): void {
-    const { governor, membership, outflow } = this.#parts
+    const { governor, membership, outflow } = this.#deps
     outflow.tick(nowMs)
-    this.#pacemaker.look(nowMs, membership.ring.table.name, this.moving)
-    if (this.#landing?.() === true) this.#land()
+    this.#progressMeter.sample(nowMs, membership.ring.table.name, this.moving)
+    if (this.#isDrained?.() === true) this.#writeBarrier()
     if (nowMs >= this.#recordMs) {
       this.#recordMs = nowMs + RECORD_EVERY_MS
       this.#record()
@@ -132,32 +132,34 @@ export class Transfers implements Service {
   }
 
   /** Behind all that was given to the disk until now. */
-  #land(): void {
+  #writeBarrier(): void {
     const barrier = this.#barrier
-    this.#landing = undefined
-    this.#parts.guard.write([{ type: 'system', name: RECORDS.barrier, value: undefined }], (fault) => {
+    this.#isDrained = undefined
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.barrier, value: undefined }], (fault) => {
       if (barrier !== this.#barrier) return
-      if (fault === undefined) this.handover.landed()
-      else this.#landing = () => this.#parts.guard.state === 'open'
+      if (fault === undefined) this.handover.drained()
+      else this.#isDrained = () => this.#deps.guard.state === 'open'
     })
   }
 
   #record(): void {
-    const { membership, trees, guard, log } = this.#parts
+    const { membership, trees, guard, log } = this.#deps
     const { state, ring, self, own } = membership
     if (ring.moving.size === 0 || own.incomplete || !membership.confirmed || guard.state !== 'open') return
-    const mayTell = (partition: number) => trees.isReady(partition) && !trees.hasHole(partition)
-    const { handed, released } = this.handover.due(mayTell)
-    if (handed.size + released.size === 0) return
+    const isFullyReadable = (partition: number) => trees.isReady(partition) && !trees.hasHole(partition)
+    const { transferred, cutoverAcked } = this.handover.due(isFullyReadable)
+    if (transferred.size + cutoverAcked.size === 0) return
     const { level, name: table } = ring.table
     const version = { level, table, gone: removed(state) }
-    this.#parts.offer(withMoves(state, withHanding(movesOf(state), self, version, handed, released)))
-    log.debug('handed-over', { handed: handed.size, released: released.size })
+    this.#deps.offer(
+      withMoves(state, withTransferRecord(movesOf(state), self, version, transferred, cutoverAcked)),
+    )
+    log.debug('handed-over', { handed: transferred.size, released: cutoverAcked.size })
   }
 
   /** It is to leave, and holds nothing that anybody could miss. */
   #leave(): void {
-    const { membership, replica } = this.#parts
+    const { membership, replica } = this.#deps
     const { state, ring, self } = membership
     if (!departed(state).has(self) || ring.members.includes(self)) return
     if (!this.sweep.isClean || !replica.hints.isEmpty || !replica.isIdle) return
@@ -165,6 +167,6 @@ export class Transfers implements Service {
     if (moves.left.includes(self)) return
     // Until it is gone it may still be asked to stand in for somebody.
     replica.retire()
-    this.#parts.offer(withMoves(state, { ...moves, left: [...moves.left, self].sort() }))
+    this.#deps.offer(withMoves(state, { ...moves, left: [...moves.left, self].sort() }))
   }
 }

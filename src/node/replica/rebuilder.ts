@@ -208,7 +208,7 @@ export class Rebuilder implements Service {
     }
   }
 
-  /** Nobody has it, and it is in a tree. Others could not compare soundly with this node while that tells of a row which cannot be read: built anew, it has a hole (holes.ts). */
+  /** Nobody has it, and it is in a tree. Others could not compare soundly with this node while that tells of a row which cannot be read: built anew, it has a hole (unreadable-rows.ts). */
   #invalidateTree(rowKey: Uint8Array): void {
     const { membership, trees } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)

@@ -406,7 +406,7 @@ export class Coordination {
   #forwardedChoice(choice: QuorumChoice | undefined, placement: Placement): number {
     const { membership } = this.#parts
     const { self } = membership
-    return forwardedChoice(choice, placement, (owner) => owner === self || membership.understandsNews(owner))
+    return forwardedChoice(choice, placement, (owner) => owner === self || membership.supportsDeltas(owner))
   }
 
   #understandReplacing(owners: readonly string[]): boolean {

@@ -23,21 +23,21 @@
 /** Improbable by 8 powers of ten: at one silence a second, once in three years by chance. */
 const PHI_SUSPECT = 8
 /** What every process may take now and then without being asked about it. */
-const FORGIVEN_MS = 700
+const ACCEPTABLE_PAUSE_MS = 700
 /** A look that comes later than this means that this node stood still itself. */
-const LOOK_GAP_MS = 300
-const LEAST_DEVIATION_MS = 10
+const MAX_CHECK_GAP_MS = 300
+const MIN_DEVIATION_MS = 10
 /** So long after a question without an answer, a probe tells a slow answer from a silent peer. */
 const DOUBT_MS = 100
 /** Between probes of a peer in doubt or suspected, before jitter. */
 const PROBE_MS = 200
 
 /** Before this no request is late. */
-const LEAST_LATE_MS = 50
+const MIN_LATE_MS = 50
 
 const NEVER = -1
 
-export class Detector {
+export class FailureDetector {
   #suspected = false
   /** Something was asked since the last answer. */
   #asked = false
@@ -46,15 +46,15 @@ export class Detector {
   #probeSentMs = NEVER
   #roundTripMs = 0
   #roundTripBeforeMs = Number.POSITIVE_INFINITY
-  #nextRestMs: number
+  #nextIdleProbeMs: number
   #nextDoubtMs: number
-  #lookedMs: number
+  #checkedMs: number
   /** Of its answers. */
-  readonly #usual = new UsualTime(LEAST_LATE_MS)
+  readonly #latency = new UsualTime(MIN_LATE_MS)
 
   constructor(nowMs: number) {
-    this.#lookedMs = nowMs
-    this.#nextRestMs = nowMs
+    this.#checkedMs = nowMs
+    this.#nextIdleProbeMs = nowMs
     this.#nextDoubtMs = nowMs
   }
 
@@ -68,7 +68,7 @@ export class Detector {
   }
 
   /** The shorter of the last two round trips, without what a pause adds now and then; 0 before the first. */
-  get awayMs(): number {
+  get baseRoundTripMs(): number {
     return Math.min(this.#roundTripMs, this.#roundTripBeforeMs)
   }
 
@@ -79,7 +79,7 @@ export class Detector {
 
   /** An answer came, to whatever question. True when it ends a suspicion. */
   answered(nowMs: number): boolean {
-    if (this.#waitingSinceMs !== NEVER) this.#usual.took(nowMs - this.#waitingSinceMs)
+    if (this.#waitingSinceMs !== NEVER) this.#latency.took(nowMs - this.#waitingSinceMs)
     this.#waitingSinceMs = NEVER
     this.#asked = false
     const returns = this.#suspected
@@ -92,14 +92,14 @@ export class Detector {
     if (this.#probeSentMs !== NEVER) {
       if (this.#roundTripMs > 0) this.#roundTripBeforeMs = this.#roundTripMs
       this.#roundTripMs = nowMs - this.#probeSentMs
-      this.#usual.took(this.#roundTripMs)
+      this.#latency.took(this.#roundTripMs)
     }
     this.#probeSentMs = NEVER
   }
 
   /** Call often. True when the peer has become suspected just now. */
-  look(nowMs: number): boolean {
-    this.#forgiveOwnPause(nowMs)
+  check(nowMs: number): boolean {
+    this.#discountOwnPause(nowMs)
     if (!this.#asked) return false
     if (this.#waitingSinceMs === NEVER) this.#waitingSinceMs = nowMs
     if (this.#suspected || this.phi(nowMs) < PHI_SUSPECT) return false
@@ -110,13 +110,13 @@ export class Detector {
   /** Whether a probe should be sent now: at times when nothing is wanted, soon where an answer is late. */
   probeDue(nowMs: number): boolean {
     const inDoubt = this.#waitingSinceMs !== NEVER && nowMs - this.#waitingSinceMs >= DOUBT_MS
-    return nowMs >= (inDoubt ? this.#nextDoubtMs : this.#nextRestMs)
+    return nowMs >= (inDoubt ? this.#nextDoubtMs : this.#nextIdleProbeMs)
   }
 
-  /** A probe is on its way. The next is due after `restMs`, or sooner in doubt; both times `jitter`, which is about 1. */
-  probed(nowMs: number, restMs: number, jitter: number): void {
+  /** A probe is on its way. The next is due after `idleMs`, or sooner in doubt; both times `jitter`, which is about 1. */
+  probed(nowMs: number, idleMs: number, jitter: number): void {
     this.#nextDoubtMs = nowMs + PROBE_MS * jitter
-    this.#nextRestMs = nowMs + restMs * jitter
+    this.#nextIdleProbeMs = nowMs + idleMs * jitter
     if (this.#probeSentMs === NEVER) this.#probeSentMs = nowMs
     this.#asked = true
   }
@@ -124,20 +124,20 @@ export class Detector {
   /** How improbable it is that the peer is merely late; 0 while nothing waits. */
   phi(nowMs: number): number {
     if (this.#waitingSinceMs === NEVER) return 0
-    const silenceMs = nowMs - this.#waitingSinceMs - FORGIVEN_MS
-    const { meanMs } = this.#usual
-    const deviationMs = Math.max(this.#usual.deviationMs, meanMs / 4, LEAST_DEVIATION_MS)
+    const silenceMs = nowMs - this.#waitingSinceMs - ACCEPTABLE_PAUSE_MS
+    const { meanMs } = this.#latency
+    const deviationMs = Math.max(this.#latency.deviationMs, meanMs / 4, MIN_DEVIATION_MS)
     return -Math.log10(tail((silenceMs - meanMs) / deviationMs))
   }
 
   /** An answer that takes longer than this is unusual for this peer: worth asking somebody else as well. */
   get lateAfterMs(): number {
-    return this.#usual.lateAfterMs
+    return this.#latency.lateAfterMs
   }
 
-  #forgiveOwnPause(nowMs: number): void {
-    const pausedMs = nowMs - this.#lookedMs - LOOK_GAP_MS
-    this.#lookedMs = nowMs
+  #discountOwnPause(nowMs: number): void {
+    const pausedMs = nowMs - this.#checkedMs - MAX_CHECK_GAP_MS
+    this.#checkedMs = nowMs
     if (pausedMs <= 0) return
     if (this.#waitingSinceMs !== NEVER) this.#waitingSinceMs += pausedMs
     if (this.#probeSentMs !== NEVER) this.#probeSentMs += pausedMs
@@ -159,7 +159,7 @@ const FIRST_MEAN_MS = 30
 
 /** Late is what 0.1 % of a normal distribution are, within bounds: sooner costs more than it gains, later nobody wants to wait. */
 const LATE_DEVIATIONS = 3
-const MOST_LATE_MS = 400
+const MAX_LATE_MS = 400
 
 export class UsualTime {
   #meanMs = FIRST_MEAN_MS
@@ -182,7 +182,7 @@ export class UsualTime {
   /** What takes longer than this is unusual: worth asking somebody else as well. */
   get lateAfterMs(): number {
     const usualMs = this.#meanMs + LATE_DEVIATIONS * this.deviationMs
-    return Math.min(Math.max(usualMs, this.#leastLateMs), MOST_LATE_MS)
+    return Math.min(Math.max(usualMs, this.#leastLateMs), MAX_LATE_MS)
   }
 
   took(ms: number): void {

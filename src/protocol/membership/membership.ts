@@ -2,7 +2,7 @@
  * One node's copy of the membership: what it has adopted, what it is about to, and how it hears of what others know (paper 4.8.1).
  *
  * Nothing is acted upon or passed on before it is on this node's disk: a state is first persisted, then adopted, then told. Every second
- * one random peer is asked to compare digests; a change is told at once: to some peers what is new in it (news.ts), who tell others in turn, or, where
+ * one random peer is asked to compare digests; a change is told at once: to some peers what is new in it (gossip.ts), who tell others in turn, or, where
  * they do not understand that yet (wire version 1), to everybody the whole state.
  */
 import { splitRowKey } from '../../kernel/index.js'
@@ -12,17 +12,17 @@ import type { GossipNews, Message } from '../../wire/messages.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
 import { type BucketProperties, bucketProperties, nextRegister } from './buckets.js'
 import {
-  decodeNews,
+  applyDelta,
+  decodeDelta,
   decodeSummary,
-  encodeNews,
+  deltaFor,
+  encodeDelta,
   encodeSummary,
-  learnt,
-  type News,
-  newsFor,
+  type GossipDelta,
   rumour,
   type Summary,
-  sumsOf,
-} from './news.js'
+  summaryOf,
+} from './gossip.js'
 import { Ring, sameDigest } from './ring.js'
 import {
   type ClusterState,
@@ -38,7 +38,7 @@ import { digest64, digestText } from './table.js'
 
 const GOSSIP_EVERY_MS = 1000
 const NO_SUMMARY = new Uint8Array(0)
-const NO_NEWS: News = { complete: true, facts: [], buckets: [], ring: undefined }
+const EMPTY_DELTA: GossipDelta = { complete: true, facts: [], buckets: [], ring: undefined }
 
 export type MembershipEffect =
   /** Write these bytes, then call `persisted`. One at a time. */
@@ -56,13 +56,13 @@ export type MembershipEffect =
 export class Membership {
   readonly self: string
   /** Whether a peer understands news. */
-  understandsNews: (peer: string) => boolean = () => false
+  supportsDeltas: (peer: string) => boolean = () => false
   #adopted: ClusterState
   #ring: Ring
   #buckets: ReadonlyMap<string, BucketProperties>
   #encoded: Uint8Array
   #digest: Uint8Array
-  readonly #heard = new HeardStates()
+  readonly #heard = new DecodedStateCache()
   /** Merged but not adopted: being written, and to be written next. */
   #writing: ClusterState | undefined
   #next: ClusterState | undefined
@@ -72,7 +72,7 @@ export class Membership {
   #isKnownToHaveLeft = false
   #gossipAtMs = 0
   /** The same rumour comes from several sides; what was merged once need not be merged again. */
-  readonly #rumours = new Rumours()
+  readonly #rumours = new SeenRumours()
 
   constructor(adopted: ClusterState, own: MemberFacts) {
     this.self = own.id
@@ -172,7 +172,7 @@ export class Membership {
     this.#heard.own(this.#encoded, this.#adopted)
     const ringChanged = before.high !== this.#ring.digest.high || before.low !== this.#ring.digest.low
     out.push({ kind: 'adopted', ringChanged })
-    out.push({ kind: 'spread', state: this.#stateMessage(false), news: () => newsMessage(rumour(old, now)) })
+    out.push({ kind: 'spread', state: this.#stateMessage(false), news: () => deltaMessage(rumour(old, now)) })
     this.#persistNext(out)
   }
 
@@ -207,7 +207,7 @@ export class Membership {
     if (message.type === 'gossipDigest') {
       const same = Buffer.compare(message.digest, this.#digest) === 0
       if (same) this.#peerKnowsNothingLater(this.#adopted, out)
-      else if (this.understandsNews(from)) this.#ask(from, out)
+      else if (this.supportsDeltas(from)) this.#ask(from, out)
       else out.push({ kind: 'tell', to: from, message: this.#stateMessage(false) })
     } else if (message.type === 'gossipState') this.learn(from, message.state, message.final, out)
     else if (message.type === 'gossipSummary') this.#compare(from, decodeSummary(message.summary), out)
@@ -216,23 +216,23 @@ export class Membership {
 
   /** Shows a peer in short what is known here. */
   #ask(peer: string, out: MembershipEffect[]): void {
-    const summary = encodeSummary(sumsOf(this.#adopted))
+    const summary = encodeSummary(summaryOf(this.#adopted))
     out.push({ kind: 'tell', to: peer, message: { type: 'gossipSummary', id: 0, summary } })
   }
 
   /** Also where the peer lacks nothing: then it is this node that does. */
   #compare(peer: string, theirs: Summary, out: MembershipEffect[]): void {
-    const news = newsFor(this.#adopted, theirs) ?? NO_NEWS
-    const summary = encodeSummary(sumsOf(this.#adopted))
-    out.push({ kind: 'tell', to: peer, message: { ...newsMessage(news), summary } })
+    const news = deltaFor(this.#adopted, theirs) ?? EMPTY_DELTA
+    const summary = encodeSummary(summaryOf(this.#adopted))
+    out.push({ kind: 'tell', to: peer, message: { ...deltaMessage(news), summary } })
   }
 
   #hear(from: string, message: GossipNews, out: MembershipEffect[]): void {
     if (message.summary.length === 0 && this.#rumours.has(message.news)) return
-    const news = decodeNews(message.news)
+    const news = decodeDelta(message.news)
     if (this.#isSuperseded(news.facts, out)) return
     if (news.ring?.moves.left.includes(this.self) === true) this.#isKnownToHaveLeft = true
-    const heard = learnt(this.#adopted, news)
+    const heard = applyDelta(this.#adopted, news)
     this.offer(heard.state, out)
     if (!heard.lacks) this.#rumours.add(message.news)
     if (message.summary.length > 0) this.#answer(from, decodeSummary(message.summary), out)
@@ -243,12 +243,12 @@ export class Membership {
   #answer(peer: string, theirs: Summary, out: MembershipEffect[]): void {
     const own = factsOf(this.#adopted, this.self)
     // It knows this node as it is known here, or has just told otherwise.
-    const mine = sumsOf(this.#adopted)
+    const mine = summaryOf(this.#adopted)
     if (this.hasLeft && sameDigest(mine.moves, theirs.moves)) this.#isKnownToHaveLeft = true
     if (own !== undefined && !mine.mayLack(theirs, own)) this.confirm(out)
     const known = this.#next ?? this.#writing ?? this.#adopted
-    const news = newsFor(this.#adopted, theirs, known)
-    if (news !== undefined) out.push({ kind: 'tell', to: peer, message: newsMessage(news) })
+    const news = deltaFor(this.#adopted, theirs, known)
+    if (news !== undefined) out.push({ kind: 'tell', to: peer, message: deltaMessage(news) })
   }
 
   /** A peer's whole state. Unless it was its last word, it gets ours back where that says more. */
@@ -274,7 +274,7 @@ export class Membership {
   }
 
   /** Something of the state in force here. */
-  #theyLack(heard: Heard): boolean {
+  #theyLack(heard: DecodedState): boolean {
     const adopted = this.#adopted
     // It is known here, and all that is known is in force.
     if (this.#writing === undefined && this.#next === undefined)
@@ -336,16 +336,16 @@ function hasLeft(state: ClusterState, member: string): boolean {
   return state.moves?.left.includes(member) === true
 }
 
-function newsMessage(news: News): GossipNews {
-  return { type: 'gossipNews', id: 0, summary: NO_SUMMARY, news: encodeNews(news) }
+function deltaMessage(news: GossipDelta): GossipNews {
+  return { type: 'gossipNews', id: 0, summary: NO_SUMMARY, news: encodeDelta(news) }
 }
 
 /** States that were heard lately. While partitions move a state comes with every answer that was counted by another one, so the same bytes are heard many times. */
 
 /** So many different ones are remembered. */
-const REMEMBERED = 16
+const CACHED_STATES = 16
 
-interface Heard {
+interface DecodedState {
   readonly bytes: Uint8Array
   readonly state: ClusterState
   /** It has been merged into what this node knows, which only grows. */
@@ -354,11 +354,11 @@ interface Heard {
   lack: { readonly of: ClusterState; readonly theyLack: boolean } | undefined
 }
 
-class HeardStates {
-  readonly #heard: Heard[] = []
+class DecodedStateCache {
+  readonly #heard: DecodedState[] = []
 
   /** Throws WireError when the bytes are no state. */
-  of(bytes: Uint8Array): Heard {
+  of(bytes: Uint8Array): DecodedState {
     const known = this.#heard.find((heard) => Buffer.compare(heard.bytes, bytes) === 0)
     return known ?? this.#add(bytes, decodeState(bytes))
   }
@@ -368,17 +368,17 @@ class HeardStates {
     this.#add(bytes, state).isKnown = true
   }
 
-  #add(bytes: Uint8Array, state: ClusterState): Heard {
+  #add(bytes: Uint8Array, state: ClusterState): DecodedState {
     // A copy: what was heard is part of a frame, which may be large.
-    const heard: Heard = { bytes: Uint8Array.from(bytes), state, isKnown: false, lack: undefined }
-    if (this.#heard.push(heard) > REMEMBERED) this.#heard.shift()
+    const heard: DecodedState = { bytes: Uint8Array.from(bytes), state, isKnown: false, lack: undefined }
+    if (this.#heard.push(heard) > CACHED_STATES) this.#heard.shift()
     return heard
   }
 }
 
 /** Rumours that were heard lately, by their bytes: a state only grows, so hearing one again says nothing. */
 
-class Rumours {
+class SeenRumours {
   readonly #names = new Set<string>()
 
   has(rumour: Uint8Array): boolean {

@@ -11,16 +11,23 @@
  */
 import { limits } from '../../limits.js'
 import { type ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { type Handing, handingOrder, listText, type Moves, type Settled, sameList } from './moves.js'
+import {
+  type CurrentOwners,
+  listText,
+  type Moves,
+  sameList,
+  type TransferRecord,
+  transferOrder,
+} from './moves.js'
 
 const TABLE = /^[0-9a-f]{16}$/
-const HANDED_BYTES = 8
-const RELEASED_BYTES = 4
+const TRANSFERRED_BYTES = 8
+const ACKED_BYTES = 4
 /** So many are remembered. */
-const SPELLINGS = 4
+const CACHED_DICTIONARIES = 4
 
 /** Numbers given to texts in the order of their first use. */
-class Numbered {
+class StringTable {
   readonly all: string[]
   readonly #numbers: Map<string, number>
 
@@ -44,16 +51,16 @@ class Numbered {
 
 /** The parts of a handing that were met last under one table by one node, beside their bytes. */
 interface Blocks {
-  readonly handed: Handing['handed']
-  readonly handedBytes: Buffer
-  readonly released: Handing['released']
-  readonly releasedBytes: Buffer
+  readonly transferred: TransferRecord['transferred']
+  readonly transferredBytes: Buffer
+  readonly cutoverAcked: TransferRecord['cutoverAcked']
+  readonly ackedBytes: Buffer
   /** What both belong to. */
-  readonly handing: Handing
+  readonly record: TransferRecord
 }
 
 /** By table and node. All of a cluster's take some hundred KiB at the most; what a peer invents beyond `limits.movesBytes` is not remembered. */
-class KnownBlocks {
+class BlockCache {
   readonly #byName = new Map<string, Blocks>()
   #bytes = 0
 
@@ -71,28 +78,28 @@ class KnownBlocks {
 }
 
 function bytesOf(blocks: Blocks | undefined): number {
-  return blocks === undefined ? 0 : blocks.handedBytes.length + blocks.releasedBytes.length
+  return blocks === undefined ? 0 : blocks.transferredBytes.length + blocks.ackedBytes.length
 }
 
-interface Spelling {
+interface Dictionary {
   readonly start: Buffer
-  readonly ids: Numbered
-  readonly lists: Numbered
+  readonly ids: StringTable
+  readonly lists: StringTable
   /** In the order of their numbers. */
   readonly listed: readonly (readonly string[])[]
-  readonly settled: readonly Settled[]
+  readonly current: readonly CurrentOwners[]
   /** So many of the lists are those that partitions are settled with, and of the ids those that are in lists; undefined where they are not said first, or not in the order of their use, or twice. */
   readonly first: { readonly lists: number; readonly ids: number } | undefined
-  readonly blocks: KnownBlocks
+  readonly blocks: BlockCache
 }
 
 /** The latest last. */
-const spellings: Spelling[] = []
+const dictionaries: Dictionary[] = []
 
-function remember(spelling: Spelling): Spelling {
-  spellings.push(spelling)
-  if (spellings.length > SPELLINGS) spellings.shift()
-  return spelling
+function remember(dictionary: Dictionary): Dictionary {
+  dictionaries.push(dictionary)
+  if (dictionaries.length > CACHED_DICTIONARIES) dictionaries.shift()
+  return dictionary
 }
 
 const encodings = new WeakMap<Moves, Uint8Array>()
@@ -105,79 +112,79 @@ export function encodeMoves(writer: ByteWriter, moves: Moves): void {
 }
 
 function encoded(moves: Moves): Uint8Array {
-  const { handings, left } = moves
-  const spelling = spellingOf(moves)
-  const writer = new ByteWriter(spelling.start.length + 1024)
-  writer.raw(spelling.start)
-  writer.u32(handings.length)
-  for (const handing of handings) encodeHanding(writer, handing, spelling)
-  writeIds(writer, left, spelling.ids)
+  const { transfers, left } = moves
+  const dictionary = dictionaryOf(moves)
+  const writer = new ByteWriter(dictionary.start.length + 1024)
+  writer.raw(dictionary.start)
+  writer.u32(transfers.length)
+  for (const record of transfers) encodeRecord(writer, record, dictionary)
+  writeIds(writer, left, dictionary.ids)
   return writer.take()
 }
 
 /** The lists that partitions are settled with, in the order of their first use. */
-const settledLists = new WeakMap<readonly Settled[], Lists>()
+const currentLists = new WeakMap<readonly CurrentOwners[], Lists>()
 /** Those that a node handed partitions over to, in the order of the partitions. */
-const handedLists = new WeakMap<Handing['handed'], Lists>()
+const transferredLists = new WeakMap<TransferRecord['transferred'], Lists>()
 
 /** Different ones, by their texts. */
 type Lists = ReadonlyMap<string, readonly string[]>
 
-function listsOfSettled(settled: readonly Settled[]): Lists {
-  const known = settledLists.get(settled) ?? new Map(settled.map(({ list }) => [listText(list), list]))
-  settledLists.set(settled, known)
+function listsOfCurrent(current: readonly CurrentOwners[]): Lists {
+  const known = currentLists.get(current) ?? new Map(current.map(({ list }) => [listText(list), list]))
+  currentLists.set(current, known)
   return known
 }
 
-function listsOfHanded(handed: Handing['handed']): Lists {
-  const known = handedLists.get(handed)
+function listsOfTransferred(transferred: TransferRecord['transferred']): Lists {
+  const known = transferredLists.get(transferred)
   if (known !== undefined) return known
   const lists = new Map<string, readonly string[]>()
-  for (const partition of rising(handed.keys(), handed.size)) {
-    const list = handed.get(partition)!
+  for (const partition of ascending(transferred.keys(), transferred.size)) {
+    const list = transferred.get(partition)!
     lists.set(listText(list), list)
   }
-  handedLists.set(handed, lists)
+  transferredLists.set(transferred, lists)
   return lists
 }
 
-function spellingOf(moves: Moves): Spelling {
-  const { settled, handings, left } = moves
-  const known = spellings.findLast((one) => one.settled === settled && fits(one, moves))
+function dictionaryOf(moves: Moves): Dictionary {
+  const { current, transfers, left } = moves
+  const known = dictionaries.findLast((one) => one.current === current && fits(one, moves))
   if (known !== undefined) return known
-  const all = new Map(listsOfSettled(settled))
+  const all = new Map(listsOfCurrent(current))
   const firstLists = all.size
   // In the order of the partitions, whoever recorded what first: equal states have equal bytes.
-  for (const { handed } of handings)
-    for (const [text, list] of listsOfHanded(handed)) if (!all.has(text)) all.set(text, list)
-  const [lists, listed] = [new Numbered(all.keys()), [...all.values()]]
-  const ids = new Numbered()
+  for (const { transferred } of transfers)
+    for (const [text, list] of listsOfTransferred(transferred)) if (!all.has(text)) all.set(text, list)
+  const [lists, listed] = [new StringTable(all.keys()), [...all.values()]]
+  const ids = new StringTable()
   for (const list of listed) for (const id of list) ids.of(id)
   const first = { lists: firstLists, ids: ids.all.length }
-  for (const { by, gone } of handings) for (const id of [by, ...gone]) ids.of(id)
+  for (const { by, gone } of transfers) for (const id of [by, ...gone]) ids.of(id)
   for (const id of left) ids.of(id)
-  const start = spelled(ids, lists, listed, settled)
-  return remember({ start, ids, lists, listed, settled, first, blocks: new KnownBlocks() })
+  const start = encodeDictionary(ids, lists, listed, current)
+  return remember({ start, ids, lists, listed, current, first, blocks: new BlockCache() })
 }
 
 /** Would these moves, settled as the spelling is, be spelt with the same lists and ids in the same order? */
-function fits({ first, lists, ids }: Spelling, { handings, left }: Moves): boolean {
+function fits({ first, lists, ids }: Dictionary, { transfers, left }: Moves): boolean {
   if (first === undefined) return false
-  const nextList = new Following(lists, first.lists)
-  const nextId = new Following(ids, first.ids)
-  for (const { by, gone, handed } of handings) {
-    for (const text of listsOfHanded(handed).keys()) if (!nextList.takes(text)) return false
+  const nextList = new OrderCheck(lists, first.lists)
+  const nextId = new OrderCheck(ids, first.ids)
+  for (const { by, gone, transferred } of transfers) {
+    for (const text of listsOfTransferred(transferred).keys()) if (!nextList.takes(text)) return false
     if (!nextId.takes(by) || !gone.every((id) => nextId.takes(id))) return false
   }
   return left.every((id) => nextId.takes(id)) && nextList.isAtEnd && nextId.isAtEnd
 }
 
 /** Takes texts that were numbered: those beyond the first ones in the order of their numbers. */
-class Following {
-  readonly #texts: Numbered
+class OrderCheck {
+  readonly #texts: StringTable
   #next: number
 
-  constructor(texts: Numbered, first: number) {
+  constructor(texts: StringTable, first: number) {
     this.#texts = texts
     this.#next = first
   }
@@ -195,12 +202,12 @@ class Following {
 }
 
 /** What the spelling that was read begins with, if it is as it would be written. */
-function firstOf(
+function canonicalPrefix(
   ids: readonly string[],
   listed: readonly (readonly string[])[],
-  settled: readonly Settled[],
-): Spelling['first'] {
-  const texts = [...listsOfSettled(settled).keys()]
+  current: readonly CurrentOwners[],
+): Dictionary['first'] {
+  const texts = [...listsOfCurrent(current).keys()]
   const used = [...new Set(listed.flat())]
   const isOrdered = texts.every((text, i) => listText(listed[i]!) === text)
   const isOnce = new Set(listed.map(listText)).size === listed.length
@@ -209,87 +216,88 @@ function firstOf(
     : undefined
 }
 
-function spelled(
-  ids: Numbered,
-  lists: Numbered,
+function encodeDictionary(
+  ids: StringTable,
+  lists: StringTable,
   listed: readonly (readonly string[])[],
-  settled: readonly Settled[],
+  current: readonly CurrentOwners[],
 ): Buffer {
-  const writer = new ByteWriter(1024 + settled.length * HANDED_BYTES)
+  const writer = new ByteWriter(1024 + current.length * TRANSFERRED_BYTES)
   writer.u32(ids.all.length)
   for (const id of ids.all) writer.raw(Buffer.from(id, 'hex'))
   writer.u32(listed.length)
   for (const list of listed) writeIds(writer, list, ids)
-  for (const { level, list } of settled) {
+  for (const { level, list } of current) {
     writer.u32(level)
     writer.u32(lists.of(listText(list)))
   }
   return writer.take()
 }
 
-function nameOf({ level, table, by }: Pick<Handing, 'level' | 'table' | 'by'>): string {
+function nameOf({ level, table, by }: Pick<TransferRecord, 'level' | 'table' | 'by'>): string {
   return `${level} ${table} ${by}`
 }
 
-function encodeHanding(writer: ByteWriter, handing: Handing, { ids, lists, blocks }: Spelling): void {
-  const { by, level, table, gone, handed, released } = handing
-  const name = nameOf(handing)
+function encodeRecord(writer: ByteWriter, record: TransferRecord, { ids, lists, blocks }: Dictionary): void {
+  const { by, level, table, gone, transferred, cutoverAcked } = record
+  const name = nameOf(record)
   const known = blocks.get(name)
-  const handedBytes = known?.handed === handed ? known.handedBytes : handedBlock(handed, lists)
-  const releasedBytes = known?.released === released ? known.releasedBytes : releasedBlock(released)
-  blocks.set(name, { handed, handedBytes, released, releasedBytes, handing })
+  const transferredBytes =
+    known?.transferred === transferred ? known.transferredBytes : transferredBlock(transferred, lists)
+  const ackedBytes = known?.cutoverAcked === cutoverAcked ? known.ackedBytes : ackedBlock(cutoverAcked)
+  blocks.set(name, { transferred, transferredBytes, cutoverAcked, ackedBytes, record })
   writer.u16(ids.of(by))
   writer.u32(level)
   writer.text(table)
   writeIds(writer, gone, ids)
-  writer.u32(handed.size)
-  writer.raw(handedBytes)
-  writer.u32(released.size)
-  writer.raw(releasedBytes)
+  writer.u32(transferred.size)
+  writer.raw(transferredBytes)
+  writer.u32(cutoverAcked.size)
+  writer.raw(ackedBytes)
 }
 
-function handedBlock(handed: Handing['handed'], lists: Numbered): Buffer {
-  const block = Buffer.alloc(handed.size * HANDED_BYTES)
+function transferredBlock(transferred: TransferRecord['transferred'], lists: StringTable): Buffer {
+  const block = Buffer.alloc(transferred.size * TRANSFERRED_BYTES)
   let at = 0
-  for (const partition of rising(handed.keys(), handed.size)) {
+  for (const partition of ascending(transferred.keys(), transferred.size)) {
     at = block.writeUInt32LE(partition, at)
-    at = block.writeUInt32LE(lists.of(listText(handed.get(partition)!)), at)
+    at = block.writeUInt32LE(lists.of(listText(transferred.get(partition)!)), at)
   }
   return block
 }
 
-function releasedBlock(released: Handing['released']): Buffer {
-  const block = Buffer.alloc(released.size * RELEASED_BYTES)
+function ackedBlock(cutoverAcked: TransferRecord['cutoverAcked']): Buffer {
+  const block = Buffer.alloc(cutoverAcked.size * ACKED_BYTES)
   let at = 0
-  for (const partition of rising(released, released.size)) at = block.writeUInt32LE(partition, at)
+  for (const partition of ascending(cutoverAcked, cutoverAcked.size)) at = block.writeUInt32LE(partition, at)
   return block
 }
 
-function rising(partitions: Iterable<number>, count: number): Uint32Array {
+function ascending(partitions: Iterable<number>, count: number): Uint32Array {
   const all = new Uint32Array(count)
   let at = 0
   for (const partition of partitions) all[at++] = partition
   return all.sort()
 }
 
-function writeIds(writer: ByteWriter, all: readonly string[], ids: Numbered): void {
+function writeIds(writer: ByteWriter, all: readonly string[], ids: StringTable): void {
   writer.u16(all.length)
   for (const id of all) writer.u16(ids.of(id))
 }
 
 /** Total: throws WireError for anything that encodeMoves does not write. */
 export function decodeMoves(reader: ByteReader, partitions: number): Moves {
-  const spelling = readSpelling(reader, partitions)
-  const handings: Handing[] = []
-  for (let left = reader.count(20); left > 0; left--) handings.push(decodeHanding(reader, spelling))
-  if (handings.some((one, i) => i > 0 && handingOrder(handings[i - 1]!, one) >= 0))
+  const dictionary = readDictionary(reader, partitions)
+  const transfers: TransferRecord[] = []
+  for (let left = reader.count(20); left > 0; left--) transfers.push(decodeRecord(reader, dictionary))
+  if (transfers.some((one, i) => i > 0 && transferOrder(transfers[i - 1]!, one) >= 0))
     throw new WireError('partition transfers are out of order')
-  return { settled: spelling.settled, handings, left: readIds(reader, spelling.ids.all) }
+  return { current: dictionary.current, transfers, left: readIds(reader, dictionary.ids.all) }
 }
 
-function readSpelling(reader: ByteReader, partitions: number): Spelling {
-  const known = spellings.findLast(
-    ({ settled, start }) => settled.length === partitions && reader.passes(start),
+function readDictionary(reader: ByteReader, partitions: number): Dictionary {
+  const known = dictionaries.findLast(
+    ({ current, start }) => current.length === partitions && reader.passes(start),
   )
   if (known !== undefined) return known
   const from = reader.at
@@ -299,64 +307,74 @@ function readSpelling(reader: ByteReader, partitions: number): Spelling {
     throw new WireError('members are named twice, or there are too many')
   const listed: (readonly string[])[] = []
   for (let left = reader.count(4); left > 0; left--) listed.push(readList(reader, ids))
-  const settled: Settled[] = []
+  const current: CurrentOwners[] = []
   for (let p = 0; p < partitions; p++)
-    settled.push({ level: reader.u32(), list: named(listed, reader.u32()) })
+    current.push({ level: reader.u32(), list: lookUp(listed, reader.u32()) })
   // A copy: it came in a frame, which may be large.
   const start = Buffer.from(reader.since(from))
-  const lists = new Numbered(listed.map(listText))
-  const first = firstOf(ids, listed, settled)
-  return remember({ start, ids: new Numbered(ids), lists, listed, settled, first, blocks: new KnownBlocks() })
+  const lists = new StringTable(listed.map(listText))
+  const first = canonicalPrefix(ids, listed, current)
+  return remember({
+    start,
+    ids: new StringTable(ids),
+    lists,
+    listed,
+    current,
+    first,
+    blocks: new BlockCache(),
+  })
 }
 
-function decodeHanding(reader: ByteReader, { ids, listed, settled, blocks }: Spelling): Handing {
-  const by = named(ids.all, reader.u16())
+function decodeRecord(reader: ByteReader, { ids, listed, current, blocks }: Dictionary): TransferRecord {
+  const by = lookUp(ids.all, reader.u16())
   const level = reader.u32()
   const table = reader.text(16)
   if (!TABLE.test(table)) throw new WireError('the name of a table has 16 hex digits')
   const gone = readIds(reader, ids.all)
-  const handedBytes = reader.raw(reader.count(HANDED_BYTES) * HANDED_BYTES)
-  const releasedBytes = reader.raw(reader.count(RELEASED_BYTES) * RELEASED_BYTES)
+  const transferredBytes = reader.raw(reader.count(TRANSFERRED_BYTES) * TRANSFERRED_BYTES)
+  const ackedBytes = reader.raw(reader.count(ACKED_BYTES) * ACKED_BYTES)
   const name = nameOf({ by, level, table })
   const known = blocks.get(name)
-  const isHandedKnown = known?.handedBytes.equals(handedBytes) === true
-  const isReleasedKnown = known?.releasedBytes.equals(releasedBytes) === true
-  if (isHandedKnown && isReleasedKnown && sameList(known.handing.gone, gone)) return known.handing
-  const handed = isHandedKnown ? known.handed : readHanded(handedBytes, settled.length, listed)
-  const released = isReleasedKnown ? known.released : readReleased(releasedBytes, settled.length)
-  const handing = { by, level, table, gone, handed, released }
+  const isTransferredKnown = known?.transferredBytes.equals(transferredBytes) === true
+  const isAckedKnown = known?.ackedBytes.equals(ackedBytes) === true
+  if (isTransferredKnown && isAckedKnown && sameList(known.record.gone, gone)) return known.record
+  const transferred = isTransferredKnown
+    ? known.transferred
+    : readTransferred(transferredBytes, current.length, listed)
+  const cutoverAcked = isAckedKnown ? known.cutoverAcked : readAcked(ackedBytes, current.length)
+  const record = { by, level, table, gone, transferred, cutoverAcked }
   blocks.set(name, {
-    handed,
-    handedBytes: isHandedKnown ? known.handedBytes : Buffer.from(handedBytes),
-    released,
-    releasedBytes: isReleasedKnown ? known.releasedBytes : Buffer.from(releasedBytes),
-    handing,
+    transferred,
+    transferredBytes: isTransferredKnown ? known.transferredBytes : Buffer.from(transferredBytes),
+    cutoverAcked,
+    ackedBytes: isAckedKnown ? known.ackedBytes : Buffer.from(ackedBytes),
+    record,
   })
-  return handing
+  return record
 }
 
-function readHanded(
+function readTransferred(
   bytes: Buffer,
   partitions: number,
   listed: readonly (readonly string[])[],
-): Handing['handed'] {
-  const handed = new Map<number, readonly string[]>()
+): TransferRecord['transferred'] {
+  const transferred = new Map<number, readonly string[]>()
   let last = -1
-  for (let at = 0; at < bytes.length; at += HANDED_BYTES) {
-    last = following(last, bytes.readUInt32LE(at), partitions)
-    handed.set(last, named(listed, bytes.readUInt32LE(at + 4)))
+  for (let at = 0; at < bytes.length; at += TRANSFERRED_BYTES) {
+    last = checkAscending(last, bytes.readUInt32LE(at), partitions)
+    transferred.set(last, lookUp(listed, bytes.readUInt32LE(at + 4)))
   }
-  return handed
+  return transferred
 }
 
-function readReleased(bytes: Buffer, partitions: number): Handing['released'] {
-  const released = new Set<number>()
+function readAcked(bytes: Buffer, partitions: number): TransferRecord['cutoverAcked'] {
+  const cutoverAcked = new Set<number>()
   let last = -1
-  for (let at = 0; at < bytes.length; at += RELEASED_BYTES) {
-    last = following(last, bytes.readUInt32LE(at), partitions)
-    released.add(last)
+  for (let at = 0; at < bytes.length; at += ACKED_BYTES) {
+    last = checkAscending(last, bytes.readUInt32LE(at), partitions)
+    cutoverAcked.add(last)
   }
-  return released
+  return cutoverAcked
 }
 
 function readList(reader: ByteReader, ids: readonly string[]): readonly string[] {
@@ -367,17 +385,17 @@ function readList(reader: ByteReader, ids: readonly string[]): readonly string[]
 }
 
 function readIds(reader: ByteReader, ids: readonly string[]): readonly string[] {
-  return Array.from({ length: reader.fitting(reader.u16(), 2) }, () => named(ids, reader.u16()))
+  return Array.from({ length: reader.fitting(reader.u16(), 2) }, () => lookUp(ids, reader.u16()))
 }
 
-function named<T>(all: readonly T[], number: number): T {
+function lookUp<T>(all: readonly T[], number: number): T {
   const one = all[number]
   if (one === undefined) throw new WireError('a number names nothing')
   return one
 }
 
 /** Partitions are told in their order: else one state would have two spellings. */
-function following(last: number, partition: number, partitions: number): number {
+function checkAscending(last: number, partition: number, partitions: number): number {
   if (partition >= partitions) throw new WireError('a partition is out of range')
   if (partition <= last) throw new WireError('partitions are out of order')
   return partition

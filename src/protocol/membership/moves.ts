@@ -17,14 +17,14 @@
  */
 
 /** The list of a partition that all older ones have given way to. */
-export interface Settled {
+export interface CurrentOwners {
   /** The level of the table that it comes from. */
   readonly level: number
   readonly list: readonly string[]
 }
 
 /** What one node has recorded under one table. */
-export interface Handing {
+export interface TransferRecord {
   readonly by: string
   readonly level: number
   /** The table's name, 16 hex digits. */
@@ -32,21 +32,21 @@ export interface Handing {
   /** Members removed under that table, sorted: nobody waits for them. */
   readonly gone: readonly string[]
   /** Partitions whose rows it has handed over, and to whom: the list under that table. */
-  readonly handed: ReadonlyMap<number, readonly string[]>
-  readonly released: ReadonlySet<number>
+  readonly transferred: ReadonlyMap<number, readonly string[]>
+  readonly cutoverAcked: ReadonlySet<number>
 }
 
 export interface Moves {
   /** By partition. */
-  readonly settled: readonly Settled[]
-  /** Sorted by handingOrder. */
-  readonly handings: readonly Handing[]
+  readonly current: readonly CurrentOwners[]
+  /** Sorted by transferOrder. */
+  readonly transfers: readonly TransferRecord[]
   /** Members that left and hold nothing any more, sorted. */
   readonly left: readonly string[]
 }
 
 /** A list of owners under one table. */
-export interface Version {
+export interface PendingOwners {
   readonly level: number
   readonly table: string
   readonly gone: readonly string[]
@@ -55,14 +55,14 @@ export interface Version {
 
 /** All lists of one partition that count, from the oldest on. */
 export interface PartitionLists {
-  readonly settled: readonly string[]
+  readonly current: readonly string[]
   /** By level; the last one is the target. Empty: the settled list is the target. */
-  readonly versions: readonly Version[]
-  /** The newest that is complete: an index in `versions`; -1 = the settled list. */
+  readonly pending: readonly PendingOwners[]
+  /** The newest that is complete: an index in `pending`; -1 = the settled list. */
   readonly complete: number
 }
 
-export function handingOrder(a: Handing, b: Handing): number {
+export function transferOrder(a: TransferRecord, b: TransferRecord): number {
   return a.level - b.level || order(a.table, b.table) || order(a.by, b.by)
 }
 
@@ -94,19 +94,19 @@ export function sameNodes(a: readonly string[], b: readonly string[]): boolean {
  * split first and then merged, or the other way round, since nothing that is said of one partition depends on another.
  */
 export function splitMoves(moves: Moves, partitions: number): Moves {
-  const parts = partitions / moves.settled.length
+  const parts = partitions / moves.current.length
   if (parts === 1) return moves
   const partsOf = (partition: number) => Array.from({ length: parts }, (_, part) => partition * parts + part)
   return {
-    settled: moves.settled.flatMap((one) => Array.from({ length: parts }, () => one)),
-    handings: moves.handings.map((handing) => ({
-      ...handing,
-      handed: new Map(
-        [...handing.handed].flatMap(([partition, list]) =>
+    current: moves.current.flatMap((one) => Array.from({ length: parts }, () => one)),
+    transfers: moves.transfers.map((record) => ({
+      ...record,
+      transferred: new Map(
+        [...record.transferred].flatMap(([partition, list]) =>
           partsOf(partition).map((part) => [part, list] as const),
         ),
       ),
-      released: new Set([...handing.released].flatMap(partsOf)),
+      cutoverAcked: new Set([...record.cutoverAcked].flatMap(partsOf)),
     })),
     left: moves.left,
   }
@@ -119,17 +119,17 @@ export function splitMoves(moves: Moves, partitions: number): Moves {
  * force) need not do so again: states are merged while requests wait.
  */
 export function mergeMoves(one: Moves, other: Moves): Moves {
-  const partitions = Math.max(one.settled.length, other.settled.length)
+  const partitions = Math.max(one.current.length, other.current.length)
   const [a, b] = [splitMoves(one, partitions), splitMoves(other, partitions)]
-  const settled = laterOfEach(a.settled, b.settled)
-  const handings = handingsOf(a.handings, b.handings)
-  const left = leftOf(a.left, b.left)
-  const isOld = settled === a.settled && handings === a.handings && left === a.left
-  return isOld && settledOnes.has(a) ? a : settle({ settled, handings, left })
+  const current = laterOfEach(a.current, b.current)
+  const transfers = mergeTransfers(a.transfers, b.transfers)
+  const left = mergeLeft(a.left, b.left)
+  const isOld = current === a.current && transfers === a.transfers && left === a.left
+  return isOld && fullyPromoted.has(a) ? a : promote({ current, transfers, left })
 }
 
 /** `a` itself where nothing in `b` is later. */
-function laterOfEach(a: readonly Settled[], b: readonly Settled[]): readonly Settled[] {
+function laterOfEach(a: readonly CurrentOwners[], b: readonly CurrentOwners[]): readonly CurrentOwners[] {
   if (a === b) return a
   let isNew = false
   const latest = a.map((one, partition) => {
@@ -141,19 +141,22 @@ function laterOfEach(a: readonly Settled[], b: readonly Settled[]): readonly Set
 }
 
 /** Of equal level there is one list only, unless a directory is an old copy: then any fixed choice will do. The first where they say the same. */
-function later(a: Settled, b: Settled): Settled {
+function later(a: CurrentOwners, b: CurrentOwners): CurrentOwners {
   if (a.level !== b.level) return a.level > b.level ? a : b
   return a.list === b.list || listText(a.list) >= listText(b.list) ? a : b
 }
 
 /** `a` itself where `b` adds nothing. */
-function handingsOf(a: readonly Handing[], b: readonly Handing[]): readonly Handing[] {
+function mergeTransfers(
+  a: readonly TransferRecord[],
+  b: readonly TransferRecord[],
+): readonly TransferRecord[] {
   if (a === b || b.length === 0) return a
-  const merged: Handing[] = []
+  const merged: TransferRecord[] = []
   let [i, j, isNew] = [0, 0, false]
   while (i < a.length || j < b.length) {
     const [mine, theirs] = [a[i], b[j]]
-    const turn = mine === undefined ? 1 : theirs === undefined ? -1 : handingOrder(mine, theirs)
+    const turn = mine === undefined ? 1 : theirs === undefined ? -1 : transferOrder(mine, theirs)
     const next = turn < 0 ? mine! : turn > 0 ? theirs! : union(mine!, theirs!)
     merged.push(next)
     isNew ||= next !== mine
@@ -164,14 +167,19 @@ function handingsOf(a: readonly Handing[], b: readonly Handing[]): readonly Hand
 }
 
 /** What is in both once; `a`, or a part of it, itself where `b` adds nothing. */
-function union(a: Handing, b: Handing): Handing {
+function union(a: TransferRecord, b: TransferRecord): TransferRecord {
   if (a === b) return a
-  const handed = handedOf(a.handed, b.handed)
-  const released = releasedOf(a.released, b.released)
-  return handed === a.handed && released === a.released ? a : { ...a, handed, released }
+  const transferred = mergeTransferred(a.transferred, b.transferred)
+  const cutoverAcked = mergeCutoverAcked(a.cutoverAcked, b.cutoverAcked)
+  return transferred === a.transferred && cutoverAcked === a.cutoverAcked
+    ? a
+    : { ...a, transferred, cutoverAcked }
 }
 
-function handedOf(a: Handing['handed'], b: Handing['handed']): Handing['handed'] {
+function mergeTransferred(
+  a: TransferRecord['transferred'],
+  b: TransferRecord['transferred'],
+): TransferRecord['transferred'] {
   if (a === b) return a
   let merged: Map<number, readonly string[]> | undefined
   for (const [partition, list] of b) {
@@ -183,7 +191,10 @@ function handedOf(a: Handing['handed'], b: Handing['handed']): Handing['handed']
   return merged ?? a
 }
 
-function releasedOf(a: Handing['released'], b: Handing['released']): Handing['released'] {
+function mergeCutoverAcked(
+  a: TransferRecord['cutoverAcked'],
+  b: TransferRecord['cutoverAcked'],
+): TransferRecord['cutoverAcked'] {
   if (a === b) return a
   let merged: Set<number> | undefined
   for (const partition of b) {
@@ -194,87 +205,91 @@ function releasedOf(a: Handing['released'], b: Handing['released']): Handing['re
   return merged ?? a
 }
 
-function leftOf(a: readonly string[], b: readonly string[]): readonly string[] {
+function mergeLeft(a: readonly string[], b: readonly string[]): readonly string[] {
   const all = [...new Set([...a, ...b])].sort()
   return sameList(all, a) ? a : all
 }
 
 /** Those in which nothing is left to settle. */
-const settledOnes = new WeakSet<Moves>()
+const fullyPromoted = new WeakSet<Moves>()
 
 /** Versions that everybody concerned has released become the settled ones, and what was recorded up to them is forgotten. */
-function settle({ settled: before, handings, left }: Moves): Moves {
-  const settled = advancedAll(before, handings)
-  const kept = handings
-    .map((handing) => withoutSettled(handing, settled))
-    .filter(({ handed, released }) => handed.size + released.size > 0)
-  const isSame = kept.length === handings.length && kept.every((handing, i) => handing === handings[i])
-  const result = { settled, handings: isSame ? handings : kept, left }
-  settledOnes.add(result)
+function promote({ current: before, transfers, left }: Moves): Moves {
+  const current = advancedAll(before, transfers)
+  const kept = transfers
+    .map((record) => withoutPromoted(record, current))
+    .filter(({ transferred, cutoverAcked }) => transferred.size + cutoverAcked.size > 0)
+  const isSame = kept.length === transfers.length && kept.every((record, i) => record === transfers[i])
+  const result = { current, transfers: isSame ? transfers : kept, left }
+  fullyPromoted.add(result)
   return result
 }
 
-/** `settled` itself where nothing has advanced. */
-function advancedAll(settled: readonly Settled[], handings: readonly Handing[]): readonly Settled[] {
-  if (handings.length === 0) return settled
-  const recorded = recordsOf(handings)
-  let advanced: Settled[] | undefined
+/** `current` itself where nothing has advanced. */
+function advancedAll(
+  current: readonly CurrentOwners[],
+  transfers: readonly TransferRecord[],
+): readonly CurrentOwners[] {
+  if (transfers.length === 0) return current
+  const recorded = indexRecords(transfers)
+  let advanced: CurrentOwners[] | undefined
   for (const partition of recorded.partitions) {
-    const now = advancedOf(partition, settled[partition]!, recorded)
-    if (now === settled[partition]) continue
-    advanced ??= [...settled]
+    const now = advancedOf(partition, current[partition]!, recorded)
+    if (now === current[partition]) continue
+    advanced ??= [...current]
     advanced[partition] = now
   }
-  return advanced ?? settled
+  return advanced ?? current
 }
 
-function advancedOf(partition: number, from: Settled, recorded: Records): Settled {
-  let settled = from
-  while (mayAdvance(partition, settled, recorded)) {
-    const versions = versionsOf(partition, settled.level, recorded)
-    const next = versions.find((version, index) => {
-      const older = olderThan(settled.list, versions, index)
-      const isComplete = haveAll('handed', partition, version, older, recorded)
-      return isComplete && haveAll('released', partition, version, older, recorded)
+function advancedOf(partition: number, from: CurrentOwners, recorded: RecordIndex): CurrentOwners {
+  let current = from
+  while (mayAdvance(partition, current, recorded)) {
+    const pending = pendingOf(partition, current.level, recorded)
+    const next = pending.find((candidate, index) => {
+      const older = olderOwners(current.list, pending, index)
+      const isComplete = allRecorded('transferred', partition, candidate, older, recorded)
+      return isComplete && allRecorded('cutoverAcked', partition, candidate, older, recorded)
     })
-    if (next === undefined) return settled
-    settled = { level: next.level, list: next.list }
+    if (next === undefined) return current
+    current = { level: next.level, list: next.list }
   }
-  return settled
+  return current
 }
 
 /** Is there a version which the nodes of the settled list, of whom every version waits, have released? */
-function mayAdvance(partition: number, { list }: Settled, recorded: Records): boolean {
+function mayAdvance(partition: number, { list }: CurrentOwners, recorded: RecordIndex): boolean {
   for (const { by, gone } of recorded.tables)
-    if (list.every((node) => gone.has(node) || by.get(node)?.released.has(partition) === true)) return true
+    if (list.every((node) => gone.has(node) || by.get(node)?.cutoverAcked.has(partition) === true))
+      return true
   return false
 }
 
 /** Itself where nothing of it is settled. */
-function withoutSettled(handing: Handing, settled: readonly Settled[]): Handing {
-  const { level, handed, released } = handing
-  let isSettled = false
-  for (const partition of handed.keys()) isSettled ||= level <= settled[partition]!.level
-  for (const partition of released) isSettled ||= level <= settled[partition]!.level
-  if (!isSettled) return handing
-  const isOpen = (partition: number) => level > settled[partition]!.level
+function withoutPromoted(record: TransferRecord, current: readonly CurrentOwners[]): TransferRecord {
+  const { level, transferred, cutoverAcked } = record
+  let isPromoted = false
+  for (const partition of transferred.keys()) isPromoted ||= level <= current[partition]!.level
+  for (const partition of cutoverAcked) isPromoted ||= level <= current[partition]!.level
+  if (!isPromoted) return record
+  const isOpen = (partition: number) => level > current[partition]!.level
   return {
-    ...handing,
-    handed: new Map([...handed].filter(([partition]) => isOpen(partition))),
-    released: new Set([...released].filter(isOpen)),
+    ...record,
+    transferred: new Map([...transferred].filter(([partition]) => isOpen(partition))),
+    cutoverAcked: new Set([...cutoverAcked].filter(isOpen)),
   }
 }
 
 /** With what `by` records now under the table of `target`. */
-export function withHanding(
+export function withTransferRecord(
   moves: Moves,
   by: string,
-  { level, table, gone }: Omit<Version, 'list'>,
-  handed: ReadonlyMap<number, readonly string[]>,
-  released: ReadonlySet<number>,
+  { level, table, gone }: Omit<PendingOwners, 'list'>,
+  transferred: ReadonlyMap<number, readonly string[]>,
+  cutoverAcked: ReadonlySet<number>,
 ): Moves {
-  const handing = { by, level, table, gone, handed, released }
-  return mergeMoves(moves, { ...moves, handings: [handing] })
+  const record = { by, level, table, gone, transferred, cutoverAcked }
+  return mergeMoves(moves, { ...moves, transfers: [record] })
 }
 
 /** What follows for one partition from what is recorded of moves: which lists count, which of them is read, and what a node has still to do (moves.ts). */
@@ -283,142 +298,146 @@ export function withHanding(
 interface TableRecords {
   readonly level: number
   readonly table: string
-  readonly by: ReadonlyMap<string, Handing>
+  readonly by: ReadonlyMap<string, TransferRecord>
   /** Whom anybody knew to be removed under it. */
   readonly gone: ReadonlySet<string>
 }
 
 /** The same facts, found by table and node. */
-interface Records {
-  readonly handings: readonly Handing[]
+interface RecordIndex {
+  readonly transfers: readonly TransferRecord[]
   readonly tables: readonly TableRecords[]
   /** Of which anybody has handed over anything. */
   readonly partitions: ReadonlySet<number>
 }
 
-const records = new WeakMap<readonly Handing[], Records>()
+const records = new WeakMap<readonly TransferRecord[], RecordIndex>()
 
-export function recordsOf(handings: readonly Handing[]): Records {
-  const known = records.get(handings)
+export function indexRecords(transfers: readonly TransferRecord[]): RecordIndex {
+  const known = records.get(transfers)
   if (known !== undefined) return known
-  const tables: { level: number; table: string; by: Map<string, Handing>; gone: Set<string> }[] = []
+  const tables: { level: number; table: string; by: Map<string, TransferRecord>; gone: Set<string> }[] = []
   const partitions = new Set<number>()
-  for (const handing of handings) {
-    const { level, table, by, gone, handed } = handing
+  for (const record of transfers) {
+    const { level, table, by, gone, transferred } = record
     let last = tables.at(-1)
     if (last?.level !== level || last.table !== table) {
       last = { level, table, by: new Map(), gone: new Set() }
       tables.push(last)
     }
-    last.by.set(by, handing)
+    last.by.set(by, record)
     for (const node of gone) last.gone.add(node)
-    for (const partition of handed.keys()) partitions.add(partition)
+    for (const partition of transferred.keys()) partitions.add(partition)
   }
-  const found = { handings, tables, partitions }
-  records.set(handings, found)
+  const found = { transfers, tables, partitions }
+  records.set(transfers, found)
   return found
 }
 
-const pendingByRecord = new WeakMap<Handing, Map<string, Version>>()
+const pendingByRecord = new WeakMap<TransferRecord, Map<string, PendingOwners>>()
 
 /** Most partitions share their lists with others: each is made once. */
-function versionOf(handing: Handing, list: readonly string[]): Version {
-  const known = pendingByRecord.get(handing) ?? new Map<string, Version>()
-  pendingByRecord.set(handing, known)
+function internPending(record: TransferRecord, list: readonly string[]): PendingOwners {
+  const known = pendingByRecord.get(record) ?? new Map<string, PendingOwners>()
+  pendingByRecord.set(record, known)
   const text = listText(list)
-  const { level, table, gone } = handing
-  const version = known.get(text) ?? { level, table, gone, list }
-  known.set(text, version)
-  return version
+  const { level, table, gone } = record
+  const candidate = known.get(text) ?? { level, table, gone, list }
+  known.set(text, candidate)
+  return candidate
 }
 
 /** Those of which anything was recorded, above this level. */
-export function versionsOf(partition: number, above: number, { tables }: Records): Version[] {
-  const found: Version[] = []
+export function pendingOf(partition: number, above: number, { tables }: RecordIndex): PendingOwners[] {
+  const found: PendingOwners[] = []
   for (const { level, by } of tables) {
     if (level <= above) continue
-    for (const handing of by.values()) {
-      const list = handing.handed.get(partition)
+    for (const record of by.values()) {
+      const list = record.transferred.get(partition)
       if (list === undefined) continue
-      found.push(versionOf(handing, list))
+      found.push(internPending(record, list))
       break
     }
   }
   return found
 }
 
-export function olderThan(
-  settled: readonly string[],
-  all: readonly Version[],
+export function olderOwners(
+  current: readonly string[],
+  all: readonly PendingOwners[],
   index: number,
 ): readonly string[] {
-  if (index === 0) return settled
-  const nodes = new Set(settled)
+  if (index === 0) return current
+  const nodes = new Set(current)
   for (const { list } of all.slice(0, index)) for (const node of list) nodes.add(node)
   return [...nodes]
 }
 
 /** Have all of these, but those removed under the version's table, recorded this of the partition? */
-export function haveAll(
-  what: 'handed' | 'released',
+export function allRecorded(
+  what: 'transferred' | 'cutoverAcked',
   partition: number,
-  version: Version,
+  candidate: PendingOwners,
   older: readonly string[],
-  recorded: Records,
+  recorded: RecordIndex,
 ): boolean {
-  const by = recordsUnder(version, recorded)?.by
+  const by = recordsUnder(candidate, recorded)?.by
   for (const node of older)
-    if (!version.gone.includes(node) && by?.get(node)?.[what].has(partition) !== true) return false
+    if (!candidate.gone.includes(node) && by?.get(node)?.[what].has(partition) !== true) return false
   return true
 }
 
-function recordsUnder({ level, table }: Version, { tables }: Records): TableRecords | undefined {
+function recordsUnder({ level, table }: PendingOwners, { tables }: RecordIndex): TableRecords | undefined {
   return tables.find((one) => one.level === level && one.table === table)
 }
 
 /** The lists in force; `target` is that of the table that follows from all changes known. */
-export function listsOf(partition: number, { settled, handings }: Moves, target: Version): PartitionLists {
-  const { level, list } = settled[partition]!
-  const recorded = recordsOf(handings)
-  const found = recorded.partitions.has(partition) ? versionsOf(partition, level, recorded) : []
+export function listsOf(
+  partition: number,
+  { current, transfers }: Moves,
+  target: PendingOwners,
+): PartitionLists {
+  const { level, list } = current[partition]!
+  const recorded = indexRecords(transfers)
+  const found = recorded.partitions.has(partition) ? pendingOf(partition, level, recorded) : []
   if (found.length === 0 && sameNodes(list, target.list))
-    return { settled: list, versions: found, complete: -1 }
+    return { current: list, pending: found, complete: -1 }
   const last = found.at(-1)
   if (last?.level !== target.level || last.table !== target.table) found.push(target)
-  const complete = found.findLastIndex((version, index) =>
-    haveAll('handed', partition, version, olderThan(list, found, index), recorded),
+  const complete = found.findLastIndex((candidate, index) =>
+    allRecorded('transferred', partition, candidate, olderOwners(list, found, index), recorded),
   )
-  return { settled: list, versions: found, complete }
+  return { current: list, pending: found, complete }
 }
 
 /** Do they say the same? */
 export function sameLists(a: PartitionLists, b: PartitionLists): boolean {
-  if (a.complete !== b.complete || a.versions.length !== b.versions.length) return false
-  if (!sameList(a.settled, b.settled)) return false
-  for (const [i, version] of a.versions.entries()) if (!sameVersion(version, b.versions[i]!)) return false
+  if (a.complete !== b.complete || a.pending.length !== b.pending.length) return false
+  if (!sameList(a.current, b.current)) return false
+  for (const [i, candidate] of a.pending.entries()) if (!samePending(candidate, b.pending[i]!)) return false
   return true
 }
 
 /** Who is gone follows from the table. */
-function sameVersion(a: Version, b: Version): boolean {
+function samePending(a: PendingOwners, b: PendingOwners): boolean {
   return a === b || (a.level === b.level && a.table === b.table && sameList(a.list, b.list))
 }
 
 /** What `node` has still to record of a partition: nothing, that it has handed its rows over to the target, or that it has released the older lists. */
-export function duty(
+export function nextTransferStep(
   node: string,
   partition: number,
-  { settled, versions: all, complete }: PartitionLists,
-  handings: readonly Handing[],
-): 'none' | 'hand' | 'release' {
+  { current, pending: all, complete }: PartitionLists,
+  transfers: readonly TransferRecord[],
+): 'none' | 'transfer' | 'ackCutover' {
   const target = all.at(-1)
   if (target === undefined || target.gone.includes(node)) return 'none'
-  const older = olderThan(settled, all, all.length - 1)
+  const older = olderOwners(current, all, all.length - 1)
   // Where all who had anything are gone, somebody has to say so.
   const isLeft = older.some((one) => !target.gone.includes(one))
   if (!(isLeft ? older.includes(node) : target.list[0] === node)) return 'none'
-  const own = recordsUnder(target, recordsOf(handings))?.by.get(node)
-  if (own?.handed.has(partition) !== true) return 'hand'
-  if (complete < all.length - 1 || own.released.has(partition)) return 'none'
-  return 'release'
+  const own = recordsUnder(target, indexRecords(transfers))?.by.get(node)
+  if (own?.transferred.has(partition) !== true) return 'transfer'
+  if (complete < all.length - 1 || own.cutoverAcked.has(partition)) return 'none'
+  return 'ackCutover'
 }

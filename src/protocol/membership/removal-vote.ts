@@ -8,7 +8,7 @@
  */
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'
-import { machineOf } from './table.js'
+import { hostOf } from './table.js'
 
 /** Members notice a death at different moments, so those that object are asked again. */
 const ASK_AGAIN_MS = 250
@@ -25,8 +25,8 @@ interface Turnout {
 
 /** `voters`: ids of the processes that take part, this node's included. */
 export function turnoutOf(state: ClusterState, voters: readonly string[]): Turnout {
-  const members = new Set(presentMembers(state).map(({ id }) => machineOf(state, id)))
-  const voting = new Set(voters.map((id) => machineOf(state, id)).filter((id) => members.has(id)))
+  const members = new Set(presentMembers(state).map(({ id }) => hostOf(state, id)))
+  const voting = new Set(voters.map((id) => hostOf(state, id)).filter((id) => members.has(id)))
   return { got: voting.size, needed: Math.floor(members.size / 2) + 1, members: members.size }
 }
 

@@ -20,35 +20,35 @@ import {
   withChange,
   withFacts,
 } from './state.js'
-import { machineOf, tableOf } from './table.js'
+import { hostOf, tableOf } from './table.js'
 
 /** Why a place cannot be taken now (`later`), or never. */
-interface Obstacle {
+interface ReplaceRefusal {
   readonly verdict: 'refused' | 'later'
   readonly reason: string
 }
 
 /** The member whose place may be taken; `isUp`: whether this node hears it. */
-export function vacant(
+export function findReplaceable(
   { state, ring, self }: Pick<Membership, 'state' | 'ring' | 'self'>,
   nameOrId: string,
   isUp: (id: string) => boolean,
-): MemberFacts | Obstacle {
-  const [old, ...others] = membersMeant(state, nameOrId, (id) => id !== self && !isUp(id))
+): MemberFacts | ReplaceRefusal {
+  const [old, ...others] = findMembers(state, nameOrId, (id) => id !== self && !isUp(id))
   if (old === undefined)
     return refused(`No present member is named ${nameOrId}, so there is no place to take.`)
-  if (others.length > 0) return refused(severalNamed(nameOrId, [old, ...others]))
-  if (machineOf(state, old.id) !== old.id)
+  if (others.length > 0) return refused(ambiguousNameText(nameOrId, [old, ...others]))
+  if (hostOf(state, old.id) !== old.id)
     return refused(`${nameOrId} is a process of a member, which can only be replaced as a whole.`)
   if (ring.table.cores.of(old.id).some((core) => core === self || isUp(core))) return refused(alive(nameOrId))
   if (departed(state).has(old.id))
     return refused(`${nameOrId} is leaving, and others own what it owned: remove it if it is dead.`)
-  if (ring.moving.size > 0 && !isConcerned(ring, old.id)) return { verdict: 'later', reason: MOVING }
+  if (ring.moving.size > 0 && !holdsMovingPartition(ring, old.id)) return { verdict: 'later', reason: MOVING }
   return old
 }
 
 /** Partitions that move may wait for it: then it must be possible to replace it. */
-function isConcerned(ring: Ring, id: string): boolean {
+function holdsMovingPartition(ring: Ring, id: string): boolean {
   const cores = ring.table.cores.of(id)
   for (const partition of ring.moving.keys())
     if (ring.holders[partition]!.some((holder) => cores.includes(holder))) return true
@@ -59,7 +59,7 @@ export function alive(name: string): string {
   return `${name} is alive: only a member that is dead can be replaced. Let it leave instead, which transfers its partitions to others.`
 }
 
-function refused(reason: string): Obstacle {
+function refused(reason: string): ReplaceRefusal {
   return { verdict: 'refused', reason }
 }
 
@@ -90,7 +90,7 @@ export function withReplacement(
 }
 
 /** What is known of a machine that has not come yet. */
-export function awaited(id: string, name: string): MemberFacts {
+export function placeholderFacts(id: string, name: string): MemberFacts {
   const none = '0'.repeat(16)
   const nowhere = { address: '', peerAddress: '' }
   return { id, name, ...nowhere, boot: 0, revision: 0, incarnation: none, session: none, incomplete: false }
@@ -105,7 +105,7 @@ export function awaited(id: string, name: string): MemberFacts {
  *
  * The last member that owns anything stays: without it there would be no cluster.
  */
-export function placeInVain(state: ClusterState, self: string): MemberFacts | undefined {
+export function staleReservation(state: ClusterState, self: string): MemberFacts | undefined {
   const own = factsOf(state, self)
   const isSame = (one: MemberFacts) =>
     isAwaited(one) || one.session === own?.session || one.peerAddress === own?.peerAddress
@@ -118,7 +118,7 @@ export function placeInVain(state: ClusterState, self: string): MemberFacts | un
 }
 
 /** To the node of a directory that was removed or replaced. */
-export function farewell(state: ClusterState, id: string): string {
+export function removalMessage(state: ClusterState, id: string): string {
   const by = successorOf(state, id)
   const name = by === undefined ? undefined : (factsOf(state, by)?.name ?? by)
   const what = name === undefined ? 'was removed from the cluster' : `was replaced by ${name}`
@@ -133,7 +133,7 @@ export const MOVING = 'Partitions are still moving because of an earlier change.
  */
 
 /** Present members with this name or id; of several the likely ones, if any is. Where there are still several, people have to say which one. */
-export function membersMeant(
+export function findMembers(
   state: ClusterState,
   nameOrId: string,
   isLikely: (id: string) => boolean,
@@ -143,12 +143,12 @@ export function membersMeant(
   return likely.length > 0 ? likely : meant
 }
 
-export function severalNamed(name: string, members: readonly MemberFacts[]): string {
+export function ambiguousNameText(name: string, members: readonly MemberFacts[]): string {
   return `${members.length} members are named ${name}: say which one by its id, ${members.map(({ id }) => id).join(' or ')}.`
 }
 
 /** The member whose name a newcomer has: itself, as it was let in just now; one that is there; or one that it may have been before it lost its disk. */
-export function bearerOf(
+export function memberWithSameName(
   { name, incarnation }: JoinRequest,
   present: readonly MemberFacts[],
   isThere: (id: string) => boolean,

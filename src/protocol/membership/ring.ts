@@ -8,20 +8,20 @@ import { ByteWriter } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { Placement } from '../effects.js'
 import {
+  indexRecords,
   listsOf,
   listText,
   type Moves,
   type PartitionLists,
-  recordsOf,
+  type PendingOwners,
   sameLists,
   sameNodes,
-  type Version,
 } from './moves.js'
 import { type ClusterState, movesOf, removed } from './state.js'
-import { digest64, machineOf, type Table, tableOf } from './table.js'
+import { digest64, hostOf, type Table, tableOf } from './table.js'
 
 /** How far beyond the owners anybody looks for a node to stand in for one. */
-const BEYOND = 32
+const MAX_FALLBACKS = 32
 const NONE: readonly never[] = []
 
 /** The owners of a partition, and who comes after them: as machines see them. */
@@ -47,13 +47,13 @@ class PartitionPlacement implements Placement {
    * load of a node that is away falls on all the others. Of each the process that the partition would belong to; none of a machine that has a copy.
    */
   get beyond(): readonly string[] {
-    const { machines, cores, partitions } = this.#table
-    const holding = cores.areSingle ? this.holders : this.holders.map((holder) => cores.machineOf(holder))
-    const others = machines
+    const { hosts, cores, partitions } = this.#table
+    const holding = cores.areSingle ? this.holders : this.holders.map((holder) => cores.hostOf(holder))
+    const others = hosts
       .filter((member) => !holding.includes(member))
       .map((member) => cores.owner(member, this.#partition, partitions))
     const turn = others.length === 0 ? 0 : this.#partition % others.length
-    return [...others.slice(turn), ...others.slice(0, turn)].slice(0, BEYOND)
+    return [...others.slice(turn), ...others.slice(0, turn)].slice(0, MAX_FALLBACKS)
   }
 }
 
@@ -79,7 +79,7 @@ export class Ring {
   /** Ids of all that own something or will, sorted: present members, and those that still have to hand something over. */
   readonly members: readonly string[]
   /** How many members they belong to. */
-  readonly machines: number
+  readonly hosts: number
   /** For each partition the ids of those who are read, in order. */
   readonly owners: readonly (readonly string[])[]
   /** For each partition the ids of all that hold its rows, or are about to. */
@@ -103,11 +103,11 @@ export class Ring {
     this.table = table
     this.#moves = moves
     this.partitions = table.partitions
-    this.n = table.n || Math.max(...moves.settled.map(({ list }) => list.length))
+    this.n = table.n || Math.max(...moves.current.map(({ list }) => list.length))
     this.#shift = 16 - Math.log2(this.partitions)
     // Where the last members were told to go by nodes that did not know of each other, they stay until there is somebody to hand over to.
     const isEmpty = table.members.length === 0
-    const isKnown = known !== undefined && saysNoMoreOfLists(moves, known.#moves)
+    const isKnown = known !== undefined && haveSameTransfers(moves, known.#moves)
     const moving = isEmpty
       ? NOTHING_MOVES
       : isKnown
@@ -116,7 +116,7 @@ export class Ring {
             moves,
             table,
             removed(state),
-            known && { moving: known.moving, settled: known.#moves.settled },
+            known && { moving: known.moving, current: known.#moves.current },
           )
     this.moving = moving
     if (known !== undefined && !isEmpty && moving === known.moving) {
@@ -124,15 +124,15 @@ export class Ring {
       this.owners = known.owners
       this.holders = known.holders
       this.members = known.members
-      this.machines = known.machines
+      this.hosts = known.hosts
       this.digest = known.digest
       this.holding = known.holding
       this.#lists = known.#lists
       this.#placements = known.#placements
       return
     }
-    const targets = isEmpty ? moves.settled.map(({ list }) => list) : table.lists
-    const inForce = new ListsInForce()
+    const targets = isEmpty ? moves.current.map(({ list }) => list) : table.lists
+    const activeLists = new ListsCache()
     // What moved neither then nor now has the list of the table, as it had before.
     const base = isEmpty ? undefined : known
     const touched = new Set([...(base?.moving.keys() ?? []), ...moving.keys()])
@@ -141,18 +141,18 @@ export class Ring {
     const lists = partly(base === undefined ? undefined : base.#lists, (p) => {
       const now = moving.get(p)
       const isSame = base !== undefined && now !== undefined && base.moving.get(p) === now
-      return isSame ? base.#lists[p]! : inForce.of(now, targets[p]!)
+      return isSame ? base.#lists[p]! : activeLists.of(now, targets[p]!)
     })
     this.#lists = lists
     this.owners = partly(base?.owners, (p) => lists[p]!.owners)
     this.holders = partly(base?.holders, (p) => lists[p]!.holders)
     this.members = membersOf(table, moving, this.holders)
-    this.machines = new Set(this.members.map((id) => machineOf(state, id))).size
+    this.hosts = new Set(this.members.map((id) => hostOf(state, id))).size
     const special = isEmpty ? [...targets.keys()] : [...moving.keys()]
     const digests = new Map(
       special.map((p) => {
         const isSame = base !== undefined && base.#lists[p] === lists[p] && base.moving.has(p)
-        return [p, isSame ? base.#placements[p]!.ring : inForce.digestOf(table, lists[p]!)]
+        return [p, isSame ? base.#placements[p]!.ring : activeLists.digestOf(table, lists[p]!)]
       }),
     )
     this.digest = special.length === 0 ? table.digest : digestOfAll(table, digests)
@@ -202,17 +202,19 @@ export class Ring {
 const NOTHING_MOVES: ReadonlyMap<number, PartitionLists> = new Map()
 
 /** Nothing was handed over since, or settled: under the same table the same lists count. */
-function saysNoMoreOfLists(now: Moves, before: Moves): boolean {
-  if (now.settled !== before.settled || now.handings.length !== before.handings.length) return false
-  return now.handings.every(({ by, level, table, handed }, i) => {
-    const known = before.handings[i]!
-    return known.by === by && known.level === level && known.table === table && known.handed === handed
+function haveSameTransfers(now: Moves, before: Moves): boolean {
+  if (now.current !== before.current || now.transfers.length !== before.transfers.length) return false
+  return now.transfers.every(({ by, level, table, transferred }, i) => {
+    const known = before.transfers[i]!
+    return (
+      known.by === by && known.level === level && known.table === table && known.transferred === transferred
+    )
   })
 }
 
 interface MovingBefore {
   readonly moving: ReadonlyMap<number, PartitionLists>
-  readonly settled: Moves['settled']
+  readonly current: Moves['current']
 }
 
 /** What moved before, or parts of it, itself where nothing counts otherwise; it has to come from the same table. By partition. */
@@ -222,17 +224,17 @@ function movingOf(
   gone: readonly string[],
   before: MovingBefore | undefined,
 ): ReadonlyMap<number, PartitionLists> {
-  const recorded = recordsOf(moves.handings).partitions
+  const recorded = indexRecords(moves.transfers).partitions
   const moving = new Map<number, PartitionLists>()
-  const targets = new Map<readonly string[], Version>()
+  const targets = new Map<readonly string[], PendingOwners>()
   let isNew = before === undefined
-  for (const partition of before === undefined ? lists.keys() : mayMove(moves.settled, recorded, before)) {
+  for (const partition of before === undefined ? lists.keys() : mayMove(moves.current, recorded, before)) {
     const list = lists[partition]!
-    if (!recorded.has(partition) && sameNodes(moves.settled[partition]!.list, list)) continue
+    if (!recorded.has(partition) && sameNodes(moves.current[partition]!.list, list)) continue
     const target = targets.get(list) ?? { level, table: name, gone, list }
     targets.set(list, target)
     const found = listsOf(partition, moves, target)
-    if (found.versions.length === 0) continue
+    if (found.pending.length === 0) continue
     const known = before?.moving.get(partition)
     const isSame = known !== undefined && sameLists(known, found)
     isNew ||= !isSame
@@ -243,13 +245,13 @@ function movingOf(
 
 /** Partitions that may be on their way now, rising: those that were, those of which anything is recorded, and those that were settled otherwise. */
 function mayMove(
-  settled: Moves['settled'],
+  current: Moves['current'],
   recorded: ReadonlySet<number>,
   before: MovingBefore,
 ): Uint32Array {
   const all = new Set([...before.moving.keys(), ...recorded])
-  if (settled !== before.settled)
-    for (let p = 0; p < settled.length; p++) if (settled[p] !== before.settled[p]) all.add(p)
+  if (current !== before.current)
+    for (let p = 0; p < current.length; p++) if (current[p] !== before.current[p]) all.add(p)
   return Uint32Array.from(all).sort()
 }
 
@@ -260,17 +262,17 @@ function patched<T>(before: readonly T[], at: Iterable<number>, of: (partition: 
 }
 
 /** Of hundreds of partitions that move most share their lists with others: what follows from them is found out once. */
-class ListsInForce {
+class ListsCache {
   readonly #known = new Map<string, Lists>()
   readonly #digests = new Map<Lists, Digest64>()
 
   /** `lists`: undefined where the partition does not move, and has this list. */
   of(lists: PartitionLists | undefined, list: readonly string[]): Lists {
     if (lists === undefined) return { owners: list, others: NONE, holders: list }
-    const { settled, versions, complete } = lists
-    const texts = [settled, ...versions.map((version) => version.list)].map(listText)
+    const { current, pending, complete } = lists
+    const texts = [current, ...pending.map((candidate) => candidate.list)].map(listText)
     const name = `${complete} ${texts.join(' ')}`
-    const known = this.#known.get(name) ?? inForce(lists)
+    const known = this.#known.get(name) ?? activeLists(lists)
     this.#known.set(name, known)
     return known
   }
@@ -283,8 +285,8 @@ class ListsInForce {
   }
 }
 
-function inForce({ settled, versions, complete }: PartitionLists): Lists {
-  const all = [settled, ...versions.map((version) => version.list)]
+function activeLists({ current, pending, complete }: PartitionLists): Lists {
+  const all = [current, ...pending.map((candidate) => candidate.list)]
   const owners = all[complete + 1]!
   const others: (readonly string[])[] = []
   for (const one of all) if (![owners, ...others].some((other) => sameNodes(other, one))) others.push(one)

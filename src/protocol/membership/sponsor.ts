@@ -18,7 +18,14 @@ import type { JoinAnswer, JoinPrepared, JoinRequest, Place } from '../../wire/me
 import { type Speaks, WIRE_OF_CORES } from '../../wire/versions.js'
 import type { Membership, MembershipEffect } from './membership.js'
 import { noMajorityText, turnoutOf } from './removal-vote.js'
-import { alive, bearerOf, isInPlace, MOVING, vacant, withReplacement } from './replacement.js'
+import {
+  alive,
+  findReplaceable,
+  isInPlace,
+  MOVING,
+  memberWithSameName,
+  withReplacement,
+} from './replacement.js'
 import { sameDigest } from './ring.js'
 import {
   type ClusterState,
@@ -30,14 +37,14 @@ import {
   nextChange,
   presentMembers,
   withChange,
-  withChangeOfNothing,
+  withChangeWithoutTransfer,
   withFacts,
 } from './state.js'
-import { machinesIn } from './table.js'
+import { hostsByProcess } from './table.js'
 import { asFacts } from './versions.js'
 
 const ROUND_MS = 3000
-const PROMISE_MS = 10_000
+const PREPARED_MS = 10_000
 
 /** What the sponsor must know of its own node. */
 export interface SponsorView {
@@ -71,7 +78,7 @@ interface Round {
   readonly speaks: Speaks
 }
 
-interface Grant {
+interface AcceptedJoin {
   readonly round: Round
   readonly answer: JoinAnswer
   readonly facts: MemberFacts
@@ -81,8 +88,8 @@ export class Sponsor {
   readonly #membership: Membership
   #round: Round | undefined
   /** Accepted, but not yet on this node's disk. */
-  #granted: Grant | undefined
-  #promise: { nodeId: string; untilMs: number } | undefined
+  #accepted: AcceptedJoin | undefined
+  #prepared: { nodeId: string; untilMs: number } | undefined
 
   constructor(membership: Membership) {
     this.#membership = membership
@@ -90,7 +97,7 @@ export class Sponsor {
 
   /** Client writes must wait: a member is being let in. */
   get holdsWrites(): boolean {
-    return this.#promise !== undefined || this.#round?.kind === 'new' || this.#granted?.round.kind === 'new'
+    return this.#prepared !== undefined || this.#round?.kind === 'new' || this.#accepted?.round.kind === 'new'
   }
 
   request(
@@ -116,13 +123,13 @@ export class Sponsor {
         'refused',
         'This node was removed from the cluster; start it with an empty data directory.',
       )
-    } else if (machinesIn(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF_CORES) {
+    } else if (hostsByProcess(state.changes).size > 0 && view.speaks(from).wire.max < WIRE_OF_CORES) {
       decline(out, from, request, 'refused', TOO_OLD)
-    } else if (this.#round !== undefined || this.#granted !== undefined || this.#promise !== undefined) {
+    } else if (this.#round !== undefined || this.#accepted !== undefined || this.#prepared !== undefined) {
       decline(out, from, request, 'later', 'Another node is joining right now.')
     } else {
       const attempt = { from, request, present, view, nowMs }
-      const old = bearerOf(request, present, (id) => id === this.#membership.self || view.isUp(id))
+      const old = memberWithSameName(request, present, (id) => id === this.#membership.self || view.isUp(id))
       if (old?.incarnation === request.incarnation) {
         // The answer got lost on its way: the same newcomer asks again.
         out.push({
@@ -131,16 +138,16 @@ export class Sponsor {
           message: acceptance(request, old.id, old.boot - request.boot, this.#membership.encoded),
         })
       } else if (old === undefined && request.place !== undefined) this.#replace(attempt, request.place, out)
-      else if (old === undefined && isCoreName(request.name)) this.#noCore(from, request, out)
+      else if (old === undefined && isCoreName(request.name)) this.#declineUnknownCore(from, request, out)
       else if (old === undefined) this.#admit(attempt, out)
       else if (request.place !== undefined && !isInPlace(state, old, request.place))
-        decline(out, from, request, 'refused', namesake(request.name))
+        decline(out, from, request, 'refused', sameNameText(request.name))
       else this.#readmit(attempt, old, out)
     }
   }
 
   /** It belongs to a member that has not recorded it yet, or has fewer cores again. */
-  #noCore(from: string, request: JoinRequest, out: MembershipEffect[]): void {
+  #declineUnknownCore(from: string, request: JoinRequest, out: MembershipEffect[]): void {
     const wasIn = this.#membership.state.facts.some(({ name }) => name === request.name)
     if (wasIn) decline(out, from, request, 'refused', 'Its member uses fewer cores now.')
     else decline(out, from, request, 'later', 'The member that it belongs to has not asked for it yet.')
@@ -155,7 +162,7 @@ export class Sponsor {
       return
     }
     round.waiting.delete(from)
-    if (round.waiting.size === 0) this.#grant(round, view, out)
+    if (round.waiting.size === 0) this.#finishRound(round, view, out)
   }
 
   /** Another member sponsors a newcomer and asks: may it? For the id of a present member the question is whether that one is heard here. */
@@ -170,15 +177,15 @@ export class Sponsor {
     }
     const isVoid = departed(this.#membership.state).has(nodeId)
     if (isVoid || !sameDigest(ring, this.#membership.ring.digest)) return 'stale'
-    if (this.#round !== undefined || this.#granted !== undefined) return 'busy'
-    if (this.#promise !== undefined && this.#promise.nodeId !== nodeId) return 'busy'
+    if (this.#round !== undefined || this.#accepted !== undefined) return 'busy'
+    if (this.#prepared !== undefined && this.#prepared.nodeId !== nodeId) return 'busy'
     if (!view.empty) return 'data'
-    this.#promise = { nodeId, untilMs: nowMs + PROMISE_MS }
+    this.#prepared = { nodeId, untilMs: nowMs + PREPARED_MS }
     return 'ready'
   }
 
   aborted(nodeId: string): void {
-    if (this.#promise?.nodeId === nodeId) this.#promise = undefined
+    if (this.#prepared?.nodeId === nodeId) this.#prepared = undefined
   }
 
   /** What this member was asked may be lost: better begin anew than wait for an answer until the round's end. */
@@ -190,19 +197,19 @@ export class Sponsor {
   adopted(out: MembershipEffect[]): void {
     const state = this.#membership.state
     const decided = (id: string) => state.changes.some(({ member }) => member === id)
-    if (this.#promise !== undefined && decided(this.#promise.nodeId)) this.#promise = undefined
-    if (this.#granted !== undefined) this.#settle(this.#granted, out)
+    if (this.#prepared !== undefined && decided(this.#prepared.nodeId)) this.#prepared = undefined
+    if (this.#accepted !== undefined) this.#answerOncePersisted(this.#accepted, out)
   }
 
   /** The newcomer hears of it once what was granted is on this disk; another life of it that was heard of meanwhile voids that. */
-  #settle({ round, answer, facts }: Grant, out: MembershipEffect[]): void {
+  #answerOncePersisted({ round, answer, facts }: AcceptedJoin, out: MembershipEffect[]): void {
     const { state, encoded } = this.#membership
     const known = factsOf(state, facts.id)
     if (known?.incarnation === facts.incarnation) {
-      this.#granted = undefined
+      this.#accepted = undefined
       out.push({ kind: 'tell', to: round.joiner, message: { ...answer, state: encoded } })
     } else if (known !== undefined && isLater(known, facts)) {
-      this.#granted = undefined
+      this.#accepted = undefined
       decline(out, round.joiner, round.request, 'later', 'Something newer was heard of this member.')
     }
   }
@@ -210,11 +217,11 @@ export class Sponsor {
   tick(nowMs: number, wallMs: number, out: MembershipEffect[]): void {
     if (this.#round !== undefined && nowMs >= this.#round.untilMs)
       this.#giveUp(this.#round, 'silent', wallMs, out)
-    const promise = this.#promise
-    if (promise === undefined || nowMs < promise.untilMs || this.#isDecided(promise.nodeId)) return
-    this.#promise = undefined
+    const prepared = this.#prepared
+    if (prepared === undefined || nowMs < prepared.untilMs || this.#isDecided(prepared.nodeId)) return
+    this.#prepared = undefined
     const { state, self } = this.#membership
-    const removal = { kind: 'remove', member: promise.nodeId, weight: 1, zone: '' } as const
+    const removal = { kind: 'remove', member: prepared.nodeId, weight: 1, zone: '' } as const
     this.#membership.offer(withChange(state, nextChange(state, self, removal, wallMs)), out)
   }
 
@@ -243,7 +250,7 @@ export class Sponsor {
   #readmit(attempt: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): void {
     const { from, request, present, view } = attempt
     if (old.id === this.#membership.self || view.isUp(old.id))
-      return decline(out, from, request, 'refused', taken(request.name))
+      return decline(out, from, request, 'refused', nameTakenText(request.name))
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
     // Its last life may have been heard of and not be on this disk yet.
     const latest = factsOf(this.#membership.latest, old.id) ?? old
@@ -255,7 +262,7 @@ export class Sponsor {
   /** A majority must be up (removal-vote.ts), and none of them may hear the old one. */
   #replace(attempt: JoinAttempt, place: Place, out: MembershipEffect[]): void {
     const { from, request, present, view } = attempt
-    const old = vacant(this.#membership, place.of, view.isUp)
+    const old = findReplaceable(this.#membership, place.of, view.isUp)
     if ('verdict' in old) return decline(out, from, request, old.verdict, old.reason)
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
     const { state, self } = this.#membership
@@ -280,7 +287,7 @@ export class Sponsor {
     const nodeId = old?.id ?? this.#newId(kind, request)
     const message = { type: 'joinPrepare', id: 0, nodeId, ring: this.#membership.ring.digest } as const
     for (const to of asked) out.push({ kind: 'tell', to, message })
-    if (asked.length === 0) this.#grant(this.#round, view, out)
+    if (asked.length === 0) this.#finishRound(this.#round, view, out)
   }
 
   /**
@@ -291,7 +298,7 @@ export class Sponsor {
     return kind === 'new' && !departed(this.#membership.state).has(nodeId) ? nodeId : secondId(nodeId)
   }
 
-  #grant(round: Round, view: SponsorView, out: MembershipEffect[]): void {
+  #finishRound(round: Round, view: SponsorView, out: MembershipEffect[]): void {
     this.#round = undefined
     if (round.kind === 'new' && !view.empty) return this.#giveUp(round, 'data', view.wallMs, out)
     const isBack = round.kind === 'place' && view.isUp(round.old!.id)
@@ -306,7 +313,7 @@ export class Sponsor {
     const nodeId = before?.id ?? this.#newId(round.kind, request)
     const answer = acceptance(request, nodeId, before?.boot ?? 0, EMPTY)
     const facts = newcomer(nodeId, round, before)
-    this.#granted = { round, answer, facts }
+    this.#accepted = { round, answer, facts }
     this.#membership.offer(this.#withNewcomer(round, facts, wallMs), out)
   }
 
@@ -319,7 +326,7 @@ export class Sponsor {
       return withReplacement(state, self, { old: old.id, newcomer: facts, ...own }, wallMs)
     }
     const join = nextChange(state, self, { kind: 'join', member: facts.id, weight, zone }, wallMs)
-    const joined = kind === 'new' ? withChangeOfNothing(state, join) : withChange(state, join)
+    const joined = kind === 'new' ? withChangeWithoutTransfer(state, join) : withChange(state, join)
     return withFacts(joined, facts)
   }
 
@@ -329,16 +336,16 @@ export class Sponsor {
     wallMs: number,
     out: MembershipEffect[],
   ): void {
-    if (why === 'data') this.#move(round, wallMs, out)
+    if (why === 'data') this.#acceptWithTransfer(round, wallMs, out)
     else if (round.kind === 'return' && why === 'busy')
-      this.#refuse(round, 'refused', taken(round.request.name), out)
+      this.#refuse(round, 'refused', nameTakenText(round.request.name), out)
     else if (round.kind === 'place' && why === 'busy')
       this.#refuse(round, 'refused', alive(round.request.place?.of ?? ''), out)
     else this.#refuse(round, 'later', 'The members could not all agree just now.', out)
   }
 
   /** Somebody holds rows: the others need hold nothing back. */
-  #move(round: Round, wallMs: number, out: MembershipEffect[]): void {
+  #acceptWithTransfer(round: Round, wallMs: number, out: MembershipEffect[]): void {
     this.#abort(round, out)
     this.#accept({ ...round, kind: 'moving' }, wallMs, out)
   }
@@ -360,11 +367,11 @@ const TOO_OLD =
 const IN_ALREADY = 'Another member has let it in, which is on its way to the disk here.'
 const EMPTY = new Uint8Array(0)
 
-function taken(name: string): string {
+function nameTakenText(name: string): string {
   return `A member named ${name} is alive; names are unique in a cluster.`
 }
 
-function namesake(name: string): string {
+function sameNameText(name: string): string {
   return `A member named ${name} is there already: a replacement has a name of its own. A machine that lost its disk comes back under its old name, without --replace.`
 }
 

@@ -14,10 +14,10 @@ import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
 import type { Speaks } from '../../wire/versions.js'
 import { type BucketRegister, mergeBuckets } from './buckets.js'
-import { type Moves, mergeMoves, type Settled, sameList, splitMoves } from './moves.js'
-import { machineOf, machinesIn, type Table, tableOf } from './table.js'
+import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves } from './moves.js'
+import { hostOf, hostsByProcess, type Table, tableOf } from './table.js'
 
-const NOBODY: readonly never[] = []
+const NO_IDS: readonly never[] = []
 
 export interface Birth {
   /** 32 hex digits. */
@@ -150,7 +150,7 @@ export function mergeChanges(a: readonly Change[], b: readonly Change[]): readon
   for (const change of sorted) {
     const last = merged.at(-1)
     if (last === undefined || changeOrder(last, change) !== 0) merged.push(change)
-    else if (accountOrder(last, change) < 0) merged[merged.length - 1] = change
+    else if (tieBreakOrder(last, change) < 0) merged[merged.length - 1] = change
   }
   if (areAlike(merged, a)) return a
   return areAlike(merged, b) ? b : merged
@@ -161,7 +161,7 @@ function areAlike(a: readonly Change[], b: readonly Change[]): boolean {
   if (a.length !== b.length) return false
   return a.every((change, i) => {
     const other = b[i]!
-    return change === other || (changeOrder(change, other) === 0 && accountOrder(change, other) === 0)
+    return change === other || (changeOrder(change, other) === 0 && tieBreakOrder(change, other) === 0)
   })
 }
 
@@ -169,7 +169,7 @@ function areAlike(a: readonly Change[], b: readonly Change[]): boolean {
  * What was seen and what time it was when one change was recorded. A member that recorded one, lost its directory before all had heard of it, and records the same again
  * may give it the same stamp, and so there are two accounts of it. All members go by one of them, whichever.
  */
-function accountOrder(a: Change, b: Change): number {
+function tieBreakOrder(a: Change, b: Change): number {
   return a.atMs - b.atMs || (a.seen ?? -1) - (b.seen ?? -1) || marksOrder(a.after, b.after)
 }
 
@@ -182,27 +182,27 @@ function marksOrder(a: Change['after'], b: Change['after']): number {
 }
 
 /** Where every partition has come to where the table wants it. */
-const settledWith = new WeakMap<Table, Moves>()
+const idleMoves = new WeakMap<Table, Moves>()
 
 /** How far every partition has come, spelt out. */
 export function movesOf(state: ClusterState): Moves {
   if (state.moves !== undefined) return splitMoves(state.moves, partitionsIn(state.birth, state.changes))
   const table = tableOf(state.birth, state.changes)
-  const known = settledWith.get(table)
+  const known = idleMoves.get(table)
   if (known !== undefined) return known
   const { level, lists } = table
-  const moves = { settled: lists.map((list) => ({ level, list })), handings: [], left: [] }
-  settledWith.set(table, moves)
+  const moves = { current: lists.map((list) => ({ level, list })), transfers: [], left: [] }
+  idleMoves.set(table, moves)
   return moves
 }
 
 /** States that mean the same have the same bytes. */
 function canonical(state: ClusterState & { readonly moves: Moves }): ClusterState {
-  const { settled, handings, left } = state.moves
+  const { current, transfers, left } = state.moves
   const { level, lists } = tableOf(state.birth, state.changes)
-  const isPlain = (one: Settled, partition: number) =>
+  const isPlain = (one: CurrentOwners, partition: number) =>
     one.level === level && sameList(one.list, lists[partition]!)
-  if (handings.length + left.length > 0 || !settled.every(isPlain)) return state
+  if (transfers.length + left.length > 0 || !current.every(isPlain)) return state
   const { moves: _, ...rest } = state
   return rest
 }
@@ -237,9 +237,9 @@ export function nextChange(state: ClusterState, author: string, act: Act, atMs: 
   const stamp = highestStamp(changes) + 1
   const after = changes.length === 0 ? [] : tableOf(birth, changes).heads
   const change = { stamp, author, ...act, atMs, after }
-  const away = goneBy(act)
+  const away = removedBy(act)
   if (away === undefined) return change
-  return { ...change, seen: highestStamp(changes.filter((one) => machineOf(state, one.author) === away)) }
+  return { ...change, seen: highestStamp(changes.filter((one) => hostOf(state, one.author) === away)) }
 }
 
 function highestStamp(changes: readonly Change[]): number {
@@ -254,12 +254,12 @@ export function withChange(state: ClusterState, change: Change): ClusterState {
 }
 
 /** A change made while no member holds a row, and none takes any: there is nothing to hand over. */
-export function withChangeOfNothing(state: ClusterState, change: Change): ClusterState {
+export function withChangeWithoutTransfer(state: ClusterState, change: Change): ClusterState {
   const { moves, ...rest } = state
   const changes = mergeChanges(state.changes, [change])
   if (moves === undefined || moves.left.length === 0) return { ...rest, changes }
-  const settled = movesOf({ ...rest, changes }).settled
-  return { ...rest, changes, moves: { settled, handings: [], left: moves.left } }
+  const current = movesOf({ ...rest, changes }).current
+  return { ...rest, changes, moves: { current, transfers: [], left: moves.left } }
 }
 
 export function withMoves(state: ClusterState, moves: Moves): ClusterState {
@@ -280,29 +280,29 @@ export function departed(state: ClusterState): ReadonlySet<string> {
 }
 
 /** Who is not there any more because of this, without having been asked. */
-function goneBy(act: Act): string | undefined {
+function removedBy(act: Act): string | undefined {
   if (act.kind === 'replace') return act.replaced
   return act.kind === 'remove' ? act.member : undefined
 }
 
 /** Ids that were removed or replaced, sorted: nothing is to be expected of them. */
 export function removed(state: ClusterState): readonly string[] {
-  const asked = new Set(state.changes.flatMap((change) => goneBy(change) ?? []))
-  if (asked.size === 0) return NOBODY
-  const isAsked = (id: string) => asked.has(id) || asked.has(machineOf(state, id))
+  const asked = new Set(state.changes.flatMap((change) => removedBy(change) ?? []))
+  if (asked.size === 0) return NO_IDS
+  const isAsked = (id: string) => asked.has(id) || asked.has(hostOf(state, id))
   return tableOf(state.birth, state.changes).gone.filter(isAsked)
 }
 
 /** Ids that nobody talks to any more: removed, or left with nothing to hand over. */
 export function gone(state: ClusterState): ReadonlySet<string> {
-  return new Set([...removed(state), ...(state.moves?.left ?? []), ...neverCame(state)])
+  return new Set([...removed(state), ...(state.moves?.left ?? []), ...neverStarted(state)])
 }
 
 /** Processes that their members have no more, and that were never started. */
-function neverCame(state: ClusterState): readonly string[] {
-  if (machinesIn(state.changes).size === 0) return NOBODY
+function neverStarted(state: ClusterState): readonly string[] {
+  if (hostsByProcess(state.changes).size === 0) return NO_IDS
   const away = departed(state)
-  const isOne = (facts: MemberFacts) => isAwaited(facts) && machineOf(state, facts.id) !== facts.id
+  const isOne = (facts: MemberFacts) => isAwaited(facts) && hostOf(state, facts.id) !== facts.id
   return state.facts.flatMap((facts) => (isOne(facts) && away.has(facts.id) ? [facts.id] : []))
 }
 
@@ -310,7 +310,7 @@ function neverCame(state: ClusterState): readonly string[] {
 export function presentMembers(state: ClusterState): readonly MemberFacts[] {
   const away = gone(state)
   const joined = new Set(state.changes.filter(isArrival).map(({ member }) => member))
-  const cores = machinesIn(state.changes)
+  const cores = hostsByProcess(state.changes)
   return state.facts.filter(({ id }) => (joined.has(id) || cores.has(id)) && !away.has(id))
 }
 
@@ -321,8 +321,8 @@ export function isArrival({ kind }: Act): boolean {
 
 /** Who took the place of `id`, if anybody did. */
 export function successorOf(state: ClusterState, id: string): string | undefined {
-  const machine = machineOf(state, id)
-  return state.changes.find(({ replaced }) => replaced === machine)?.member
+  const host = hostOf(state, id)
+  return state.changes.find(({ replaced }) => replaced === host)?.member
 }
 
 /** A place that was taken over for a machine which has not come yet: it never held anything. */
@@ -335,11 +335,11 @@ export function factsOf(state: ClusterState, id: string): MemberFacts | undefine
 }
 
 export function weightAndZone(state: ClusterState, id: string): { weight: number; zone: string } {
-  const machine = machineOf(state, id)
+  const host = hostOf(state, id)
   let weight = 1
   let zone = ''
   for (const change of state.changes) {
-    if (change.member !== machine) continue
+    if (change.member !== host) continue
     if (isArrival(change) || change.kind === 'weight') weight = change.weight
     if (isArrival(change) || change.kind === 'zone') zone = change.zone
   }

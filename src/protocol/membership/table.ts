@@ -28,7 +28,7 @@ export interface Table {
   /** Ids of the processes that own something, or may, sorted. */
   readonly members: readonly string[]
   /** Ids of the members that they belong to, sorted. */
-  readonly machines: readonly string[]
+  readonly hosts: readonly string[]
   readonly cores: Cores
   /** Ids that were removed or are to leave, sorted. */
   readonly gone: readonly string[]
@@ -42,7 +42,7 @@ export interface Table {
   readonly copies: number
   /** For each partition its owners' ids in order. */
   readonly lists: readonly (readonly string[])[]
-  /** In the order of `machines`: copies of partitions that each should hold. */
+  /** In the order of `hosts`: copies of partitions that each should hold. */
   readonly dues: readonly number[]
 }
 
@@ -63,13 +63,18 @@ export function tableOf(birth: Birth, changes: readonly Change[]): Table {
 }
 
 /** What would be if there were one more change. */
-export interface Prospect {
+export interface ChangePreview {
   readonly plan: Plan
   readonly after: Placement
 }
 
 /** What would become of the table if `author` recorded this now. Nothing is remembered of it. */
-export function prospectOf(birth: Birth, changes: readonly Change[], author: string, act: Act): Prospect {
+export function previewChange(
+  birth: Birth,
+  changes: readonly Change[],
+  author: string,
+  act: Act,
+): ChangePreview {
   const { checkpoint, table } = computed(birth, changes)
   const stamp = changes.reduce((highest, one) => Math.max(highest, one.stamp), 0) + 1
   const change = { stamp, author, after: [...table.heads], ...act }
@@ -101,21 +106,21 @@ function compute(
     partitions,
     n: copies,
     copies: n,
-    members: machines,
+    members: hosts,
     gone,
     heads,
     dues,
     table: slots,
   } = checkpoint.placement
-  const cores = new Cores(machines, checkpoint.placement.cores, birth.partitions)
-  const lists = listsOf(slots, partitions, n, machines, cores)
+  const cores = new Cores(hosts, checkpoint.placement.cores, birth.partitions)
+  const lists = listsOf(slots, partitions, n, hosts, cores)
   const name = digestText(digest)
   const table = {
     level: changes.length,
     digest,
     name,
-    members: cores.all(machines),
-    machines,
+    members: cores.all(hosts),
+    hosts,
     cores,
     gone,
     heads,
@@ -198,30 +203,30 @@ export function digestText(digest: Digest64): string {
  */
 
 const NONE: ReadonlyMap<string, string> = new Map()
-const MEMBERS_BY_PROCESS = new WeakMap<readonly Change[], ReadonlyMap<string, string>>()
+const HOSTS_BY_PROCESS = new WeakMap<readonly Change[], ReadonlyMap<string, string>>()
 
 /** The member of each process that has another id than its member has, those that are gone included. */
-export function machinesIn(changes: readonly Change[]): ReadonlyMap<string, string> {
-  const known = MEMBERS_BY_PROCESS.get(changes)
+export function hostsByProcess(changes: readonly Change[]): ReadonlyMap<string, string> {
+  const known = HOSTS_BY_PROCESS.get(changes)
   if (known !== undefined) return known
   const found = new Map<string, string>()
   for (const { member, cores = [] } of changes)
     for (const core of cores) if (!found.has(core)) found.set(core, member)
   const all = found.size === 0 ? NONE : found
-  MEMBERS_BY_PROCESS.set(changes, all)
+  HOSTS_BY_PROCESS.set(changes, all)
   return all
 }
 
 /** The member that a process belongs to: itself, unless it is a further one. */
-export function machineOf({ changes }: Pick<ClusterState, 'changes'>, id: string): string {
-  return machinesIn(changes).get(id) ?? id
+export function hostOf({ changes }: Pick<ClusterState, 'changes'>, id: string): string {
+  return hostsByProcess(changes).get(id) ?? id
 }
 
 /** Which processes of a member take what belongs to it. */
 class Cores {
   /** By member; those that are one process are not in it. */
   readonly #cores: ReadonlyMap<string, readonly string[]>
-  readonly #machines: ReadonlyMap<string, string>
+  readonly #hosts: ReadonlyMap<string, string>
   readonly #born: number
 
   /** `born`: the partitions that the cluster began with. Partitions that come of one stay with its process, so a split moves nothing. */
@@ -231,9 +236,7 @@ class Cores {
       return others.length === 0 ? [] : ([[member, [member, ...others]]] as const)
     })
     this.#cores = new Map(several)
-    this.#machines = new Map(
-      several.flatMap(([member, cores]) => cores.map((core) => [core, member] as const)),
-    )
+    this.#hosts = new Map(several.flatMap(([member, cores]) => cores.map((core) => [core, member] as const)))
     this.#born = born
   }
 
@@ -253,8 +256,8 @@ class Cores {
     return this.#cores.get(member) ?? [member]
   }
 
-  machineOf(core: string): string {
-    return this.#machines.get(core) ?? core
+  hostOf(core: string): string {
+    return this.#hosts.get(core) ?? core
   }
 
   /** `partition`: of `partitions`. */

@@ -55,6 +55,6 @@ export function readableByAll(state: ClusterState, own: Speaks): number {
  * Is this node the one that is too old or too new? It is where more than half of the other members say so, and none has talked to it: with less
  * it may be they who have to go.
  */
-export function isOddOneOut(others: number, refusedBy: number, wasHeard: boolean): boolean {
+export function isIncompatibleNode(others: number, refusedBy: number, wasHeard: boolean): boolean {
   return !wasHeard && refusedBy * 2 > others
 }

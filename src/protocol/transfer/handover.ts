@@ -12,7 +12,7 @@
 
 import type { ExchangeOutcome } from '../entropy/exchange.js'
 import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../entropy/schedule.js'
-import { duty, type Handing } from '../membership/moves.js'
+import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 
 /** Before a chunk is compared again that was broken off, or could not be told from. */
@@ -37,24 +37,24 @@ interface Comparison extends Chunk {
 
 /** What may be recorded now. */
 interface Due {
-  readonly handed: ReadonlyMap<number, readonly string[]>
-  readonly released: ReadonlySet<number>
+  readonly transferred: ReadonlyMap<number, readonly string[]>
+  readonly cutoverAcked: ReadonlySet<number>
 }
 
 export class Handover {
   readonly #self: string
   readonly #bootOf: (peer: string) => number
   readonly #entries = new Map<number, Entry>()
-  #released: ReadonlySet<number> = new Set()
+  #cutoverAcked: ReadonlySet<number> = new Set()
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
   #partitions = 0
   #epoch = 0
   /** What was under way when the lists changed has landed. */
-  #landed = false
+  #drained = false
   /** What the latest plan followed from. */
-  #planned: { readonly moving: Ring['moving']; readonly own: readonly Handing[] } | undefined
+  #planned: { readonly moving: Ring['moving']; readonly own: readonly TransferRecord[] } | undefined
   readonly #running = new Set<Chunk>()
-  readonly #restMs = new Map<string, number>()
+  readonly #retryAtMs = new Map<string, number>()
 
   /** `bootOf`: in which start a peer is, as far as is known here. */
   constructor(self: string, bootOf: (peer: string) => number) {
@@ -67,23 +67,23 @@ export class Handover {
     return this.#entries.size
   }
 
-  /** Other lists may be in force. True: what is under way here now has to land (`landed`) before anything is compared. */
-  plan(ring: Ring, handings: readonly Handing[]): boolean {
-    const own = handings.filter(({ by }) => by === this.#self)
+  /** Other lists may be in force. True: what is under way here now has to land (`drained`) before anything is compared. */
+  plan(ring: Ring, transfers: readonly TransferRecord[]): boolean {
+    const own = transfers.filter(({ by }) => by === this.#self)
     if (this.#planned?.moving === ring.moving && sameItems(this.#planned.own, own)) return false
     this.#planned = { moving: ring.moving, own }
-    const released = new Set<number>()
+    const cutoverAcked = new Set<number>()
     const due = new Map<number, Entry>()
     for (const [partition, lists] of ring.moving) {
-      const now = duty(this.#self, partition, lists, handings)
-      const { settled, versions } = lists
-      if (now === 'hand') due.set(partition, entryOf(versions.at(-1)!.list, settled.indexOf(this.#self)))
-      else if (now === 'release') released.add(partition)
+      const now = nextTransferStep(this.#self, partition, lists, transfers)
+      const { current, pending } = lists
+      if (now === 'transfer') due.set(partition, entryOf(pending.at(-1)!.list, current.indexOf(this.#self)))
+      else if (now === 'ackCutover') cutoverAcked.add(partition)
     }
     // Numbers mean other partitions now: what was found out about them is found out again, by a digest each.
     if (ring.partitions !== this.#partitions) this.#entries.clear()
     this.#partitions = ring.partitions
-    this.#released = released
+    this.#cutoverAcked = cutoverAcked
     this.#shared = due.size === 0 ? new Map() : sharedPartitions(ring.holders, this.#self)
     return this.#take(due)
   }
@@ -100,24 +100,24 @@ export class Handover {
     }
     if (isNew) {
       this.#epoch++
-      this.#landed = false
+      this.#drained = false
     }
     return isNew
   }
 
   /** Everything that was under way when `plan` said so is on the disk here, or never will be. */
-  landed(): void {
-    this.#landed = true
+  drained(): void {
+    this.#drained = true
   }
 
   /** What is to be compared next, of those peers that can be asked now; it is under way until `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
-    if (!this.#landed || this.#entries.size === 0) return undefined
+    if (!this.#drained || this.#entries.size === 0) return undefined
     for (const [peer, shared] of this.#shared) {
       if (!isFree(peer)) continue
       for (let chunk = 0; chunk < chunksOf(shared); chunk++) {
         const partitions = chunkOf(shared, chunk)
-        if ((this.#restMs.get(`${peer} ${chunk}`) ?? 0) > nowMs) continue
+        if ((this.#retryAtMs.get(`${peer} ${chunk}`) ?? 0) > nowMs) continue
         if (partitions.every((partition) => !this.#isOpen(partition, peer))) continue
         const next: Comparison = { peer, chunk, partitions, dueMs: nowMs, failures: 0, epoch: this.#epoch }
         this.#running.add(next)
@@ -137,23 +137,23 @@ export class Handover {
 
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number): void {
     const { peer, partitions } = chunk
-    const isOfNow = this.#running.delete(chunk) && (chunk as Comparison).epoch === this.#epoch
+    const isCurrentEpoch = this.#running.delete(chunk) && (chunk as Comparison).epoch === this.#epoch
     const whole = isWhole(outcome)
-    const isSound = whole && !outcome.doubtful && isOfNow
-    this.#restMs.set(`${peer} ${chunk.chunk}`, nowMs + (isSound ? 0 : whole ? DOUBTFUL_MS : RETRY_MS))
+    const isSound = whole && !outcome.doubtful && isCurrentEpoch
+    this.#retryAtMs.set(`${peer} ${chunk.chunk}`, nowMs + (isSound ? 0 : whole ? DOUBTFUL_MS : RETRY_MS))
     if (!isSound) return
     for (const partition of partitions) this.#entries.get(partition)?.covered.set(peer, this.#bootOf(peer))
   }
 
-  /** `mayTell`: what this node holds of the partition can be told for certain. */
-  due(mayTell: (partition: number) => boolean): Due {
-    const handed = new Map<number, readonly string[]>()
-    if (this.#landed)
+  /** `isFullyReadable`: what this node holds of the partition can be told for certain. */
+  due(isFullyReadable: (partition: number) => boolean): Due {
+    const transferred = new Map<number, readonly string[]>()
+    if (this.#drained)
       for (const [partition, { list }] of this.#entries) {
         const isOpen = list.some((peer) => peer !== this.#self && this.#isOpen(partition, peer))
-        if (!isOpen && mayTell(partition)) handed.set(partition, list)
+        if (!isOpen && isFullyReadable(partition)) transferred.set(partition, list)
       }
-    return { handed, released: this.#released }
+    return { transferred, cutoverAcked: this.#cutoverAcked }
   }
 
   /** A start of the peer that this comparison knows nothing of may have lost what it had. */

@@ -2,15 +2,15 @@
  * How far partitions have come that move, as this node sees it: how many are left, how fast they become settled, and whom they wait for. The numbers follow from the
  * membership state, so all nodes that have heard the same say the same; the rate is what this node has seen itself.
  */
-import { duty, type Handing, type PartitionLists } from '../membership/moves.js'
+import { nextTransferStep, type PartitionLists, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 import type { ClusterState } from '../membership/state.js'
 
 /** The rate is taken over so long, and over so many looks at most. */
 const WINDOW_MS = 60_000
-const LOOKS = 64
+const MAX_SAMPLES = 64
 /** Before so long a rate says nothing. */
-const LEAST_MS = 1_000
+const MIN_WINDOW_MS = 1_000
 
 /** What somebody has to do before partitions can go on. */
 type Task =
@@ -35,10 +35,10 @@ export interface Pace {
 
 /** How many partitions the present change gives other owners, those that have come there included. */
 export function partitionsMoved({ moves }: ClusterState, { table, moving }: Ring): number {
-  const settled = moves?.settled.filter(
+  const current = moves?.current.filter(
     ({ level }, partition) => level === table.level && !moving.has(partition),
   )
-  return moving.size + (settled?.length ?? 0)
+  return moving.size + (current?.length ?? 0)
 }
 
 interface BytesMoving {
@@ -56,9 +56,9 @@ export function bytesMoving(
   bytesHere: (partition: number) => number,
 ): BytesMoving {
   let [all, arrived]: [number | undefined, number] = [0, 0]
-  for (const [partition, { settled, versions, complete }] of moving) {
-    const newcomers = versions.at(-1)!.list.filter((owner) => !settled.includes(owner))
-    if (complete === versions.length - 1 || newcomers.length === 0) continue
+  for (const [partition, { current, pending, complete }] of moving) {
+    const newcomers = pending.at(-1)!.list.filter((owner) => !current.includes(owner))
+    if (complete === pending.length - 1 || newcomers.length === 0) continue
     const bytes = bytesOf(partition)
     all = all === undefined || bytes === undefined ? undefined : all + newcomers.length * bytes
     if (newcomers.includes(self)) arrived += bytesHere(partition)
@@ -69,7 +69,7 @@ export function bytesMoving(
 /** Whom partitions wait for, those who hold up most first. A new owner is only named while it cannot be reached. */
 export function waitsFor(
   moving: ReadonlyMap<number, PartitionLists>,
-  handings: readonly Handing[],
+  transfers: readonly TransferRecord[],
   isThere: (member: string) => boolean,
 ): WaitsFor[] {
   const counts = new Map<string, Map<Task, number>>()
@@ -78,14 +78,14 @@ export function waitsFor(
     counts.set(member, tasks.set(task, (tasks.get(task) ?? 0) + 1))
   }
   for (const [partition, lists] of moving) {
-    let isHanded = true
+    let isTransferred = true
     for (const member of holdersOf(lists)) {
-      const due = duty(member, partition, lists, handings)
-      if (due === 'hand') isHanded = false
-      if (due !== 'none') count(member, due === 'hand' ? 'hand-over' : 'let-go')
+      const due = nextTransferStep(member, partition, lists, transfers)
+      if (due === 'transfer') isTransferred = false
+      if (due !== 'none') count(member, due === 'transfer' ? 'hand-over' : 'let-go')
     }
-    if (isHanded) continue
-    for (const member of lists.versions.at(-1)?.list ?? []) if (!isThere(member)) count(member, 'receive')
+    if (isTransferred) continue
+    for (const member of lists.pending.at(-1)?.list ?? []) if (!isThere(member)) count(member, 'receive')
   }
   const all = [...counts].flatMap(([member, tasks]) =>
     [...tasks].map(([task, partitions]) => ({ member, task, partitions })),
@@ -93,29 +93,33 @@ export function waitsFor(
   return all.sort((a, b) => b.partitions - a.partitions)
 }
 
-function holdersOf({ settled, versions }: PartitionLists): Set<string> {
-  return new Set([settled, ...versions.map(({ list }) => list)].flat())
+function holdersOf({ current, pending }: PartitionLists): Set<string> {
+  return new Set([current, ...pending.map(({ list }) => list)].flat())
 }
 
-export class Pacemaker {
-  #looks: { readonly atMs: number; readonly left: number }[] = []
+export class ProgressMeter {
+  #samples: { readonly atMs: number; readonly left: number }[] = []
   #table = ''
 
   /** Call often; `left`: partitions that move now, under the table of that name. */
-  look(nowMs: number, table: string, left: number): void {
-    const last = this.#looks.at(-1)
-    if (table !== this.#table || left === 0 || (last !== undefined && left > last.left)) this.#looks = []
+  sample(nowMs: number, table: string, left: number): void {
+    const last = this.#samples.at(-1)
+    if (table !== this.#table || left === 0 || (last !== undefined && left > last.left)) this.#samples = []
     this.#table = table
-    if (left === 0 || (last !== undefined && nowMs - last.atMs < WINDOW_MS / LOOKS && this.#looks.length > 0))
+    if (
+      left === 0 ||
+      (last !== undefined && nowMs - last.atMs < WINDOW_MS / MAX_SAMPLES && this.#samples.length > 0)
+    )
       return
-    this.#looks.push({ atMs: nowMs, left })
-    while (this.#looks.length > LOOKS || nowMs - this.#looks[0]!.atMs > WINDOW_MS) this.#looks.shift()
+    this.#samples.push({ atMs: nowMs, left })
+    while (this.#samples.length > MAX_SAMPLES || nowMs - this.#samples[0]!.atMs > WINDOW_MS)
+      this.#samples.shift()
   }
 
   pace(nowMs: number, left: number): Pace {
-    const first = this.#looks[0]
+    const first = this.#samples[0]
     const unknown = { perSecond: undefined, leftMs: undefined }
-    if (first === undefined || nowMs - first.atMs < LEAST_MS) return unknown
+    if (first === undefined || nowMs - first.atMs < MIN_WINDOW_MS) return unknown
     const perSecond = ((first.left - left) * 1_000) / (nowMs - first.atMs)
     return perSecond > 0 ? { perSecond, leftMs: (left * 1_000) / perSecond } : { ...unknown, perSecond: 0 }
   }

@@ -1,12 +1,12 @@
 /** What members know of the cluster, as it is gossiped and kept. */
 import {
-  decodeNews,
+  decodeDelta,
   decodeSummary,
-  encodeNews,
+  encodeDelta,
   encodeSummary,
   rumour,
-  sumsOf,
-} from '../../../src/protocol/membership/news.js'
+  summaryOf,
+} from '../../../src/protocol/membership/gossip.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/membership/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
@@ -40,14 +40,14 @@ const states: Target = {
 
 const news: Target = {
   name: 'news',
-  seeds: () => histories().map(({ before, after }) => encodeNews(rumour(before, after))),
-  run: (bytes) => roundTrip(bytes, decodeNews, encodeNews, WireError),
+  seeds: () => histories().map(({ before, after }) => encodeDelta(rumour(before, after))),
+  run: (bytes) => roundTrip(bytes, decodeDelta, encodeDelta, WireError),
   mostBytes: 4096,
 }
 
 const summaries: Target = {
   name: 'summaries',
-  seeds: () => histories().map(({ after }) => encodeSummary(sumsOf(after))),
+  seeds: () => histories().map(({ after }) => encodeSummary(summaryOf(after))),
   run: (bytes) => roundTrip(bytes, decodeSummary, encodeSummary, WireError),
 }
 

@@ -163,17 +163,17 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/rebalance/sweep.js',
+        file: 'src/node/rebalance/cleanup.js',
         find: 'if (!ring.holders[p].includes(self))',
         replace: 'if (!ring.table.lists[p].includes(self))',
       },
       {
-        file: 'src/protocol/transfer/pass-on.js',
+        file: 'src/protocol/transfer/row-transfer.js',
         find: 'if (holders.includes(this.#self))',
         replace: 'if (false)',
       },
       {
-        file: 'src/protocol/transfer/pass-on.js',
+        file: 'src/protocol/transfer/row-transfer.js',
         find: 'if (this.#missing.size === 0)',
         replace: 'if (true)',
       },
@@ -190,7 +190,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
       {
         file: 'src/protocol/membership/ring.js',
         find: 'const owners = all[complete + 1];',
-        replace: 'const owners = all[versions.at(-1)?.gone.length > 0 ? all.length - 1 : complete + 1];',
+        replace: 'const owners = all[pending.at(-1)?.gone.length > 0 ? all.length - 1 : complete + 1];',
       },
     ],
   },
@@ -292,8 +292,8 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
-        find: '!version.gone.includes(node) &&',
-        replace: 'version.gone.length === 0 &&',
+        find: '!candidate.gone.includes(node) &&',
+        replace: 'candidate.gone.length === 0 &&',
       },
     ],
   },
@@ -307,9 +307,9 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
-        find: 'settled: moves.settled.flatMap((one) => Array.from({ length: parts }, () => one)),',
+        find: 'current: moves.current.flatMap((one) => Array.from({ length: parts }, () => one)),',
         replace:
-          'settled: Array.from({ length: partitions }, (_, p) => moves.settled[p % moves.settled.length]),',
+          'current: Array.from({ length: partitions }, (_, p) => moves.current[p % moves.current.length]),',
       },
     ],
   },

@@ -54,7 +54,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
       {
         file: 'src/node/membership/keeper.js',
         find: 'this.#superseded(effect.boot);',
-        replace: 'this.#parts.confirmed();',
+        replace: 'this.#deps.confirmed();',
       },
     ],
   },

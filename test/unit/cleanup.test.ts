@@ -1,6 +1,6 @@
 /** Rows of partitions that this node owns no more are passed on and dropped, also those that appear only after the node has looked for such rows. */
 import test from 'ava'
-import { Sweep, type SweepParts } from '../../src/node/rebalance/sweep.js'
+import { Cleanup, type CleanupDeps } from '../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
 import type { Machine } from '../../src/protocol/effects.js'
@@ -19,7 +19,7 @@ class Node {
   readonly world: World
   readonly trees = new Trees(PARTITIONS, true)
   readonly replica: Replica
-  readonly sweep: Sweep
+  readonly sweep: Cleanup
   readonly passedOn: Machine[] = []
   holders: readonly string[] = OTHERS
 
@@ -63,8 +63,8 @@ class Node {
       },
     }
     const outflow = { pieceBytes: 1 << 20, swept: quiet }
-    const parts = { clock, log, guard, membership: { self: 'me', ring }, conversations, outflow }
-    this.sweep = new Sweep({ ...parts, replica: this.replica, trees: this.trees } as unknown as SweepParts)
+    const deps = { clock, log, guard, membership: { self: 'me', ring }, conversations, outflow }
+    this.sweep = new Cleanup({ ...deps, replica: this.replica, trees: this.trees } as unknown as CleanupDeps)
   }
 
   /** Fetched from an owner, or sent by somebody who coordinated a write. */

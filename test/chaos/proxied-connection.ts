@@ -18,7 +18,7 @@ const HELD_BYTES = 256 * 1024
 /** The dialler has told its address within so many bytes, or never will. */
 const INTRODUCTION_BYTES = 4096
 
-export class Passage {
+export class ProxiedConnection {
   readonly #around: PassageSurroundings
   readonly #dialler: Socket
   readonly #acceptor: Socket

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { type PassedOn, PassOnMachine } from '../../protocol/transfer/pass-on.js'
+import { RowTransferMachine, type RowTransferOutcome } from '../../protocol/transfer/row-transfer.js'
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -18,9 +18,9 @@ const ROOT_BYTES = 16
 const PAGE_ROWS = 64
 const PAGE_BYTES = 1024 * 1024
 const ROW_MS = 10_000
-const AGAIN_MS = 1_000
+const RETRY_MS = 1_000
 
-export interface SweepParts {
+export interface CleanupDeps {
   readonly clock: Clock
   readonly log: Log
   readonly guard: StorageGuard
@@ -31,12 +31,12 @@ export interface SweepParts {
   readonly outflow: Outflow
 }
 
-export class Sweep {
+export class Cleanup {
   dropped = 0
-  readonly #parts: SweepParts
+  readonly #deps: CleanupDeps
   /** There may be such rows. */
   #isWanted = true
-  #lookMs = 0
+  #scanAtMs = 0
   /** Rows of the page at hand that are on their way, or being dropped. */
   #open = 0
   #scanning = false
@@ -45,9 +45,9 @@ export class Sweep {
   /** Of drops under way. */
   readonly #tickets = new Set<number>()
 
-  constructor(parts: SweepParts) {
-    this.#parts = parts
-    parts.replica.onAppeared = (rowKey) => this.#appeared(rowKey)
+  constructor(deps: CleanupDeps) {
+    this.#deps = deps
+    deps.replica.onAppeared = (rowKey) => this.#appeared(rowKey)
   }
 
   /** No row is here that others own. */
@@ -60,9 +60,9 @@ export class Sweep {
   }
 
   /** Other lists are in force. */
-  look(): void {
+  rescan(): void {
     this.#isWanted = true
-    this.#lookMs = 0
+    this.#scanAtMs = 0
   }
 
   /**
@@ -70,17 +70,17 @@ export class Sweep {
    * afterwards, comes later than the look that followed upon the move: without another one it stayed here, and no tombstone of its key went.
    */
   #appeared(rowKey: Uint8Array): void {
-    const { ring, self } = this.#parts.membership
+    const { ring, self } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self)) this.#isWanted = true
   }
 
   /** Call often; `take` asks whether a page may be worked on now. */
   tick(take: () => boolean): void {
-    const { clock, guard } = this.#parts
+    const { clock, guard } = this.#deps
     if (!this.#isWanted || this.#scanning || this.#open > 0 || guard.state !== 'open') return
     const nowMs = clock.monotonicMs()
-    if (nowMs < this.#lookMs) return
-    const partition = this.#leftover()
+    if (nowMs < this.#scanAtMs) return
+    const partition = this.#nextUnownedPartition()
     if (partition === undefined || !take()) return
     this.#scan(partition)
   }
@@ -95,8 +95,8 @@ export class Sweep {
   }
 
   /** The first partition with rows that are not to be here. Where a tree is not ready, nobody knows yet. */
-  #leftover(): number | undefined {
-    const { membership, trees } = this.#parts
+  #nextUnownedPartition(): number | undefined {
+    const { membership, trees } = this.#deps
     const { ring, self } = membership
     const others: number[] = []
     for (let p = 0; p < ring.partitions; p++) if (!ring.holders[p]!.includes(self)) others.push(p)
@@ -105,12 +105,12 @@ export class Sweep {
       roots.subarray(index * ROOT_BYTES, (index + 1) * ROOT_BYTES).some((byte) => byte !== 0)
     const found = others.find((partition, index) => trees.isReady(partition) && hasRows(partition, index))
     if (found === undefined && others.every((partition) => trees.isReady(partition))) this.#isWanted = false
-    if (found === undefined) this.#lookMs = this.#parts.clock.monotonicMs() + AGAIN_MS
+    if (found === undefined) this.#scanAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
     return found
   }
 
   #scan(partition: number): void {
-    const { guard, membership, outflow } = this.#parts
+    const { guard, membership, outflow } = this.#deps
     const { from, to } = membership.ring.rangeOf(partition)
     this.#scanning = true
     this.#failed = false
@@ -124,23 +124,23 @@ export class Sweep {
         if (row === 'unreadable') this.#failed = true
         else {
           this.#open++
-          this.#passOn(rowKey, rowObject(row))
+          this.#transferRow(rowKey, rowObject(row))
         }
       }
       this.#closeRow()
     })
   }
 
-  #passOn(rowKey: Uint8Array, object: Uint8Array): void {
-    const { conversations, membership, clock, replica, outflow } = this.#parts
+  #transferRow(rowKey: Uint8Array, object: Uint8Array): void {
+    const { conversations, membership, clock, replica, outflow } = this.#deps
     const nowMs = clock.monotonicMs()
     const { ring, self } = membership
     const row = { rowKey: Buffer.from(rowKey), object: Buffer.from(object) }
     const id = conversations.nextId()
-    const machine = new PassOnMachine(id, self, row, ring.placementOf(rowKey), nowMs + ROW_MS)
+    const machine = new RowTransferMachine(id, self, row, ring.placementOf(rowKey), nowMs + ROW_MS)
     outflow.swept(row, ring.holdersOf(rowKey).length)
     conversations.begin(machine, nowMs, (outcome) => {
-      if ((outcome as PassedOn) !== 'held') {
+      if ((outcome as RowTransferOutcome) !== 'held') {
         this.#failed = true
         this.#closeRow()
         return
@@ -155,6 +155,6 @@ export class Sweep {
   /** The page is done when all its rows are; what did not go is tried again, after a while. */
   #closeRow(): void {
     this.#open--
-    if (this.#open === 0 && this.#failed) this.#lookMs = this.#parts.clock.monotonicMs() + AGAIN_MS
+    if (this.#open === 0 && this.#failed) this.#scanAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
   }
 }

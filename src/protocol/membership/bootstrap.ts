@@ -40,7 +40,7 @@ export interface Newcomer {
   readonly births: boolean
 }
 
-interface BirthParts {
+interface BootstrapDeps {
   readonly self: string
   /** What this node tells others to dial. */
   readonly ownAddress: string
@@ -49,12 +49,12 @@ interface BirthParts {
   readonly unfit: string | undefined
 }
 
-export type BirthEffect =
+export type BootstrapEffect =
   | { readonly kind: 'tell'; readonly to: string; readonly message: BirthWord }
   /** Nobody else does. */
   | { readonly kind: 'begin' }
 
-interface Entry {
+interface Seed {
   /** As the operator wrote it. */
   readonly address: string
   /** The node that it led to last, this one too. */
@@ -62,24 +62,24 @@ interface Entry {
   why: string
 }
 
-interface Question {
+interface VoteRequest {
   readonly round: number
   readonly place: number
 }
 
-const AGAIN_MS = 1000
+const RETRY_MS = 1000
 /** Of a reason that is passed on: a message is for people, and short. */
 const REASON_CHARACTERS = 300
 
-export class Birth {
-  readonly #parts: BirthParts
-  readonly #list: readonly Entry[]
+export class Bootstrap {
+  readonly #deps: BootstrapDeps
+  readonly #list: readonly Seed[]
   readonly #newcomers = new Map<string, Newcomer>()
   readonly #members = new Set<string>()
   /** Who asks this node, as it said last. */
-  readonly #questions = new Map<string, Question>()
+  readonly #voteRequests = new Map<string, VoteRequest>()
   /** To whom this node has said yes. */
-  #promised: (Newcomer & { readonly id: string }) | undefined
+  #votedFor: (Newcomer & { readonly id: string }) | undefined
   #isAsking = false
   #hasBegun = false
   #round = 0
@@ -93,9 +93,9 @@ export class Birth {
   /** How many nodes were all there at a time, and had no cluster; 1 where that has not been so. */
   #nodes = 1
 
-  constructor(parts: BirthParts) {
-    this.#parts = parts
-    const once = new Map(parts.list.map((address) => [plain(address), address]))
+  constructor(deps: BootstrapDeps) {
+    this.#deps = deps
+    const once = new Map(deps.list.map((address) => [normalizeAddress(address), address]))
     this.#list = [...once.values()].map((address) => ({
       address,
       leadsTo: undefined,
@@ -105,14 +105,14 @@ export class Birth {
 
   /** This node stands on its list: it was started as all others are. */
   get isListed(): boolean {
-    return this.#list.some(({ address, leadsTo }) => this.isOwn(address) || leadsTo === this.#parts.self)
+    return this.#list.some(({ address, leadsTo }) => this.isOwn(address) || leadsTo === this.#deps.self)
   }
 
   /** Addresses that have led to a node without a cluster, which has another one itself: they may lead elsewhere when they are dialled again. */
-  get loose(): readonly string[] {
-    const isLoose = (entry: Entry) =>
+  get indirectAddresses(): readonly string[] {
+    const isIndirect = (entry: Seed) =>
       this.#newcomers.has(entry.leadsTo ?? '') && this.#nodeAt(entry) === undefined
-    return this.#list.filter(isLoose).map(({ address }) => address)
+    return this.#list.filter(isIndirect).map(({ address }) => address)
   }
 
   get nodes(): number {
@@ -120,22 +120,22 @@ export class Birth {
   }
 
   isOwn(address: string): boolean {
-    return plain(address) === plain(this.#parts.ownAddress)
+    return normalizeAddress(address) === normalizeAddress(this.#deps.ownAddress)
   }
 
-  newcomerUp(id: string, newcomer: Newcomer, out: BirthEffect[]): void {
+  newcomerUp(id: string, newcomer: Newcomer, out: BootstrapEffect[]): void {
     this.#newcomers.set(id, newcomer)
-    this.#forgetIfAnew()
+    this.#clearVoteIfRestarted()
     if (this.#askedBefore.has(id) && !this.#isAsking) this.#tell(id, 'withdrawn', out)
-    this.#look(out)
+    this.#advance(out)
   }
 
   /** The node that this one said yes to is gone, and its machine is there anew. */
-  #forgetIfAnew(): void {
-    const promised = this.#promised
-    if (promised === undefined || this.#newcomers.has(promised.id)) return
+  #clearVoteIfRestarted(): void {
+    const votedFor = this.#votedFor
+    if (votedFor === undefined || this.#newcomers.has(votedFor.id)) return
     for (const { name, peerAddress } of this.#newcomers.values())
-      if (promised.name === name || promised.peerAddress === peerAddress) this.#promised = undefined
+      if (votedFor.name === name || votedFor.peerAddress === peerAddress) this.#votedFor = undefined
   }
 
   /** A node that has a cluster: there is nothing to begin. */
@@ -146,12 +146,12 @@ export class Birth {
   peerDown(id: string): void {
     this.#members.delete(id)
     this.#newcomers.delete(id)
-    this.#questions.delete(id)
+    this.#voteRequests.delete(id)
     this.#yes.delete(id)
     this.#no.delete(id)
     if (this.#asked.delete(id)) this.#askedBefore.add(id)
     for (const entry of this.#list) if (entry.leadsTo === id) entry.leadsTo = undefined
-    this.#forgetIfAnew()
+    this.#clearVoteIfRestarted()
   }
 
   /** An address of the list leads to this peer, which is up; or to this node. */
@@ -167,23 +167,23 @@ export class Birth {
     entry.why = why
   }
 
-  hear(from: string, message: BirthWord, out: BirthEffect[]): void {
+  hear(from: string, message: BirthWord, out: BootstrapEffect[]): void {
     if (!this.#newcomers.has(from)) return
     switch (message.word) {
       case 'ask':
-        return this.#hearQuestion(from, { round: message.id, place: message.place }, out)
+        return this.#onVoteRequest(from, { round: message.id, place: message.place }, out)
       case 'withdrawn':
-        if ((this.#questions.get(from)?.round ?? 0) > message.id) return
-        this.#questions.delete(from)
-        if (this.#promised?.id === from) this.#promised = undefined
-        return this.#look(out)
+        if ((this.#voteRequests.get(from)?.round ?? 0) > message.id) return
+        this.#voteRequests.delete(from)
+        if (this.#votedFor?.id === from) this.#votedFor = undefined
+        return this.#advance(out)
       case 'yes':
         // It holds itself ready for a question that is over.
         if (!this.#isAsking) return this.#tell(from, 'withdrawn', out)
         if (message.id !== this.#round) return
         this.#yes.add(from)
         this.#no.delete(from)
-        return this.#look(out)
+        return this.#advance(out)
       case 'no':
         if (message.id === this.#round) this.#no.set(from, message.reason)
         return
@@ -193,10 +193,10 @@ export class Birth {
   }
 
   /** Call often. What was said may have got lost, and what kept others from saying yes may be over. */
-  tick(nowMs: number, out: BirthEffect[]): void {
+  tick(nowMs: number, out: BootstrapEffect[]): void {
     if (nowMs < this.#againMs || this.#hasBegun) return
-    this.#againMs = nowMs + AGAIN_MS
-    this.#look(out)
+    this.#againMs = nowMs + RETRY_MS
+    this.#advance(out)
     if (!this.#isAsking) for (const id of this.#askedBefore) this.#tell(id, 'withdrawn', out)
     else for (const id of this.#asked) if (!this.#yes.has(id)) this.#tell(id, 'ask', out)
   }
@@ -206,14 +206,14 @@ export class Birth {
     const missing = this.#missing
     const waits = missing.length > 0 ? `it waits for ${missing.join(' and ')}` : ''
     if (!this.isListed) {
-      const { ownAddress } = this.#parts
+      const { ownAddress } = this.#deps
       return `${waits || 'the others have none yet'}; it begins none itself, as --join does not name its own address, ${ownAddress}`
     }
     if (waits !== '') return waits
-    if (this.#promised !== undefined) return `it waits for ${titleOf(this.#promised)} to begin`
+    if (this.#votedFor !== undefined) return `it waits for ${titleOf(this.#votedFor)} to begin`
     const reasons = [...this.#no].map(([id, why]) => `${titleOf(this.#newcomers.get(id)!)}: ${why}`)
     if (reasons.length > 0) return `it waits for ${reasons.join('; ')}`
-    if (this.#parts.unfit !== undefined) return this.#parts.unfit
+    if (this.#deps.unfit !== undefined) return this.#deps.unfit
     return this.#others.length > 0 ? 'it asks the others who is to begin' : ''
   }
 
@@ -224,8 +224,8 @@ export class Birth {
       .map((entry) => `${entry.address} (${this.#whyMissing(entry)})`)
   }
 
-  #whyMissing({ address, leadsTo, why }: Entry): string {
-    const { self, ownAddress } = this.#parts
+  #whyMissing({ address, leadsTo, why }: Seed): string {
+    const { self, ownAddress } = this.#deps
     const other = this.#newcomers.get(leadsTo ?? '')
     if (other === undefined && leadsTo !== self) return why
     const [who, known] = other === undefined ? ['this node', ownAddress] : [other.name, other.peerAddress]
@@ -233,19 +233,19 @@ export class Birth {
   }
 
   /** Of an earlier process at the same address the end may not have been noticed yet: the last one counts. */
-  #nodeAt({ address }: Entry): string | undefined {
-    if (this.isOwn(address)) return this.#parts.self
-    const at = plain(address)
-    return [...this.#newcomers].findLast(([, { peerAddress }]) => plain(peerAddress) === at)?.[0]
+  #nodeAt({ address }: Seed): string | undefined {
+    if (this.isOwn(address)) return this.#deps.self
+    const at = normalizeAddress(address)
+    return [...this.#newcomers].findLast(([, { peerAddress }]) => normalizeAddress(peerAddress) === at)?.[0]
   }
 
-  #names(id: string): boolean {
+  #isOnList(id: string): boolean {
     return this.#list.some((entry) => this.#nodeAt(entry) === id)
   }
 
   get #others(): string[] {
     const found = new Set(this.#list.map((entry) => this.#nodeAt(entry)))
-    return [...found].filter((id): id is string => id !== undefined && id !== this.#parts.self)
+    return [...found].filter((id): id is string => id !== undefined && id !== this.#deps.self)
   }
 
   /** Everybody on the list is there, and nobody has a cluster. */
@@ -257,39 +257,39 @@ export class Birth {
     return this.#list.findIndex(({ address }) => this.isOwn(address))
   }
 
-  #hearQuestion(from: string, question: Question, out: BirthEffect[]): void {
-    const known = this.#questions.get(from)
+  #onVoteRequest(from: string, question: VoteRequest, out: BootstrapEffect[]): void {
+    const known = this.#voteRequests.get(from)
     if (known !== undefined && known.round > question.round) return
-    this.#questions.set(from, question)
-    const before = this.#promised
-    this.#look(out)
-    if (this.#promised?.id !== from) this.#tell(from, 'no', out, question.round)
-    else if (before === this.#promised) this.#tell(from, 'yes', out, question.round)
+    this.#voteRequests.set(from, question)
+    const before = this.#votedFor
+    this.#advance(out)
+    if (this.#votedFor?.id !== from) this.#tell(from, 'no', out, question.round)
+    else if (before === this.#votedFor) this.#tell(from, 'yes', out, question.round)
   }
 
   /** Something has changed: is it time to ask, to say yes, to begin? */
-  #look(out: BirthEffect[]): void {
+  #advance(out: BootstrapEffect[]): void {
     if (this.#hasBegun || !this.#isComplete) return
     this.#nodes = this.#others.length + 1
-    if (this.#promised !== undefined) return
-    const first = this.#firstOfThoseWhoAsk()
-    const own = { id: this.#parts.self, place: this.#place }
-    const mayAsk = this.#parts.unfit === undefined && own.place >= 0
+    if (this.#votedFor !== undefined) return
+    const first = this.#bestCandidate()
+    const own = { id: this.#deps.self, place: this.#place }
+    const mayAsk = this.#deps.unfit === undefined && own.place >= 0
     if (mayAsk && (first === undefined || isBefore(own, first))) return this.#ask(out)
     if (first === undefined) return
     this.#withdraw(out)
-    this.#promised = { id: first.id, ...this.#newcomers.get(first.id)! }
+    this.#votedFor = { id: first.id, ...this.#newcomers.get(first.id)! }
     this.#tell(first.id, 'yes', out, first.round)
   }
 
-  #firstOfThoseWhoAsk(): (Question & { readonly id: string }) | undefined {
-    return [...this.#questions]
-      .filter(([id]) => this.#names(id))
+  #bestCandidate(): (VoteRequest & { readonly id: string }) | undefined {
+    return [...this.#voteRequests]
+      .filter(([id]) => this.#isOnList(id))
       .map(([id, question]) => ({ id, ...question }))
       .sort((a, b) => (isBefore(a, b) ? -1 : 1))[0]
   }
 
-  #ask(out: BirthEffect[]): void {
+  #ask(out: BootstrapEffect[]): void {
     if (!this.#isAsking) this.#round++
     this.#isAsking = true
     const others = this.#others
@@ -304,7 +304,7 @@ export class Birth {
     out.push({ kind: 'begin' })
   }
 
-  #withdraw(out: BirthEffect[]): void {
+  #withdraw(out: BootstrapEffect[]): void {
     if (!this.#isAsking) return
     this.#isAsking = false
     for (const id of this.#asked) {
@@ -316,7 +316,7 @@ export class Birth {
     this.#no.clear()
   }
 
-  #tell(to: string, word: BirthWord['word'], out: BirthEffect[], round = this.#round): void {
+  #tell(to: string, word: BirthWord['word'], out: BootstrapEffect[], round = this.#round): void {
     if (!this.#newcomers.has(to)) return
     const place = word === 'ask' ? this.#place : 0
     const reason = word === 'no' ? this.#whyNot(to).slice(0, REASON_CHARACTERS) : ''
@@ -326,7 +326,7 @@ export class Birth {
   #whyNot(asker: string): string {
     if (this.#members.size > 0) return 'it has found a cluster'
     if (this.#hasBegun) return 'it begins the cluster itself'
-    if (!this.#names(asker)) return `its --join does not name ${this.#newcomers.get(asker)!.peerAddress}`
+    if (!this.#isOnList(asker)) return `its --join does not name ${this.#newcomers.get(asker)!.peerAddress}`
     if (this.#isAsking && this.#missing.length === 0) return 'it stands before the other on the list'
     return this.waitsFor
   }
@@ -342,7 +342,7 @@ function isBefore(a: Candidate, b: Candidate): boolean {
 }
 
 /** Two spellings that mean the same everywhere. */
-function plain(address: string): string {
+function normalizeAddress(address: string): string {
   return address.toLowerCase().replace(/^localhost:/, '127.0.0.1:')
 }
 
@@ -356,7 +356,7 @@ function titleOf({ name, peerAddress }: Newcomer): string {
  * (`seeks` in src/wire/handshake.ts). This says whether the one that hears its own name then is the one who is wrong.
  */
 
-interface Surmise {
+interface StrayEvidence {
   readonly state: ClusterState
   readonly self: string
   /** Another member of its own cluster is connected. */
@@ -369,7 +369,7 @@ interface Surmise {
  * began it goes first, and then each that is left behind. Later on whoever calls may as well be a machine of a cluster that was given up long ago, switched on again, and
  * that must not end one which is at work.
  */
-export function isStray({ state, self, hearsOthers, wallMs }: Surmise): boolean {
+export function isStray({ state, self, hearsOthers, wallMs }: StrayEvidence): boolean {
   if (presentMembers(state).length <= 1) return true
   const isYoung = Math.abs(wallMs - state.birth.bornMs) < limits.youngClusterMs
   return isYoung && (!hearsOthers || founderOf(state) === self)

@@ -6,9 +6,9 @@ import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Machine, Placement } from '../effects.js'
 
 /** `owned`: this node is an owner again. */
-export type PassedOn = 'held' | 'owned' | 'failed'
+export type RowTransferOutcome = 'held' | 'owned' | 'failed'
 
-export class PassOnMachine implements Machine {
+export class RowTransferMachine implements Machine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -81,7 +81,7 @@ export class PassOnMachine implements Machine {
     else this.#finish('failed', out)
   }
 
-  #finish(outcome: PassedOn, out: Effect[]): void {
+  #finish(outcome: RowTransferOutcome, out: Effect[]): void {
     this.#missing.clear()
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }

@@ -5,7 +5,7 @@ import type { Clock } from '../../src/ports/clock.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 
 function world(wanted: number | undefined, begunWith: number) {
-  const [clock, ring] = [{ nowMs: 0 }, { machines: 1 }]
+  const [clock, ring] = [{ nowMs: 0 }, { hosts: 1 }]
   const ports = { monotonicMs: () => clock.nowMs } as Clock
   return { clock, ring, company: new Company(ports, { ring } as unknown as Membership, wanted, begunWith) }
 }
@@ -13,9 +13,9 @@ function world(wanted: number | undefined, begunWith: number) {
 test('writes wait for those with whom the cluster began, but not for ever', (t) => {
   const { clock, ring, company } = world(undefined, 3)
   t.deepEqual([company.awaitedMembers, company.isTooSmall], [3, true])
-  ring.machines = 3
+  ring.hosts = 3
   t.false(company.isTooSmall)
-  ring.machines = 1
+  ring.hosts = 1
   clock.nowMs = limits.companyMs
   t.deepEqual([company.awaitedMembers, company.isTooSmall], [1, false])
 })

@@ -1,6 +1,6 @@
 /** Rows that a node cannot read, and that nobody else has, hold no move up for ever; those that somebody may have, do. */
 import test from 'ava'
-import { Holes } from '../../src/node/rebalance/holes.js'
+import { UnreadableRows } from '../../src/node/rebalance/unreadable-rows.js'
 import type { Effect, Machine } from '../../src/protocol/effects.js'
 import { Trees } from '../../src/protocol/entropy/trees.js'
 import { RecoverRowMachine } from '../../src/protocol/replica/recover-row.js'
@@ -17,7 +17,7 @@ class Node {
   readonly trees = new Trees(4, false)
   readonly machines: Machine[] = []
   readonly told: unknown[] = []
-  readonly holes: Holes
+  readonly holes: UnreadableRows
   nowMs = 0
   scans = 0
   #ends: ((outcome: unknown) => void)[] = []
@@ -32,7 +32,7 @@ class Node {
       rangeOf: () => ({ from: Uint8Array.of(0x40, 0), to: Uint8Array.of(0x80, 0) }),
       placementOf: () => PLACEMENT,
     }
-    this.holes = new Holes({
+    this.holes = new UnreadableRows({
       clock: { monotonicMs: () => this.nowMs },
       log: { warn: (event, fields) => this.told.push([event, fields]) },
       guard: {

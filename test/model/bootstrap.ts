@@ -2,11 +2,11 @@
  * Machines whose nodes are to begin a cluster together, in a world where everything happens one step at a time and in any order: dials, frames, breaks that each side notices in
  * its own time, crashes, disks that are lost or not, and ways that are cut.
  */
-import { Birth, type BirthEffect } from '../../src/protocol/membership/birth.js'
+import { Bootstrap, type BootstrapEffect } from '../../src/protocol/membership/bootstrap.js'
 import type { BirthWord } from '../../src/wire/messages.js'
 import type { Prng } from '../sim/prng.js'
 
-interface Machine {
+interface Host {
   readonly name: string
   readonly address: string
   readonly list: readonly string[]
@@ -17,9 +17,9 @@ interface Machine {
 
 interface Process {
   readonly id: string
-  readonly machine: Machine
+  readonly host: Host
   /** While it has no cluster. */
-  readonly birth: Birth
+  readonly birth: Bootstrap
   cluster: string | undefined
   /** It has decided to begin, and its disk does not have that yet. */
   isBeginning: boolean
@@ -43,8 +43,8 @@ export interface BirthWish {
   readonly inMemory: boolean
 }
 
-export class Births {
-  readonly machines: readonly Machine[]
+export class BootstrapModel {
+  readonly hosts: readonly Host[]
   readonly #prng: Prng
   readonly #inMemory: boolean
   readonly #cut = new Set<string>()
@@ -57,29 +57,29 @@ export class Births {
   constructor(wish: BirthWish, prng: Prng) {
     this.#prng = prng
     this.#inMemory = wish.inMemory
-    this.machines = wish.lists.map((list, at) => ({
+    this.hosts = wish.lists.map((list, at) => ({
       ...{ name: `n${at}`, address: `m${at}`, list, disk: undefined, process: undefined },
     }))
   }
 
   /** All clusters that some disk or process knows of. */
   get clusters(): string[] {
-    const known = this.machines.flatMap(({ disk, process }) => [disk, process?.cluster])
+    const known = this.hosts.flatMap(({ disk, process }) => [disk, process?.cluster])
     return [...new Set(known)].filter((one) => one !== undefined)
   }
 
   get isWhole(): boolean {
-    const clusters = this.machines.map(({ process }) => process?.cluster)
+    const clusters = this.hosts.map(({ process }) => process?.cluster)
     return clusters[0] !== undefined && clusters.every((one) => one === clusters[0])
   }
 
   step(): void {
     this.#nowMs += this.#prng.below(200)
-    const machine = this.#prng.pick(this.machines)
-    const { process } = machine
-    if (process === undefined) return this.#start(machine)
+    const host = this.#prng.pick(this.hosts)
+    const { process } = host
+    if (process === undefined) return this.#start(host)
     const chance = this.#prng.below(100)
-    if (chance < 2 && !this.#isCalm) this.#crash(machine)
+    if (chance < 2 && !this.#isCalm) this.#crash(host)
     else if (chance < 4 && !this.#isCalm) this.#break(process)
     else if (chance < 6 && !this.#isCalm) this.#toggleCut()
     else if (chance < 30) this.#dial(process)
@@ -94,25 +94,25 @@ export class Births {
     this.#cut.clear()
   }
 
-  #start(machine: Machine): void {
+  #start(host: Host): void {
     if (!this.#isCalm && this.#prng.chance(0.5)) return
     const id = `${this.#prng.below(1000)}-${this.#ids++}`
-    const birth = new Birth({
+    const birth = new Bootstrap({
       self: id,
-      ownAddress: machine.address,
-      list: machine.list,
+      ownAddress: host.address,
+      list: host.list,
       unfit: undefined,
     })
-    const { disk: cluster } = machine
-    machine.process = { id, machine, birth, cluster, isBeginning: false, links: new Map() }
+    const { disk: cluster } = host
+    host.process = { id, host, birth, cluster, isBeginning: false, links: new Map() }
   }
 
-  #crash(machine: Machine): void {
-    const process = machine.process!
+  #crash(host: Host): void {
+    const process = host.process!
     // The disk may have it although the process has not heard so.
-    if (process.isBeginning && this.#prng.chance(0.5)) machine.disk = this.#newCluster()
-    if (this.#inMemory) machine.disk = undefined
-    machine.process = undefined
+    if (process.isBeginning && this.#prng.chance(0.5)) host.disk = this.#newCluster()
+    if (this.#inMemory) host.disk = undefined
+    host.process = undefined
     for (const end of process.links.values()) end.isBroken = true
     for (const end of process.links.values()) if (end.other !== undefined) end.other.isBroken = true
   }
@@ -130,20 +130,20 @@ export class Births {
   }
 
   #toggleCut(): void {
-    const way = [this.#prng.pick(this.machines).name, this.#prng.pick(this.machines).name].sort().join()
+    const way = [this.#prng.pick(this.hosts).name, this.#prng.pick(this.hosts).name].sort().join()
     if (!this.#cut.delete(way)) this.#cut.add(way)
   }
 
   #dial(process: Process): void {
-    const address = this.#prng.pick(process.machine.list)
+    const address = this.#prng.pick(process.host.list)
     const target =
       address === 'any'
-        ? this.#prng.pick(this.machines)
-        : this.machines.find((machine) => machine.address === address.replace('alias', 'm'))
+        ? this.#prng.pick(this.hosts)
+        : this.hosts.find((host) => host.address === address.replace('alias', 'm'))
     const peer = target?.process
     if (process.cluster !== undefined || process.birth.isOwn(address)) return
     if (peer === process) return process.birth.reached(address, process.id)
-    const way = [process.machine.name, target?.name].sort().join()
+    const way = [process.host.name, target?.name].sort().join()
     if (peer === undefined || this.#cut.has(way)) return process.birth.failed(address, 'unreachable')
     const held = process.links.get(peer.id)
     if (held === undefined) this.#connect(process, peer)
@@ -188,7 +188,7 @@ export class Births {
   #enter(process: Process, cluster: string): void {
     process.isBeginning = false
     process.cluster = cluster
-    process.machine.disk = cluster
+    process.host.disk = cluster
     for (const end of process.links.values()) if (end.other !== undefined) end.other.isBroken = true
     process.links.clear()
   }
@@ -202,9 +202,9 @@ export class Births {
       this.#perform(process, (out) => process.birth.hear(end.peer.id, message, out))
   }
 
-  #perform(process: Process, step: (out: BirthEffect[]) => void): void {
+  #perform(process: Process, step: (out: BootstrapEffect[]) => void): void {
     if (process.isBeginning) return
-    const out: BirthEffect[] = []
+    const out: BootstrapEffect[] = []
     step(out)
     for (const effect of out) {
       const end = effect.kind === 'tell' ? process.links.get(effect.to) : undefined
@@ -224,6 +224,6 @@ function endWith(peer: Process): End {
   }
 }
 
-function newcomer({ machine }: Process) {
-  return { name: machine.name, peerAddress: machine.address, births: true }
+function newcomer({ host }: Process) {
+  return { name: host.name, peerAddress: host.address, births: true }
 }

@@ -1,23 +1,23 @@
-/** Who begins a cluster, and for whom the others wait: the cases that an operator meets. That there is never a second one: test/property/birth.test.ts. */
+/** Who begins a cluster, and for whom the others wait: the cases that an operator meets. That there is never a second one: test/property/bootstrap.test.ts. */
 import test from 'ava'
-import { Birth, type BirthEffect, type Newcomer } from '../../src/protocol/membership/birth.js'
+import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../src/protocol/membership/bootstrap.js'
 import type { BirthWord } from '../../src/wire/messages.js'
 
 const ALL = ['a:1', 'b:1', 'c:1']
 
-type Step = (birth: Birth, out: BirthEffect[]) => void
+type Step = (birth: Bootstrap, out: BootstrapEffect[]) => void
 
 /** Nodes whose messages arrive as soon as all links stand. Ids are their names. */
 class Room {
   readonly #waiting: { readonly from: string; readonly to: string; readonly message: BirthWord }[] = []
-  readonly births = new Map<string, Birth>()
+  readonly births = new Map<string, Bootstrap>()
   readonly begun: string[] = []
   readonly #newcomers = new Map<string, Newcomer>()
 
-  enter(name: string, list: readonly string[], more: { unfit?: string; births?: boolean } = {}): Birth {
+  enter(name: string, list: readonly string[], more: { unfit?: string; births?: boolean } = {}): Bootstrap {
     const address = `${name}:1`
     const { unfit, births = true } = more
-    const birth = new Birth({ self: name, ownAddress: address, list, unfit })
+    const birth = new Bootstrap({ self: name, ownAddress: address, list, unfit })
     this.#newcomers.set(name, { name, peerAddress: address, births })
     this.births.set(name, birth)
     return birth
@@ -38,7 +38,7 @@ class Room {
   }
 
   #step(name: string, step: Step): void {
-    const out: BirthEffect[] = []
+    const out: BootstrapEffect[] = []
     step(this.births.get(name)!, out)
     for (const effect of out) {
       if (effect.kind === 'begin') this.begun.push(name)
@@ -77,8 +77,13 @@ test('a node alone on its list begins at once, also where the list spells localh
   room.enter('a', ['A:1'])
   room.tick(0)
   t.deepEqual(room.begun, ['a'])
-  const birth = new Birth({ self: 'b', ownAddress: '127.0.0.1:1', list: ['localhost:1'], unfit: undefined })
-  const out: BirthEffect[] = []
+  const birth = new Bootstrap({
+    self: 'b',
+    ownAddress: '127.0.0.1:1',
+    list: ['localhost:1'],
+    unfit: undefined,
+  })
+  const out: BootstrapEffect[] = []
   birth.tick(0, out)
   t.deepEqual(out, [{ kind: 'begin' }])
 })
@@ -94,7 +99,7 @@ test('an address that only leads to a node may be a balancer’s: nobody begins 
   t.deepEqual(room.begun, [])
   t.regex(a.waitsFor, /any:1 \(it leads to b, which tells others to dial b:1: .* --peer-advertise any:1/)
   t.regex(b.waitsFor, /any:1 \(it leads to this node, which tells others to dial b:1: /)
-  t.deepEqual(a.loose, ['any:1'], 'it may lead to a member when it is dialled again')
+  t.deepEqual(a.indirectAddresses, ['any:1'], 'it may lead to a member when it is dialled again')
 })
 
 test('lists that name others: who is not on the list of somebody it needs waits, and says so', (t) => {

@@ -1,17 +1,17 @@
 /** Gossip of what differs: nodes that talk in summaries and news end alike, and know what whole states would have told them. */
 import test from 'ava'
 import fc from 'fast-check'
-import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import {
-  decodeNews,
+  applyDelta,
+  decodeDelta,
   decodeSummary,
-  encodeNews,
+  deltaFor,
+  encodeDelta,
   encodeSummary,
-  learnt,
-  newsFor,
   rumour,
-  sumsOf,
-} from '../../src/protocol/membership/news.js'
+  summaryOf,
+} from '../../src/protocol/membership/gossip.js'
+import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import {
   type ClusterState,
   clusterAct,
@@ -82,7 +82,7 @@ class Talk {
 
   constructor(...states: readonly ClusterState[]) {
     this.nodes = states.map((state, at) => new Membership(state, state.facts[at]!))
-    for (const node of this.nodes) node.understandsNews = () => true
+    for (const node of this.nodes) node.supportsDeltas = () => true
   }
 
   run(from: Membership, step: (out: MembershipEffect[]) => void): void {
@@ -170,7 +170,7 @@ test('what a node has adopted reaches one that knew as much, and one that knew l
     talk.run(one, (out) => one.offer(next, out))
     talk.settle()
     t.is(text(one.state), text(next))
-    t.true(sumsOf(other.state).words.every((word, at) => at >= 128 || word === sumsOf(next).words[at]))
+    t.true(summaryOf(other.state).words.every((word, at) => at >= 128 || word === summaryOf(next).words[at]))
     t.is(talk.types.includes('gossipSummary'), behind[0]?.[0] === 'weight')
   }
 })
@@ -183,9 +183,9 @@ test('copies that are alike say one digest; one restart among two hundred member
   same.settle()
   t.deepEqual(same.types.slice(0, 1), ['gossipDigest'])
   const later = withFacts(base, factsOf(77, 9))
-  const told = newsFor(later, decodeSummary(encodeSummary(sumsOf(base))))!
+  const told = deltaFor(later, decodeSummary(encodeSummary(summaryOf(base))))!
   t.true(told.facts.some(({ id, boot }) => id === idOf(77) && boot === 9))
-  t.true(encodeNews(told).length < encodeState(later).length / 10)
+  t.true(encodeDelta(told).length < encodeState(later).length / 10)
   t.is(rumour(base, later).facts.length, 1)
 })
 
@@ -194,22 +194,22 @@ test('news of changes is taken only beside all that its teller knew', (t) => {
   const first = afterAct(base, 1, ['weight', 2, 3])
   const second = afterAct(first, 1, ['weight', 3, 3])
   const news = rumour(first, second)
-  const lacking = learnt(base, news)
+  const lacking = applyDelta(base, news)
   t.true(lacking.lacks)
   t.is(lacking.state.changes, base.changes)
-  t.is(text(mergeStates(first, learnt(first, news).state)), text(second))
-  t.false(learnt(second, news).lacks)
+  t.is(text(mergeStates(first, applyDelta(first, news).state)), text(second))
+  t.false(applyDelta(second, news).lacks)
 })
 
 test('a change is told to who lacks it, though what is about to be known names it anew', (t) => {
   const base = clusterOf(6)
   const split = withChange(base, nextChange(base, idOf(1), clusterAct('split', 32), 1))
   const known = withFacts(decodeState(encodeState(split)), factsOf(3, 2))
-  const news = newsFor(split, sumsOf(base), known)!
+  const news = deltaFor(split, summaryOf(base), known)!
   t.is(news.ring?.changes.length, 1)
-  t.is(text(mergeStates(base, learnt(base, news).state)), text(split))
+  t.is(text(mergeStates(base, applyDelta(base, news).state)), text(split))
   const without = { ...news, ring: { ...news.ring!, changes: [] } }
-  t.true(learnt(base, without).lacks)
+  t.true(applyDelta(base, without).lacks)
 })
 
 test('a later life of this node is noticed in news, too; and one that knows none confirms it', (t) => {
@@ -220,7 +220,7 @@ test('a later life of this node is noticed in news, too; and one that knows none
   const out: MembershipEffect[] = []
   one.message(
     other.self,
-    { type: 'gossipNews', id: 0, summary: new Uint8Array(0), news: encodeNews(rumour(base, later)) },
+    { type: 'gossipNews', id: 0, summary: new Uint8Array(0), news: encodeDelta(rumour(base, later)) },
     out,
   )
   t.like(out, [{ kind: 'superseded', boot: 5 }])
@@ -243,9 +243,9 @@ test('news survive their encoding; any other bytes are a typed error', (t) => {
       ['bucket', 1, 2],
     ]),
   )
-  const bytes = encodeNews(news)
-  t.deepEqual(decodeNews(bytes), news)
+  const bytes = encodeDelta(news)
+  t.deepEqual(decodeDelta(bytes), news)
   for (let length = 0; length < bytes.length; length++)
-    t.throws(() => decodeNews(bytes.subarray(0, length)), { instanceOf: WireError })
+    t.throws(() => decodeDelta(bytes.subarray(0, length)), { instanceOf: WireError })
   t.throws(() => decodeSummary(bytes), { instanceOf: WireError })
 })

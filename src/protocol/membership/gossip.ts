@@ -38,7 +38,7 @@ const COMPLETE = 1
 const RING = 2
 
 /** What is said of changes and moves. */
-interface RingNews {
+interface RingDelta {
   /** Of all changes that the teller knew before and knows now. */
   readonly before: Digest64
   readonly after: Digest64
@@ -47,16 +47,16 @@ interface RingNews {
   readonly moves: Moves
 }
 
-export interface News {
+export interface GossipDelta {
   /** It answers a summary of the receiver: nothing that the teller knows beyond that is missing. */
   readonly complete: boolean
   readonly facts: readonly MemberFacts[]
   readonly buckets: readonly BucketRegister[]
-  readonly ring: RingNews | undefined
+  readonly ring: RingDelta | undefined
 }
 
 /** What `after` has beyond `before`, for those who know `before`, or about as much. */
-export function rumour(before: ClusterState, after: ClusterState): News {
+export function rumour(before: ClusterState, after: ClusterState): GossipDelta {
   // Merging keeps what it knows already: what is another object is news.
   const old = new Set<Entry>([...before.changes, ...before.facts, ...before.buckets])
   const isNew = (one: Entry) => !old.has(one)
@@ -64,22 +64,22 @@ export function rumour(before: ClusterState, after: ClusterState): News {
   const facts = after.facts.filter(isNew)
   const buckets = after.buckets.filter(isNew)
   const same = changes.length === 0 && sameMoves(before.moves, after.moves)
-  return { complete: false, facts, buckets, ring: same ? undefined : ringNews(before, after, changes) }
+  return { complete: false, facts, buckets, ring: same ? undefined : ringDelta(before, after, changes) }
 }
 
 /**
  * What of `state` the owner of a summary lacks; undefined: nothing. `known` is what this node will know once its disk has it, which may be what
  * that owner has just told: nothing of that is told back.
  */
-export function newsFor(state: ClusterState, theirs: Summary, known = state): News | undefined {
-  const [mine, toBe] = [sumsOf(state), sumsOf(known)]
+export function deltaFor(state: ClusterState, theirs: Summary, known = state): GossipDelta | undefined {
+  const [mine, toBe] = [summaryOf(state), summaryOf(known)]
   const isNew = (one: Entry) => mine.mayLack(theirs, one, toBe)
   const changes = state.changes.filter(isNew)
   const facts = state.facts.filter(isNew)
   const buckets = state.buckets.filter(isNew)
   const same = changes.length === 0 && sameDigest(toBe.moves, theirs.moves)
   if (facts.length + buckets.length === 0 && same) return undefined
-  return { complete: true, facts, buckets, ring: same ? undefined : ringNews(state, state, changes) }
+  return { complete: true, facts, buckets, ring: same ? undefined : ringDelta(state, state, changes) }
 }
 
 function sameMoves(a: Moves | undefined, b: Moves | undefined): boolean {
@@ -93,7 +93,7 @@ function digestOf(moves: Moves): Digest64 {
   return digest64(writer.take())
 }
 
-function ringNews(before: ClusterState, after: ClusterState, changes: readonly Change[]): RingNews {
+function ringDelta(before: ClusterState, after: ClusterState, changes: readonly Change[]): RingDelta {
   return { before: changesOf(before), after: changesOf(after), changes, moves: movesOf(after) }
 }
 
@@ -102,9 +102,9 @@ function changesOf({ birth, changes }: ClusterState): Digest64 {
 }
 
 /** What to merge into `state` to learn the news; `lacks`: its changes say nothing here without others that are not known. */
-export function learnt(
+export function applyDelta(
   state: ClusterState,
-  news: News,
+  news: GossipDelta,
 ): { readonly state: ClusterState; readonly lacks: boolean } {
   const { ring, facts, buckets } = news
   const known = changesOf(state)
@@ -113,12 +113,12 @@ export function learnt(
   if (ring === undefined || !fits) return { state: { ...state, facts, buckets }, lacks: !fits }
   const changes = mergeChanges(state.changes, ring.changes)
   // A peer may leave out a split that it takes for known here.
-  if (ring.moves.settled.length > partitionsIn(state.birth, changes))
+  if (ring.moves.current.length > partitionsIn(state.birth, changes))
     return { state: { ...state, facts, buckets }, lacks: true }
   return { state: { birth: state.birth, changes, facts, buckets, moves: ring.moves }, lacks: false }
 }
 
-export function encodeNews(news: News): Uint8Array {
+export function encodeDelta(news: GossipDelta): Uint8Array {
   const { complete, facts, buckets, ring } = news
   const writer = new ByteWriter(512)
   writer.u8((complete ? COMPLETE : 0) | (ring === undefined ? 0 : RING))
@@ -130,13 +130,13 @@ export function encodeNews(news: News): Uint8Array {
   writeDigest64(writer, ring.after)
   writer.u32(ring.changes.length)
   for (const one of ring.changes) encodeChange(writer, one, true)
-  writer.u32(ring.moves.settled.length)
+  writer.u32(ring.moves.current.length)
   encodeMoves(writer, ring.moves)
   return writer.take()
 }
 
 /** Total: throws WireError. */
-export function decodeNews(bytes: Uint8Array): News {
+export function decodeDelta(bytes: Uint8Array): GossipDelta {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
   if (flags > (COMPLETE | RING)) throw new WireError('news with unknown flags')
@@ -177,7 +177,7 @@ export interface Summary {
   readonly moves: Digest64
 }
 
-class Sums implements Summary {
+class StateSummary implements Summary {
   readonly words = new Uint32Array(4 * SLOTS)
   readonly moves: Digest64
   readonly #slots = new Map<Entry, number>()
@@ -226,14 +226,14 @@ function bytesOf(write: (writer: ByteWriter) => void): Uint8Array {
   return writer.take()
 }
 
-const SUMS = new WeakMap<ClusterState, Sums>()
+const SUMMARIES = new WeakMap<ClusterState, StateSummary>()
 
 /** Computed once for each state, and only where gossip has met another one. */
-export function sumsOf(state: ClusterState): Sums {
-  const known = SUMS.get(state)
+export function summaryOf(state: ClusterState): StateSummary {
+  const known = SUMMARIES.get(state)
   if (known !== undefined) return known
-  const sums = new Sums(state)
-  SUMS.set(state, sums)
+  const sums = new StateSummary(state)
+  SUMMARIES.set(state, sums)
   return sums
 }
 

@@ -56,7 +56,7 @@ export class Writes {
   }
 }
 
-export class Asker {
+export class RecordingClient {
   readonly #client: string
   readonly #history: History
   readonly #writes: Writes

@@ -7,7 +7,7 @@
  *         somebody cannot be asked   ──▶ the move waits, for that one may have it
  *         all say that they have none ─▶ nobody loses by the move what is not lost: the hole is closed, with a word in the log
  *
- * The row itself stays where it is. Should it become readable again, it is passed on when rows of others are looked for next (sweep.ts).
+ * The row itself stays where it is. Should it become readable again, it is passed on when rows of others are looked for next (cleanup.ts).
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -21,9 +21,9 @@ const PAGE_ROWS = 64
 const PAGE_BYTES = 1024 * 1024
 const ROW_MS = 5_000
 /** After an answer that says nothing for certain; and between two partitions. */
-const AGAIN_MS = 5_000
+const RETRY_MS = 5_000
 
-interface HolesParts {
+interface UnreadableRowsDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Pick<Log, 'warn'>
   readonly guard: Pick<StorageGuard, 'state' | 'scan'>
@@ -32,30 +32,30 @@ interface HolesParts {
   readonly trees: Pick<Trees, 'shape' | 'isReady' | 'holeOf' | 'closeHole'>
 }
 
-interface Inquiry {
+interface PartitionCheck {
   readonly partition: number
-  readonly hole: number
+  readonly mark: number
   /** Where the partition ends; undefined: at the last row. */
   readonly to: Uint8Array | undefined
   /** Rows that cannot be read, and that nobody has. */
   nowhere: number
 }
 
-export class Holes {
+export class UnreadableRows {
   /** Rows that could not be read, and that nobody else had, when their partitions moved. */
   leftBehind = 0
-  readonly #parts: HolesParts
+  readonly #deps: UnreadableRowsDeps
   #isBusy = false
   #againMs = 0
   #after = -1
 
-  constructor(parts: HolesParts) {
-    this.#parts = parts
+  constructor(deps: UnreadableRowsDeps) {
+    this.#deps = deps
   }
 
   /** Call often; `take` asks whether a page may be worked on now. */
   tick(nowMs: number, take: () => boolean): void {
-    const { membership, guard } = this.#parts
+    const { membership, guard } = this.#deps
     if (this.#isBusy || nowMs < this.#againMs || membership.ring.moving.size === 0) return
     if (guard.state !== 'open') return
     const partition = this.#next()
@@ -63,12 +63,12 @@ export class Holes {
     const { from, to } = membership.ring.rangeOf(partition)
     this.#isBusy = true
     this.#after = partition
-    this.#scan({ partition, hole: this.#parts.trees.holeOf(partition)!, to, nowhere: 0 }, from)
+    this.#scan({ partition, mark: this.#deps.trees.holeOf(partition)!, to, nowhere: 0 }, from)
   }
 
   /** One after the other, so that none waits because another has to. */
   #next(): number | undefined {
-    const { membership, trees } = this.#parts
+    const { membership, trees } = this.#deps
     const { ring, self } = membership
     if (ring.partitions !== trees.shape.partitions) return undefined
     const open = [...ring.moving.keys()].filter(
@@ -77,20 +77,20 @@ export class Holes {
     return open.find((one) => one > this.#after) ?? open[0]
   }
 
-  #scan(inquiry: Inquiry, from: Uint8Array): void {
-    const { to } = inquiry
+  #scan(check: PartitionCheck, from: Uint8Array): void {
+    const { to } = check
     const range = { from, maxRows: PAGE_ROWS, maxBytes: PAGE_BYTES, ...(to === undefined ? {} : { to }) }
-    this.#parts.guard.scan(range, (page) => {
+    this.#deps.guard.scan(range, (page) => {
       const unreadable = page.rows.filter(({ row }) => row === 'unreadable')
       // Damage that no row of the page shows may hide any row.
       if (page.failed || (page.damaged && unreadable.length === 0)) this.#end()
-      else this.#ask(inquiry, unreadable, (isCertain) => this.#answered(inquiry, page, isCertain))
+      else this.#ask(check, unreadable, (isCertain) => this.#answered(check, page, isCertain))
     })
   }
 
   /** Of all these rows; `done` with whether nobody has any of them, for certain. */
-  #ask(inquiry: Inquiry, rows: ScanPage['rows'], done: (isCertain: boolean) => void): void {
-    const { clock, conversations, membership } = this.#parts
+  #ask(check: PartitionCheck, rows: ScanPage['rows'], done: (isCertain: boolean) => void): void {
+    const { clock, conversations, membership } = this.#deps
     const nowMs = clock.monotonicMs()
     let left = rows.length
     let isCertain = true
@@ -101,31 +101,31 @@ export class Holes {
       const [id, untilMs] = [conversations.nextId(), nowMs + ROW_MS]
       const machine = new RecoverRowMachine(id, membership.self, key, placement, untilMs, 'everybody')
       conversations.begin(machine, nowMs, (outcome) => {
-        if ((outcome as Recovered) === 'nowhere') inquiry.nowhere++
+        if ((outcome as Recovered) === 'nowhere') check.nowhere++
         else isCertain = false
         if (--left === 0) done(isCertain)
       })
     }
   }
 
-  #answered(inquiry: Inquiry, { next }: ScanPage, isCertain: boolean): void {
+  #answered(check: PartitionCheck, { next }: ScanPage, isCertain: boolean): void {
     if (!isCertain) this.#end()
-    else if (next !== undefined) this.#scan(inquiry, next)
-    else this.#close(inquiry)
+    else if (next !== undefined) this.#scan(check, next)
+    else this.#close(check)
   }
 
-  #close({ partition, hole, nowhere }: Inquiry): void {
-    const { trees, membership, log } = this.#parts
+  #close({ partition, mark, nowhere }: PartitionCheck): void {
+    const { trees, membership, log } = this.#deps
     this.#end()
     // The numbers of partitions may mean others by now, and another scan may have found other rows.
-    if (membership.ring.partitions !== trees.shape.partitions || trees.holeOf(partition) !== hole) return
-    trees.closeHole(partition, hole)
+    if (membership.ring.partitions !== trees.shape.partitions || trees.holeOf(partition) !== mark) return
+    trees.closeHole(partition, mark)
     this.leftBehind += nowhere
     if (nowhere > 0) log.warn('rows-left-behind', { partition, rows: nowhere })
   }
 
   #end(): void {
     this.#isBusy = false
-    this.#againMs = this.#parts.clock.monotonicMs() + AGAIN_MS
+    this.#againMs = this.#deps.clock.monotonicMs() + RETRY_MS
   }
 }

@@ -1,6 +1,6 @@
 /** Whatever breaks, crashes and is lost while nodes that were given one list begin a cluster: there is never a second one, and in the end all are in it. */
 import test from 'ava'
-import { Births } from '../model/births.js'
+import { BootstrapModel } from '../model/bootstrap.js'
 import { Prng } from '../sim/prng.js'
 
 const HISTORIES = 150
@@ -21,7 +21,7 @@ function play(kind: string, listsOf: (prng: Prng) => string[][], how: Kind = {})
   let begun = 0
   for (let seed = 1; seed <= HISTORIES; seed++) {
     const prng = new Prng(`${kind} ${seed}`)
-    const births = new Births({ lists: listsOf(prng), inMemory }, prng)
+    const births = new BootstrapModel({ lists: listsOf(prng), inMemory }, prng)
     for (let step = 0; step < STEPS; step++) {
       births.step()
       if (births.clusters.length > 1) return `history ${seed}, step ${step}: ${births.clusters.join(' and ')}`
@@ -29,7 +29,7 @@ function play(kind: string, listsOf: (prng: Prng) => string[][], how: Kind = {})
     births.calm()
     for (let step = 0; step < CALM_STEPS && !births.isWhole; step++) births.step()
     if (!births.isWhole && !mayStall) {
-      const waits = births.machines.map(({ name, process }) => `${name} ${process?.birth.waitsFor}`)
+      const waits = births.hosts.map(({ name, process }) => `${name} ${process?.birth.waitsFor}`)
       return `history ${seed} does not end with all in one cluster: ${waits.join('; ')}`
     }
     if (births.clusters.length > 1) return `history ${seed} ends with ${births.clusters.join(' and ')}`
