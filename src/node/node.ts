@@ -319,8 +319,12 @@ export class RotundaNode implements Database {
 
   #condition(running: RunningNode): Condition {
     return conditionOf({
-      ...{ running, guard: this.#guard, ports: this.#ports, options: this.#options },
-      ...{ reasons: this.#reasons(), knownElsewhere: this.#elsewhere.warning },
+      running,
+      guard: this.#guard,
+      ports: this.#ports,
+      options: this.#options,
+      reasons: this.#reasons(),
+      knownElsewhere: this.#elsewhere.warning,
     })
   }
 

@@ -87,55 +87,172 @@ export class RunningNode implements Neighbours {
     this.membership = membership
     this.company = new Company(ports.clock, membership, options.awaitMembers, begunWith)
     this.governor = new Governor(nowMs, limits.background)
-    const { peers, counts, governor, company } = this
-    const node = { ...ports, guard, membership, peers, counts, governor, company }
-    const requests = new RequestPath(node, this, started, options)
+    const requests = new RequestPath(ports, guard, this, started, options)
     this.requests = requests
 
     const { trees, indexHasGaps, history } = started
-    const common = { ...node, ...requests.ways, trees, indexHasGaps }
+    const { clock, random, scheduler, log, audit, network } = ports
+    const { peers, counts, governor } = this
+    const { conversations, coordination, replica, outbox, reads, outflow, perform, reply, post, wake } =
+      requests
     this.#watch = new Watch(nowMs, {
-      ...common,
-      probe: (to, message) => requests.outbox.post(to, 'control', message),
+      random,
+      log,
+      peers,
+      counts,
+      reply,
+      probe: (to, message) => outbox.post(to, 'control', message),
       suspected: (to) => this.services.away({ kind: 'suspected', to }),
     })
     const { speaks, join: seeds, seedsAfterMs, cores } = options
     const keeper = new Keeper({
-      ...{ ...common, fatal, speaks, seeds, seedsAfterMs, cores, coresChanged },
+      clock,
+      random,
+      log,
+      audit,
+      scheduler,
+      network,
+      guard,
+      membership,
+      peers,
+      outbox,
+      replica,
+      wake,
+      fatal,
+      speaks,
+      seeds,
+      seedsAfterMs,
+      cores,
+      coresChanged,
       adopted: (ringChanged) => this.services.adopted(ringChanged),
       confirmed: () => this.#confirmed(),
     })
     this.keeper = keeper
     const wireInUse = () => keeper.versions.inUse.wire
-    this.listing = new Listing({ ...common, wireInUse })
+    this.listing = new Listing({ clock, membership, coordination, conversations, perform, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
       keeper.setBucket(bucket, properties),
     )
     const wireWith = (peer: string) => keeper.versions.wireWith(peer)
-    this.bucketNames = new BucketNames({ ...common, wireInUse, wireWith })
-    this.tokens = options.tokens ? new Tokens({ ...common, wireWith, wireInUse }) : undefined
+    this.bucketNames = new BucketNames({
+      guard,
+      membership,
+      conversations,
+      perform,
+      reply,
+      wireInUse,
+      wireWith,
+    })
+    this.tokens = options.tokens
+      ? new Tokens({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
+      : undefined
     const afterMs = options.settledAfterMs ?? limits.settledAfterMs
-    this.settled = new SettledOperations({ ...common, afterMs, wireInUse })
-    const deliveries = new Deliveries(common)
+    this.settled = new SettledOperations({ membership, peers, afterMs, wireInUse })
+    const deliveries = new Deliveries({
+      clock,
+      random,
+      peers,
+      membership,
+      replica,
+      conversations,
+      coordination,
+      governor,
+      guard,
+    })
     this.deliveries = deliveries
-    this.transfers = new Transfers({ ...common, offer: (state) => keeper.offer(state) })
+    this.transfers = new Transfers({
+      clock,
+      log,
+      guard,
+      membership,
+      conversations,
+      replica,
+      trees,
+      governor,
+      outflow,
+      offer: (state) => keeper.offer(state),
+    })
     const { handover } = this.transfers
     const refill = () => this.rebuilder.refill
-    const entropy = new Entropy({ ...common, ...exchangePace(options), deliveries, handover, refill })
+    const entropy = new Entropy({
+      clock,
+      random,
+      log,
+      guard,
+      membership,
+      conversations,
+      replica,
+      peers,
+      trees,
+      indexHasGaps,
+      governor,
+      reads,
+      outflow,
+      reply,
+      perform,
+      ...exchangePace(options),
+      deliveries,
+      handover,
+      refill,
+    })
     this.entropy = entropy
     const completed = () => keeper.describeSelf({ incomplete: false })
-    this.rebuilder = new Rebuilder({ ...common, mayCompare: () => entropy.mayCompare, completed }, started)
+    this.rebuilder = new Rebuilder(
+      {
+        clock,
+        log,
+        guard,
+        membership,
+        conversations,
+        coordination,
+        peers,
+        governor,
+        trees,
+        perform,
+        mayCompare: () => entropy.mayCompare,
+        completed,
+      },
+      started,
+    )
     const hasExpiry = () => keeper.versions.hasExpiry
-    this.reaper = new Reaper({ ...common, ...reapingTimes(options), begun: history, hasExpiry })
-    const passing = new Passing({ ...common, wireWith, answer: (...asked) => this.backups.answer(...asked) })
-    this.backups = new Backups({ ...ports, condition }, guard, this, passing)
+    this.reaper = new Reaper({
+      clock,
+      random,
+      log,
+      guard,
+      membership,
+      conversations,
+      replica,
+      peers,
+      governor,
+      trees,
+      reads,
+      reply,
+      perform,
+      ...reapingTimes(options),
+      begun: history,
+      hasExpiry,
+    })
+    const passing = new Passing({
+      clock,
+      scheduler,
+      membership,
+      peers,
+      governor,
+      conversations,
+      perform,
+      post,
+      wireWith,
+      answer: (...asked) => this.backups.answer(...asked),
+    })
+    this.backups = new Backups({ clock, scheduler, condition }, guard, this, passing)
 
     // In this order each hears of what happens.
     this.services = new Services(guard.slices, [
       // Who does not answer is known before anybody waits on, or gives up.
       this.#watch,
       new DiskStallMonitor(guard, ports.log),
-      new TableRepair({ ...common, canRepair: ports.engine.repair !== undefined }),
+      new TableRepair({ clock, log, guard, membership, peers, canRepair: ports.engine.repair !== undefined }),
       requests.underWay,
       this.listing,
       this.bucketNames,

@@ -3,7 +3,7 @@
  * same for requests of clients and for those that other nodes forward here.
  */
 
-import { fingerprintBytes, makeRowKey, type Settled, visibleObject } from '../../kernel/index.js'
+import { fingerprintBytes, makeRowKey, visibleObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
@@ -23,7 +23,7 @@ import {
 import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { WriteMachine, type WriteRequest as WriteMachineRequest } from '../../protocol/coordinator/write.js'
-import type { DurableBy, LocalFault, Machine, Placement, WriteFields } from '../../protocol/effects.js'
+import type { DurableBy, Machine, Placement, WriteFields } from '../../protocol/effects.js'
 import { UsualTime } from '../../protocol/liveness/detector.js'
 import {
   type Membership,
@@ -33,11 +33,15 @@ import {
 } from '../../protocol/membership/membership.js'
 import type { ForwardRead, ForwardWrite, ForwardWriteDone, Message } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY, WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
+import type { Company, Keeper } from '../membership/keeper.js'
 import type { Peers } from '../membership/peers.js'
+import type { Replica } from '../replica/replica.js'
 import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } from '../requests.js'
-import type { Durability } from '../storage/index.js'
+import type { Durability, StorageGuard } from '../storage/index.js'
+import type { Admission } from './admission.js'
 import type { Conversations } from './conversations.js'
 import { LargeWrites } from './large-writes.js'
+import type { SettledOperations } from './settled.js'
 
 export interface CoordinationParts {
   readonly clock: Clock
@@ -48,24 +52,12 @@ export interface CoordinationParts {
   readonly counts: { stoodIn: number; sparing: number }
   /** See Sparing. */
   readonly steadyMs: number
-  /** Why this node's own replica would refuse a write now. */
-  refusal(removes: boolean): LocalFault | undefined
-  /** Requests forwarded here that may be in progress at a time. */
-  forwardLimit(): number
-  /** When this node's replica acknowledges. */
+  readonly guard: StorageGuard
+  readonly replica: Replica
+  readonly admission: Admission
   readonly durability: Durability
-  /** What this node's replica has acknowledged from memory goes to its disk now. */
-  writeOut(): void
-  /** Something is kept here for this owner. */
-  holdsHintsFor(owner: string): boolean
-  /** Client writes wait: a member is being let in. */
-  holdsWrites(): boolean
-  /** The highest wire version that a peer and this node speak. */
-  wireWith(peer: string): number
-  /** True if all members hide and remove expired values. */
-  hasExpiry(): boolean
-  /** What a version that is written now need not carry; undefined while versions carry nothing. */
-  settledAt(wallMs: number): Settled | undefined
+  /** Services that are created after the coordinator. */
+  readonly node: { readonly keeper: Keeper; readonly company: Company; readonly settled: SettledOperations }
   reply(to: string, message: Message): void
 }
 
@@ -103,7 +95,9 @@ export class Coordination {
 
   constructor(parts: CoordinationParts) {
     this.#parts = parts
-    this.#sparing = new Sparing({ ...parts, self: parts.membership.self })
+    const { peers, membership, steadyMs, counts, replica } = parts
+    const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
+    this.#sparing = new Sparing({ peers, self: membership.self, steadyMs, counts, holdsHintsFor })
     this.#largeWrites = new LargeWrites(() => parts.clock.monotonicMs())
   }
 
@@ -152,7 +146,7 @@ export class Coordination {
     const newest = set?.newest === true
     const isPut = !tombstone && !touches
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    if (expiryMs > 0 && !this.#parts.hasExpiry()) return done(NO_EXPIRY)
+    if (expiryMs > 0 && !this.#parts.node.keeper.versions.hasExpiry) return done(NO_EXPIRY)
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.#write(
@@ -329,7 +323,7 @@ export class Coordination {
     if (this.#held.length === 0) return
     const held = this.#held
     this.#held = []
-    const open = !this.#parts.holdsWrites()
+    const open = !this.#holdsWrites
     for (const { order, done } of held) {
       if (nowMs >= order.deadlineMs)
         done({ status: 'error', code: 'TIMEOUT', message: 'A node was joining; nothing was written.' })
@@ -346,13 +340,19 @@ export class Coordination {
     for (const { done } of held) done({ status: 'error', code: 'NOT_READY', message })
   }
 
+  /** Writes wait while a member joins, or until the expected members have arrived. */
+  get #holdsWrites(): boolean {
+    const { keeper, company } = this.#parts.node
+    return keeper.holdsWrites || company.isTooSmall
+  }
+
   get #isFull(): boolean {
     return this.#parts.conversations.unanswered + this.#held.length >= limits.requestsInFlight
   }
 
   /** Requests forwarded here wait for what is in progress, as clients' do: another owner may have time. */
   get #isCrowded(): boolean {
-    return this.#forwarded >= this.#parts.forwardLimit()
+    return this.#forwarded >= this.#parts.admission.limit
   }
 
   /** What was left of the time when it was sent. A slow link may have used it up: then the client has gone on, and a write would come too late. */
@@ -366,7 +366,7 @@ export class Coordination {
     const n = membership.ring.n
     if (isOutOfRange(order.w, order, n)) return done(outOfRange('w', n))
     if (this.#isFull) return done(OVERLOADED)
-    if (this.#parts.holdsWrites()) {
+    if (this.#holdsWrites) {
       this.#held.push({ order, done })
       return
     }
@@ -386,7 +386,7 @@ export class Coordination {
   /** This owner cannot store it, and another may. An overloaded one does not send its load to others. */
   #isBetterElsewhere(order: WriteOrder): boolean {
     if (order.forwarded) return false
-    const refusal = this.#parts.refusal(order.fields.tombstone)
+    const refusal = this.#parts.replica.wouldRefuse(order.fields.tombstone)
     return refusal !== undefined && refusal !== 'overloaded'
   }
 
@@ -414,8 +414,11 @@ export class Coordination {
   }
 
   #allSpeak(nodes: readonly string[], wire: number): boolean {
-    const { peers, membership, wireWith } = this.#parts
-    return nodes.every((node) => node === membership.self || !peers.isUp(node) || wireWith(node) >= wire)
+    const { peers, membership } = this.#parts
+    const { versions } = this.#parts.node.keeper
+    return nodes.every(
+      (node) => node === membership.self || !peers.isUp(node) || versions.wireWith(node) >= wire,
+    )
   }
 
   /** Without its fingerprints, where somebody who may get it knows clocks only. */
@@ -464,7 +467,7 @@ export class Coordination {
     const { conversations, membership, clock } = this.#parts
     const { rowKey, context, replaces, returnObject, deadlineMs, sloppy } = order
     const { tombstone, wallMs, operation, expiryMs } = order.fields
-    const settled = this.#parts.settledAt(wallMs)
+    const settled = this.#parts.node.settled.at(wallMs)
     const write = writeFields(order.fields, operation, expiryMs, settled)
     const request: WriteMachineRequest = {
       id: conversations.nextId(),
@@ -490,7 +493,7 @@ export class Coordination {
   #toDisk(done: WriteDone): WriteDone {
     if (this.#parts.durability !== 'memory') return done
     return (outcome) => {
-      this.#parts.writeOut()
+      this.#parts.guard.writeOut()
       done(outcome)
     }
   }

@@ -7,7 +7,6 @@
 import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Channel } from '../../ports/network.js'
-import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
@@ -15,7 +14,7 @@ import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
-import { decodeBatch, type Message, type MessageType } from '../../wire/messages.js'
+import { decodeBatch, type Message } from '../../wire/messages.js'
 import type { Company, Keeper } from '../membership/keeper.js'
 import type { Peers } from '../membership/peers.js'
 import type { Counts } from '../metrics.js'
@@ -24,7 +23,7 @@ import { Outflow } from '../rebalance/outflow.js'
 import type { Transfers } from '../rebalance/transfers.js'
 import type { Rebuilder } from '../replica/rebuilder.js'
 import { needsDisk, Replica } from '../replica/replica.js'
-import type { Service, Services, Taker } from '../service.js'
+import type { Service, Services } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { Reaper } from '../tombstones/reaper.js'
@@ -35,17 +34,13 @@ import { Coordination } from './coordination.js'
 import { Outbox } from './outbox.js'
 import type { SettledOperations } from './settled.js'
 
-export interface RequestPathParts extends NodePorts {
-  readonly guard: StorageGuard
+/** The rest of the running node. `services` and the members below it are created after the request path, so the constructor must not read them. */
+export interface Neighbours {
   readonly membership: Membership
   readonly peers: Peers
   readonly counts: Counts
   readonly governor: Governor
   readonly company: Company
-}
-
-/** Services that have a word in what becomes of requests. They are made after this, and looked at only when something is under way. */
-export interface Neighbours {
   readonly services: Services
   readonly keeper: Keeper
   readonly settled: SettledOperations
@@ -56,225 +51,6 @@ export interface Neighbours {
 
 /** Conversations begin at one of so many numbers: far from those of an earlier life, and from where V8 would need an object for each. */
 const FIRST_IDS = 3 * 2 ** 28
-
-export class RequestPath {
-  readonly admission: Admission
-  readonly outbox: Outbox
-  readonly replica: Replica
-  readonly conversations: Conversations
-  readonly coordination: Coordination
-  /** Rows that were read and not yet sent. */
-  readonly #reads = new Drain()
-  readonly #outflow: Outflow
-  readonly #parts: RequestPathParts
-  readonly #neighbours: Neighbours
-  readonly #performer: Performer
-  readonly #answering: Answering
-  readonly #switchboard: Switchboard
-  #woken = false
-  #stopped = false
-
-  constructor(parts: RequestPathParts, neighbours: Neighbours, started: Started, options: RunningOptions) {
-    this.#parts = parts
-    this.#neighbours = neighbours
-    const { clock, random, guard, membership } = parts
-    this.#outflow = new Outflow(membership, clock.monotonicMs(), options.transferRate)
-    const { perform, reply, wake } = this
-    this.outbox = new Outbox({
-      network: parts.network,
-      unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
-      isOpen: (id) => this.conversations.has(id) || neighbours.services.owns(id),
-      wake,
-    })
-    this.replica = this.#newReplica(started, options)
-    const touched = (rowKey: Uint8Array) => this.replica.marks.touched(rowKey)
-    const bug = (error: unknown) => this.#bug(error)
-    this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
-    const { outbox, replica, conversations } = this
-    this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
-    const { admission } = this
-    const { shownWholeBytes = limits.shownWholeBytes, steadyMs = limits.steadyMs } = options
-    const stores = { replica, reads: this.#reads, outflow: this.#outflow }
-    this.#answering = new Answering({ ...parts, ...stores, admission, outbox, reply, shownWholeBytes })
-    this.coordination = new Coordination({
-      ...{ ...parts, conversations, reply, steadyMs },
-      refusal: (removes) => replica.wouldRefuse(removes),
-      holdsHintsFor: (owner) => replica.hints.count.hintsFor(owner) > 0,
-      holdsWrites: () => neighbours.keeper.holdsWrites || parts.company.isTooSmall,
-      forwardLimit: () => admission.limit,
-      wireWith: (peer) => neighbours.keeper.versions.wireWith(peer),
-      hasExpiry: () => neighbours.keeper.versions.hasExpiry,
-      durability: options.durability,
-      writeOut: () => guard.writeOut(),
-      settledAt: (wallMs) => neighbours.settled.at(wallMs),
-    })
-    this.#performer = this.#newPerformer()
-    this.#switchboard = new Switchboard({
-      ...{ peers: parts.peers, answering: this.#answering, coordination: this.coordination },
-      ...{ outbox, reply, wake },
-      takerOf: (type) => neighbours.services.takerOf(type),
-      route: (id, input) => this.#route(id, input),
-    })
-  }
-
-  #newReplica({ own, report, hasRows, trees, unseen }: Started, options: RunningOptions): Replica {
-    const { guard, scheduler, log, random } = this.#parts
-    const { hintBytes = limits.hintBytes, spareEntries = limits.spareEntries } = options
-    const { tombstoneBytes = limits.tombstoneBytes } = options
-    const ofTombstones = { unseen, spareEntries, tombstoneBytes }
-    const stores = { guard, scheduler, log, hintBytes, ...ofTombstones, lost: report.lost }
-    const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
-    return new Replica(stores, provisional, hasRows, trees, {
-      keyEffect: (effect) => this.#performer.keyEffect(effect),
-      hintEffect: (effect) => this.#performer.hintEffect(effect),
-      wake: this.wake,
-    })
-  }
-
-  #newPerformer(): Performer {
-    const neighbours = this.#neighbours
-    return new Performer({
-      ...{ ...this.#parts, replica: this.replica, post: this.post },
-      route: (id, input) => this.#route(id, input),
-      toSelf: (message) => this.reply(this.#parts.membership.self, message),
-      learn: (from, state) => this.#learn(from, state),
-      stored: (...stored) => this.#answering.stored(...stored),
-      suspect: (rowKey) => neighbours.rebuilder.suspect(rowKey),
-      everywhere: (object) => neighbours.settled.everywhere(object),
-      dropped: (ticket, gone) => {
-        if (!neighbours.transfers.sweep.settled(ticket, gone)) neighbours.reaper.settled(ticket, gone)
-      },
-      replace: (conversation) => this.#replace(conversation),
-    })
-  }
-
-  /** What services make use of. */
-  get ways() {
-    const { conversations, coordination, replica, outbox, perform, reply, post, wake } = this
-    const [reads, outflow] = [this.#reads, this.#outflow]
-    return { conversations, coordination, replica, outbox, perform, reply, post, wake, reads, outflow }
-  }
-
-  get isIdle(): boolean {
-    return this.conversations.unanswered === 0 && this.replica.isIdle
-  }
-
-  stop(): void {
-    this.#stopped = true
-    this.#answering.stop()
-  }
-
-  /** All messages of a peer's frame; whether one of them is an answer. A malformed frame ends its connection. */
-  takeFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
-    try {
-      return this.#switchboard.takeFrame(peer, bytes, channel)
-    } catch (error) {
-      this.#badFrame(peer, error)
-      return false
-    }
-  }
-
-  readonly perform = (effect: Performed): void => this.#performer.perform(effect)
-
-  /** Nobody here waits for an answer to this. */
-  readonly reply = (to: string, message: Message): void => {
-    if (to === this.#parts.membership.self) this.#switchboard.take(to, message, 'data')
-    else this.post(to, message, 0)
-  }
-
-  readonly post = (to: string, message: Message, conversation: number): void => {
-    this.outbox.post(to, 'data', message, conversation)
-    this.wake()
-  }
-
-  /** Something is to leave at the end of this turn. */
-  readonly wake = (): void => {
-    if (this.#woken || this.#stopped) return
-    this.#woken = true
-    this.#parts.scheduler.afterTurn(() => {
-      this.#woken = false
-      if (this.#stopped) return
-      this.replica.flush()
-      this.outbox.flush()
-    })
-  }
-
-  /** Requests under way, in their place among the services. */
-  get underWay(): Service {
-    const { conversations, outbox } = this
-    const { clock, membership } = this.#parts
-    return {
-      get isBusy() {
-        return conversations.size > 0
-      },
-      away: (input) => {
-        // First: what has not left has certainly not been begun there.
-        outbox.away(input.to, input.kind === 'lost')
-        conversations.stepAll(input, clock.monotonicMs())
-      },
-      adopted: () => {
-        conversations.place(membership.ring, clock.monotonicMs())
-        this.#performer.adopted()
-      },
-      tick: (nowMs, stoodStillMs) => {
-        outbox.tick()
-        if (!outbox.isEmpty) this.wake()
-        conversations.expire(nowMs, stoodStillMs)
-      },
-    }
-  }
-
-  /** Requests that wait for other owners, or for their turn: they go on when all others have had theirs. */
-  get heldBack(): Service {
-    const { coordination } = this
-    return {
-      adopted: () => {
-        this.#answering.adopted()
-        coordination.releaseHeld(this.#parts.clock.monotonicMs())
-      },
-      tick: (nowMs) => coordination.releaseHeld(nowMs),
-    }
-  }
-
-  /** An input for the conversation with this number, if it still goes on. */
-  #route(id: number, input: Input): void {
-    if (id === 0) return
-    const isTaken = this.conversations.step(id, input, this.#parts.clock.monotonicMs())
-    if (!isTaken) this.#neighbours.services.step(id, input)
-  }
-
-  #replace(conversation: number): void {
-    if (this.#stopped) return
-    const rowKey = this.conversations.rowKeyOf(conversation)
-    if (rowKey === undefined) return
-    this.#route(conversation, { kind: 'placement', placement: this.coordination.placement(rowKey) })
-  }
-
-  #learn(from: string, state: Uint8Array): boolean {
-    try {
-      return this.#neighbours.keeper.learn(from, state)
-    } catch (error) {
-      this.#badFrame(from, error)
-      return false
-    }
-  }
-
-  #badFrame(peer: string, error: unknown): void {
-    if (!(error instanceof WireError) && !(error instanceof KernelError)) return this.#bug(error)
-    const { counts, log, network } = this.#parts
-    counts.badFrames++
-    log.warn('bad-frame', { peer, reason: error.message })
-    network.drop(peer, `it sent a malformed message: ${error.message}`)
-  }
-
-  #bug(error: unknown): void {
-    const { counts, log } = this.#parts
-    counts.bugs++
-    log.error('bug', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })
-  }
-}
-
-/** Performs what conversations ask for. Whatever it brings back reaches them through `route`, as an input with their id. */
 
 const NOTHING = new Uint8Array(0)
 
@@ -294,264 +70,201 @@ function settled(fault: (KeyEffect & { kind: 'settled' })['fault'], buffered: bo
   return { kind: 'settled', fault: fault === 'refused' ? 'unavailable' : fault }
 }
 
-export type Performed = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
+type Performed = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
 
-export interface PerformerParts {
-  readonly scheduler: Scheduler
-  readonly membership: Membership
-  readonly peers: Peers
+export class RequestPath {
+  readonly admission: Admission
+  readonly outbox: Outbox
   readonly replica: Replica
-  readonly counts: { learned: number; repairsSent: number; forwarded: number }
-  /** Gives an input to the conversation with this id, if it still goes on. */
-  route(conversation: number, input: Input): void
-  /** On its way to another node at the end of the turn. */
-  post(to: string, message: Message, conversation: number): void
-  /** A message of this node to itself. */
-  toSelf(message: Message): void
-  /** Takes over a peer's membership state; true when one is about to be adopted. */
-  learn(from: string, state: Uint8Array): boolean
-  /** This peer's replica asked for an object to be stored; so it came out. `buffered`: it is in memory only. */
-  stored(
-    peer: string,
-    messageId: number,
-    fault: (KeyEffect & { kind: 'settled' })['fault'],
-    buffered: boolean,
-  ): void
-  suspect(rowKey: Uint8Array): void
-  /** All owners have this object. */
-  everywhere(object: Uint8Array): void
-  /** A row that was to go has gone, or stays because it has changed. */
-  dropped(ticket: number, gone: boolean): void
-  /** The conversation is to go on under the placement now in force. */
-  replace(conversation: number): void
-}
-
-export class Performer {
-  readonly #parts: PerformerParts
+  readonly conversations: Conversations
+  readonly coordination: Coordination
+  /** Rows that were read and not yet sent. */
+  readonly reads = new Drain()
+  readonly outflow: Outflow
+  readonly #ports: NodePorts
+  readonly #node: Neighbours
+  readonly #answering: Answering
   /** Conversations that peers count otherwise: they go on in a moment, or as soon as the news of the membership that is on its way to the disk is adopted. */
   readonly #lookingAgain = new Map<number, () => void>()
   readonly #learners = new Set<number>()
-
-  constructor(parts: PerformerParts) {
-    this.#parts = parts
-  }
-
-  perform(effect: Performed): void {
-    switch (effect.kind) {
-      case 'send':
-        this.#send(effect)
-        return
-      case 'read':
-        this.#read(effect)
-        return
-      case 'write':
-      case 'merge':
-        if (effect.hintFor === undefined) this.#submit(effect)
-        else this.#keep(effect, effect.hintFor)
-        return
-      case 'read-hint':
-        this.#readHint(effect)
-        return
-      case 'release': {
-        const { conversation, rowKey, target, number } = effect
-        this.#parts.replica.hints.submit(rowKey, { kind: 'release', conversation, target, number })
-        return
-      }
-      case 'everywhere':
-        this.#parts.everywhere(effect.object)
-        return
-      case 'learn':
-        this.#learn(effect)
-        return
-      default:
-        effect satisfies never
-    }
-  }
-
-  /** News was adopted: those who waited for it go on. */
-  adopted(): void {
-    const learners = [...this.#learners]
-    this.#learners.clear()
-    for (const conversation of learners) {
-      this.#lookingAgain.get(conversation)?.()
-      this.#lookingAgain.delete(conversation)
-      this.#parts.replace(conversation)
-    }
-  }
-
-  #send({ conversation, to, message }: Effect & { kind: 'send' }): void {
-    if (message.type === 'replicaWrite' && conversation === 0) this.#parts.counts.repairsSent++
-    if (message.type === 'forwardRead' || message.type === 'forwardWrite') this.#parts.counts.forwarded++
-    if (to === this.#parts.membership.self) this.#parts.toSelf(message)
-    else if (!this.#parts.peers.ask(to)) this.#parts.route(conversation, { kind: 'unsent', to })
-    else this.#parts.post(to, message, conversation)
-  }
-
-  #read({ conversation, rowKey }: Effect & { kind: 'read' }): void {
-    this.#parts.replica.read(rowKey, ({ object, known, incomplete }) => {
-      if (incomplete) this.#parts.suspect(rowKey)
-      this.#parts.route(conversation, {
-        kind: 'row',
-        object,
-        known,
-        counts: !incomplete && !this.#parts.membership.own.incomplete,
-      })
-    })
-  }
-
-  #submit(effect: Effect & { kind: 'write' | 'merge' }): void {
-    const { conversation, rowKey } = effect
-    const fault = this.#parts.replica.refusal(() => isRemoval(effect))
-    if (fault !== undefined) this.#parts.route(conversation, { kind: 'settled', fault })
-    else if (effect.kind === 'write') {
-      const { write, context } = effect
-      this.#parts.replica.submit(rowKey, { kind: 'write', conversation, write, context })
-    } else {
-      const { object, completes = false, durable = false } = effect
-      this.#parts.replica.submit(rowKey, {
-        kind: 'merge',
-        conversation,
-        peer: '',
-        messageId: 0,
-        object,
-        completes,
-        durable,
-      })
-    }
-  }
-
-  /** Into what is kept for others. A hint that nobody waits for counts for nothing, and is not kept where room is short. */
-  #keep(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
-    const { conversation, rowKey } = effect
-    const object = effect.kind === 'merge' ? effect.object : effect.write.value
-    const isSpare = conversation === 0
-    const fault = targets.every(isNodeId)
-      ? this.#parts.replica.hints.refusal(rowKey.length + object.length, isSpare)
-      : 'unavailable'
-    if (fault !== undefined) this.#parts.route(conversation, { kind: 'settled', fault })
-    else if (effect.kind === 'write') {
-      const { write, context } = effect
-      this.#parts.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
-    } else {
-      this.#parts.replica.hints.submit(rowKey, {
-        kind: 'keep',
-        conversation,
-        peer: '',
-        messageId: 0,
-        object,
-        targets,
-      })
-    }
-  }
-
-  #readHint({ conversation, rowKey, target }: Effect & { kind: 'read-hint' }): void {
-    const tell = (found: 'held' | 'gone' | 'unknown', object: Uint8Array, number: number) =>
-      this.#parts.route(conversation, { kind: 'hint', found, object, number })
-    this.#parts.replica.hints.read(rowKey, (record) => {
-      if (record === 'unreadable') tell('unknown', NOTHING, 0)
-      else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
-      else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
-      else
-        this.#parts.replica.readOwn(rowKey, ({ object, known }) => {
-          if (object !== undefined) tell('held', object, record.number)
-          else tell(known ? 'gone' : 'unknown', NOTHING, record.number)
-        })
-    })
-  }
-
-  hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void {
-    const { operation } = effect
-    if (effect.kind === 'applied') {
-      const { code, object, actor } = effect
-      this.#parts.route(operation.conversation, { kind: 'applied', code, object, actor })
-    } else if (operation.kind === 'keep' && operation.peer !== '')
-      this.#parts.stored(operation.peer, operation.messageId, effect.fault, false)
-    else this.#parts.route(operation.conversation, settled(effect.fault, false))
-  }
-
-  keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void {
-    switch (effect.kind) {
-      case 'applied': {
-        const { code, object, actor } = effect
-        this.#parts.route(effect.operation.conversation, { kind: 'applied', code, object, actor })
-        return
-      }
-      case 'settled': {
-        const { operation, fault } = effect
-        const buffered = this.#parts.replica.isBuffered && !needsDisk(operation)
-        if (operation.kind === 'drop') this.#parts.dropped(operation.ticket, fault === undefined)
-        else if (operation.kind === 'merge' && operation.peer !== '')
-          this.#parts.stored(operation.peer, operation.messageId, fault, buffered)
-        else this.#parts.route(operation.conversation, settled(fault, buffered))
-        return
-      }
-      case 'suspect':
-        this.#parts.suspect(effect.rowKey)
-        return
-      default:
-        effect satisfies never
-    }
-  }
-
-  /** Take over what the peer knows and tell it what it lacks; then the conversation goes on under the table in force. */
-  #learn({ conversation, from, state }: Effect & { kind: 'learn' }): void {
-    this.#parts.counts.learned++
-    if (this.#parts.learn(from, state)) this.#learners.add(conversation)
-    this.#lookAgain(conversation)
-  }
-
-  /** Once, however many peers are under another table: each look asks all of them again. */
-  #lookAgain(conversation: number): void {
-    if (this.#lookingAgain.has(conversation)) return
-    const cancel = this.#parts.scheduler.after(LEARN_AGAIN_MS, () => {
-      this.#lookingAgain.delete(conversation)
-      this.#learners.delete(conversation)
-      this.#parts.replace(conversation)
-    })
-    this.#lookingAgain.set(conversation, cancel)
-  }
-}
-
-/**
- * Where each message of a peer goes, by its type. What requests of clients are made of comes first, and is found without looking anything up; services take
- * theirs by name (`service.ts`), and all that is left answers a conversation.
- */
-
-export interface SwitchboardParts {
-  readonly peers: Peers
-  readonly answering: Answering
-  readonly coordination: Coordination
-  readonly outbox: Outbox
-  /** The service that takes such messages, if one does. */
-  takerOf(type: MessageType): Taker | undefined
-  reply(to: string, message: Message): void
-  wake(): void
-  /** To the conversation with this number. */
-  route(id: number, input: Input): void
-}
-
-export class Switchboard {
-  readonly #parts: SwitchboardParts
-  /** The frame at hand holds an answer. */
+  /** The frame being read holds an answer. */
   #answered = false
+  #woken = false
+  #stopped = false
 
-  constructor(parts: SwitchboardParts) {
-    this.#parts = parts
+  constructor(
+    ports: NodePorts,
+    guard: StorageGuard,
+    node: Neighbours,
+    started: Started,
+    options: RunningOptions,
+  ) {
+    this.#ports = ports
+    this.#node = node
+    const { clock, random, scheduler, network } = ports
+    const { membership, peers, counts, governor } = node
+    this.outflow = new Outflow(membership, clock.monotonicMs(), options.transferRate)
+    const { perform, reply, wake } = this
+    this.outbox = new Outbox({
+      network,
+      unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
+      isOpen: (id) => this.conversations.has(id) || node.services.owns(id),
+      wake,
+    })
+    this.replica = this.#newReplica(guard, started, options)
+    const touched = (rowKey: Uint8Array) => this.replica.marks.touched(rowKey)
+    const bug = (error: unknown) => this.#bug(error)
+    this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
+    const { outbox, replica, conversations } = this
+    this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
+    const { admission, reads, outflow } = this
+    const { shownWholeBytes = limits.shownWholeBytes, steadyMs = limits.steadyMs } = options
+    this.#answering = new Answering({
+      clock,
+      scheduler,
+      guard,
+      membership,
+      governor,
+      replica,
+      reads,
+      outflow,
+      admission,
+      outbox,
+      reply,
+      shownWholeBytes,
+    })
+    this.coordination = new Coordination({
+      clock,
+      random,
+      guard,
+      membership,
+      peers,
+      counts,
+      replica,
+      conversations,
+      admission,
+      node,
+      reply,
+      steadyMs,
+      durability: options.durability,
+    })
   }
 
-  /** All messages of a frame; whether one of them is an answer. Throws WireError and KernelError where it is malformed, or not this peer's to send. */
-  takeFrame(from: string, bytes: Uint8Array, channel: Channel): boolean {
-    this.#answered = false
-    decodeBatch(bytes, (message) => this.take(from, message, channel))
-    return this.#answered
+  #newReplica(
+    guard: StorageGuard,
+    { own, report, hasRows, trees, unseen }: Started,
+    options: RunningOptions,
+  ): Replica {
+    const { scheduler, log, random } = this.#ports
+    const { hintBytes = limits.hintBytes, spareEntries = limits.spareEntries } = options
+    const { tombstoneBytes = limits.tombstoneBytes } = options
+    const stores = {
+      guard,
+      scheduler,
+      log,
+      hintBytes,
+      unseen,
+      spareEntries,
+      tombstoneBytes,
+      lost: report.lost,
+    }
+    const provisional = new ActorSource(Buffer.from(random.bytes(8)).toString('hex'), own.boot)
+    return new Replica(stores, provisional, hasRows, trees, {
+      keyEffect: (effect) => this.#keyEffect(effect),
+      hintEffect: (effect) => this.#hintEffect(effect),
+      wake: this.wake,
+    })
+  }
+
+  get isIdle(): boolean {
+    return this.conversations.unanswered === 0 && this.replica.isIdle
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#answering.stop()
+  }
+
+  /** Nobody here waits for an answer to this. */
+  readonly reply = (to: string, message: Message): void => {
+    if (to === this.#node.membership.self) this.#take(to, message, 'data')
+    else this.post(to, message, 0)
+  }
+
+  readonly post = (to: string, message: Message, conversation: number): void => {
+    this.outbox.post(to, 'data', message, conversation)
+    this.wake()
+  }
+
+  /** Something is to leave at the end of this turn. */
+  readonly wake = (): void => {
+    if (this.#woken || this.#stopped) return
+    this.#woken = true
+    this.#ports.scheduler.afterTurn(() => {
+      this.#woken = false
+      if (this.#stopped) return
+      this.replica.flush()
+      this.outbox.flush()
+    })
+  }
+
+  /** Requests under way, in their place among the services. */
+  get underWay(): Service {
+    const { conversations, outbox } = this
+    const { clock } = this.#ports
+    const { membership } = this.#node
+    return {
+      get isBusy() {
+        return conversations.size > 0
+      },
+      away: (input) => {
+        // First: what has not left has certainly not been begun there.
+        outbox.away(input.to, input.kind === 'lost')
+        conversations.stepAll(input, clock.monotonicMs())
+      },
+      adopted: () => {
+        conversations.place(membership.ring, clock.monotonicMs())
+        this.#adopted()
+      },
+      tick: (nowMs, stoodStillMs) => {
+        outbox.tick()
+        if (!outbox.isEmpty) this.wake()
+        conversations.expire(nowMs, stoodStillMs)
+      },
+    }
+  }
+
+  /** Requests that wait for other owners, or for their turn: they go on when all others have had theirs. */
+  get heldBack(): Service {
+    const { coordination } = this
+    return {
+      adopted: () => {
+        this.#answering.adopted()
+        coordination.releaseHeld(this.#ports.clock.monotonicMs())
+      },
+      tick: (nowMs) => coordination.releaseHeld(nowMs),
+    }
+  }
+
+  /** All messages of a peer's frame; whether one of them is an answer. A malformed frame ends its connection. */
+  takeFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
+    try {
+      this.#answered = false
+      decodeBatch(bytes, (message) => this.#take(peer, message, channel))
+      return this.#answered
+    } catch (error) {
+      this.#badFrame(peer, error)
+      return false
+    }
   }
 
   /** Throws WireError for what this peer may not send. */
-  take(from: string, message: Message, channel: Channel): void {
-    const { peers, answering, coordination } = this.#parts
+  #take(from: string, message: Message, channel: Channel): void {
+    const { coordination } = this
+    const answering = this.#answering
     // Meant for the node without a cluster that this one was until just now.
     if (message.type === 'birth') return
-    if (peers.isStranger(from) && message.type !== 'joinRequest')
+    if (this.#node.peers.isStranger(from) && message.type !== 'joinRequest')
       throw new WireError('a node that has no cluster may only ask to join')
     switch (message.type) {
       case 'replicaWrite':
@@ -590,7 +303,7 @@ export class Switchboard {
 
   /** Questions whose arrival is all that is asked for. */
   #acknowledged(from: string, { type, id }: Message, channel: Channel): boolean {
-    const { outbox, reply, wake } = this.#parts
+    const { outbox, reply, wake } = this
     if (type === 'ping') {
       outbox.post(from, channel, { type: 'pong', id })
       wake()
@@ -601,7 +314,7 @@ export class Switchboard {
   }
 
   #other(from: string, message: Message): void {
-    const taker = this.#parts.takerOf(message.type)
+    const taker = this.#node.services.takerOf(message.type)
     if (taker === undefined) return this.#answer(from, message)
     if (taker.isAnswer) this.#answered = true
     taker.take(from, message)
@@ -609,6 +322,223 @@ export class Switchboard {
 
   #answer(from: string, message: Message): void {
     this.#answered = true
-    this.#parts.route(message.id, { kind: 'answer', from, message })
+    this.#route(message.id, { kind: 'answer', from, message })
+  }
+
+  readonly perform = (effect: Performed): void => {
+    switch (effect.kind) {
+      case 'send':
+        this.#send(effect)
+        return
+      case 'read':
+        this.#read(effect)
+        return
+      case 'write':
+      case 'merge':
+        if (effect.hintFor === undefined) this.#submit(effect)
+        else this.#keep(effect, effect.hintFor)
+        return
+      case 'read-hint':
+        this.#readHint(effect)
+        return
+      case 'release': {
+        const { conversation, rowKey, target, number } = effect
+        this.replica.hints.submit(rowKey, { kind: 'release', conversation, target, number })
+        return
+      }
+      case 'everywhere':
+        this.#node.settled.everywhere(effect.object)
+        return
+      case 'learn':
+        this.#learn(effect)
+        return
+      default:
+        effect satisfies never
+    }
+  }
+
+  /** News was adopted: those who waited for it go on. */
+  #adopted(): void {
+    const learners = [...this.#learners]
+    this.#learners.clear()
+    for (const conversation of learners) {
+      this.#lookingAgain.get(conversation)?.()
+      this.#lookingAgain.delete(conversation)
+      this.#replace(conversation)
+    }
+  }
+
+  #send({ conversation, to, message }: Effect & { kind: 'send' }): void {
+    if (message.type === 'replicaWrite' && conversation === 0) this.#node.counts.repairsSent++
+    if (message.type === 'forwardRead' || message.type === 'forwardWrite') this.#node.counts.forwarded++
+    if (to === this.#node.membership.self) this.#take(to, message, 'data')
+    else if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
+    else this.post(to, message, conversation)
+  }
+
+  #read({ conversation, rowKey }: Effect & { kind: 'read' }): void {
+    this.replica.read(rowKey, ({ object, known, incomplete }) => {
+      if (incomplete) this.#node.rebuilder.suspect(rowKey)
+      this.#route(conversation, {
+        kind: 'row',
+        object,
+        known,
+        counts: !incomplete && !this.#node.membership.own.incomplete,
+      })
+    })
+  }
+
+  #submit(effect: Effect & { kind: 'write' | 'merge' }): void {
+    const { conversation, rowKey } = effect
+    const fault = this.replica.refusal(() => isRemoval(effect))
+    if (fault !== undefined) this.#route(conversation, { kind: 'settled', fault })
+    else if (effect.kind === 'write') {
+      const { write, context } = effect
+      this.replica.submit(rowKey, { kind: 'write', conversation, write, context })
+    } else {
+      const { object, completes = false, durable = false } = effect
+      this.replica.submit(rowKey, {
+        kind: 'merge',
+        conversation,
+        peer: '',
+        messageId: 0,
+        object,
+        completes,
+        durable,
+      })
+    }
+  }
+
+  /** Into what is kept for others. A hint that nobody waits for counts for nothing, and is not kept where room is short. */
+  #keep(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
+    const { conversation, rowKey } = effect
+    const object = effect.kind === 'merge' ? effect.object : effect.write.value
+    const isSpare = conversation === 0
+    const fault = targets.every(isNodeId)
+      ? this.replica.hints.refusal(rowKey.length + object.length, isSpare)
+      : 'unavailable'
+    if (fault !== undefined) this.#route(conversation, { kind: 'settled', fault })
+    else if (effect.kind === 'write') {
+      const { write, context } = effect
+      this.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
+    } else {
+      this.replica.hints.submit(rowKey, {
+        kind: 'keep',
+        conversation,
+        peer: '',
+        messageId: 0,
+        object,
+        targets,
+      })
+    }
+  }
+
+  #readHint({ conversation, rowKey, target }: Effect & { kind: 'read-hint' }): void {
+    const tell = (found: 'held' | 'gone' | 'unknown', object: Uint8Array, number: number) =>
+      this.#route(conversation, { kind: 'hint', found, object, number })
+    this.replica.hints.read(rowKey, (record) => {
+      if (record === 'unreadable') tell('unknown', NOTHING, 0)
+      else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
+      else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
+      else
+        this.replica.readOwn(rowKey, ({ object, known }) => {
+          if (object !== undefined) tell('held', object, record.number)
+          else tell(known ? 'gone' : 'unknown', NOTHING, record.number)
+        })
+    })
+  }
+
+  #hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void {
+    const { operation } = effect
+    if (effect.kind === 'applied') {
+      const { code, object, actor } = effect
+      this.#route(operation.conversation, { kind: 'applied', code, object, actor })
+    } else if (operation.kind === 'keep' && operation.peer !== '')
+      this.#answering.stored(operation.peer, operation.messageId, effect.fault, false)
+    else this.#route(operation.conversation, settled(effect.fault, false))
+  }
+
+  #keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void {
+    switch (effect.kind) {
+      case 'applied': {
+        const { code, object, actor } = effect
+        this.#route(effect.operation.conversation, { kind: 'applied', code, object, actor })
+        return
+      }
+      case 'settled': {
+        const { operation, fault } = effect
+        const buffered = this.replica.isBuffered && !needsDisk(operation)
+        if (operation.kind === 'drop') this.#dropped(operation.ticket, fault === undefined)
+        else if (operation.kind === 'merge' && operation.peer !== '')
+          this.#answering.stored(operation.peer, operation.messageId, fault, buffered)
+        else this.#route(operation.conversation, settled(fault, buffered))
+        return
+      }
+      case 'suspect':
+        this.#node.rebuilder.suspect(effect.rowKey)
+        return
+      default:
+        effect satisfies never
+    }
+  }
+
+  /** Take over what the peer knows and tell it what it lacks; then the conversation goes on under the table in force. */
+  #learn({ conversation, from, state }: Effect & { kind: 'learn' }): void {
+    this.#node.counts.learned++
+    if (this.#mergeMembership(from, state)) this.#learners.add(conversation)
+    this.#lookAgain(conversation)
+  }
+
+  /** Once, however many peers are under another table: each look asks all of them again. */
+  #lookAgain(conversation: number): void {
+    if (this.#lookingAgain.has(conversation)) return
+    const cancel = this.#ports.scheduler.after(LEARN_AGAIN_MS, () => {
+      this.#lookingAgain.delete(conversation)
+      this.#learners.delete(conversation)
+      this.#replace(conversation)
+    })
+    this.#lookingAgain.set(conversation, cancel)
+  }
+
+  /** A row that was to be dropped is gone, or stays because it has changed. */
+  #dropped(ticket: number, gone: boolean): void {
+    if (!this.#node.transfers.sweep.settled(ticket, gone)) this.#node.reaper.settled(ticket, gone)
+  }
+
+  /** An input for the conversation with this number, if it still goes on. */
+  #route(id: number, input: Input): void {
+    if (id === 0) return
+    const isTaken = this.conversations.step(id, input, this.#ports.clock.monotonicMs())
+    if (!isTaken) this.#node.services.step(id, input)
+  }
+
+  #replace(conversation: number): void {
+    if (this.#stopped) return
+    const rowKey = this.conversations.rowKeyOf(conversation)
+    if (rowKey === undefined) return
+    this.#route(conversation, { kind: 'placement', placement: this.coordination.placement(rowKey) })
+  }
+
+  #mergeMembership(from: string, state: Uint8Array): boolean {
+    try {
+      return this.#node.keeper.learn(from, state)
+    } catch (error) {
+      this.#badFrame(from, error)
+      return false
+    }
+  }
+
+  #badFrame(peer: string, error: unknown): void {
+    if (!(error instanceof WireError) && !(error instanceof KernelError)) return this.#bug(error)
+    const { log, network } = this.#ports
+    this.#node.counts.badFrames++
+    log.warn('bad-frame', { peer, reason: error.message })
+    network.drop(peer, `it sent a malformed message: ${error.message}`)
+  }
+
+  #bug(error: unknown): void {
+    const { log } = this.#ports
+    this.#node.counts.bugs++
+    log.error('bug', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })
   }
 }

@@ -96,7 +96,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/requests/request-path.js',
-        find: 'const fault = this.#parts.replica.refusal(() => isRemoval(effect));',
+        find: 'const fault = this.replica.refusal(() => isRemoval(effect));',
         replace: 'const fault = undefined;',
       },
       {
