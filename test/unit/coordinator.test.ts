@@ -119,19 +119,10 @@ function applied(rowBytes: Uint8Array, object: Uint8Array, actor: string) {
 }
 
 function writing(needed: number, placement: Placement = PLACEMENT, self = 'a', sloppy = true): WriteMachine {
-  const task = { kind: 'write', write: FIELDS, context: NOTHING } as const
-  return new WriteMachine({
-    id: 1,
-    self,
-    rowKey: KEY,
-    task,
-    needed,
-    sloppy,
-    durableBy: 'self',
-    placement,
-    returnObject: false,
-    deadlineMs: 100,
-  })
+  return new WriteMachine(
+    { ...FIELDS, w: needed, sloppy },
+    { id: 1, self, placement, needed, durableBy: 'self' },
+  )
 }
 
 test('write: acknowledged when W distinct nodes hold it durably, this one only after its commit', (t) => {
@@ -205,22 +196,11 @@ test('write: sent again under the new table to those who have not got it', (t) =
   t.deepEqual(sent(again), ['d:replicaWrite'])
 })
 
+const PLAN = { id: 1, self: 'a', placement: PLACEMENT, needed: 2, durableBy: 'self' } as const
+
 function deleting(context: Uint8Array | undefined): DeleteMachine {
-  const write = { ...FIELDS, tombstone: true, value: NOTHING }
-  return new DeleteMachine({
-    id: 1,
-    self: 'a',
-    rowKey: KEY,
-    write,
-    context,
-    r: 2,
-    w: 2,
-    sloppy: true,
-    durableBy: 'self',
-    placement: PLACEMENT,
-    returnObject: false,
-    deadlineMs: 100,
-  })
+  const write = { ...FIELDS, tombstone: true, value: NOTHING, context }
+  return new DeleteMachine(write, PLAN, { r: 2 })
 }
 
 function readAll(machine: Machine, object: Uint8Array | undefined): Effect[] {
@@ -269,10 +249,8 @@ test('delete: a context that no replica asked knows is recorded all the same', (
 })
 
 function replacing(operation: Uint8Array = NOTHING): ReplaceMachine {
-  return new ReplaceMachine({
-    ...{ id: 1, self: 'a', rowKey: KEY, r: 2, w: 2, sloppy: true, durableBy: 'self', placement: PLACEMENT },
-    write: { ...FIELDS, operation, operationIsClients: operation.length > 0 },
-    ...{ returnObject: false, deadlineMs: 100 },
+  return new ReplaceMachine({ ...FIELDS, operation, operationIsClients: operation.length > 0 }, PLAN, {
+    r: 2,
   })
 }
 

@@ -3,7 +3,7 @@ import { WriteMachine } from '../../src/protocol/coordinator/write.js'
 import type { DurableBy, Effect } from '../../src/protocol/effects.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf } from '../model/objects.js'
-import { begin, closes, FIELDS, KEY, NOTHING, outcome, step } from './machines.js'
+import { begin, closes, FIELDS, NOTHING, outcome, step } from './machines.js'
 
 /** Rows are acknowledged from memory (durability `buffered`): one copy must be on a disk before the client is answered. */
 
@@ -17,18 +17,10 @@ function writing(
   owners = PLACEMENT.owners,
   beyond: string[] = [],
 ) {
-  const machine = new WriteMachine({
-    id: 1,
-    self: 'a',
-    rowKey: KEY,
-    task: { kind: 'write', write: FIELDS, context: NOTHING },
-    needed,
-    sloppy: true,
-    durableBy,
-    placement: { ring: RING, owners, beyond },
-    returnObject: false,
-    deadlineMs: 100,
-  })
+  const machine = new WriteMachine(
+    { ...FIELDS, w: needed },
+    { id: 1, self: 'a', placement: { ring: RING, owners, beyond }, needed, durableBy },
+  )
   begin(machine)
   return machine
 }

@@ -4,6 +4,7 @@ import { objectOf } from '../model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './machines.js'
 
 const FORWARD = {
+  ...FIELDS,
   type: 'forwardWrite',
   rowKey: KEY,
   w: 0,
@@ -12,7 +13,6 @@ const FORWARD = {
   returnObject: false,
   strict: false,
   context: NOTHING,
-  ...FIELDS,
 } as const
 
 test('forward: a write is offered first to a peer not heard from just now', (t) => {

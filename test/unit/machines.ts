@@ -1,10 +1,22 @@
 /** Machines of coordinators in tests: begun, stepped, and what they say. */
 import { makeRowKey } from '../../src/kernel/index.js'
+import type { CoordinatedWrite } from '../../src/protocol/coordinator/write.js'
 import type { Effect, Machine } from '../../src/protocol/effects.js'
 
 export const NOTHING = new Uint8Array(0)
 export const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
-export const FIELDS = {
+export const FIELDS: CoordinatedWrite = {
+  rowKey: KEY,
+  context: undefined,
+  replaces: false,
+  touches: false,
+  w: 2,
+  sloppy: true,
+  returnObject: false,
+  preferred: '',
+  deadlineMs: 100,
+  forwarded: false,
+  settled: undefined,
   incomplete: false,
   operationIsClients: false,
   tombstone: false,

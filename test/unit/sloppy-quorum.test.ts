@@ -18,18 +18,10 @@ function run(machine: Machine, ...inputs: Input[]): Effect[] {
 }
 
 function writing(needed: number, { self = 'a', sloppy = true, placement = PLACEMENT } = {}): WriteMachine {
-  const machine = new WriteMachine({
-    id: 1,
-    self,
-    rowKey: KEY,
-    task: { kind: 'write', write: FIELDS, context: NOTHING },
-    needed,
-    sloppy,
-    durableBy: 'self',
-    placement,
-    returnObject: false,
-    deadlineMs: 100,
-  })
+  const machine = new WriteMachine(
+    { ...FIELDS, w: needed, sloppy },
+    { id: 1, self, placement, needed, durableBy: 'self' },
+  )
   machine.start(0, [])
   return machine
 }

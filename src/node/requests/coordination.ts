@@ -22,8 +22,8 @@ import {
 } from '../../protocol/coordinator/look-first.js'
 import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
-import { WriteMachine, type WriteRequest as WriteMachineRequest } from '../../protocol/coordinator/write.js'
-import type { DurableBy, Machine, Placement, WriteFields } from '../../protocol/effects.js'
+import { type CoordinatedWrite, WriteMachine, type WritePlan } from '../../protocol/coordinator/write.js'
+import type { DurableBy, Machine, Placement } from '../../protocol/effects.js'
 import { UsualTime } from '../../protocol/liveness/detector.js'
 import {
   type Membership,
@@ -65,6 +65,16 @@ export interface CoordinationParts {
 const QUIET_MS = 100
 const LONGEST_QUIET_MS = 500
 
+/** A read, whoever asked for it. */
+export interface ReadOrder {
+  readonly rowKey: Uint8Array
+  readonly r: QuorumChoice | undefined
+  readonly sloppy: boolean
+  readonly deadlineMs: number
+  /** It was forwarded here and goes no further. */
+  readonly forwarded: boolean
+}
+
 type WriteDone = (outcome: Written | Failure) => void
 type ReadDone = (outcome: Found | Failure) => void
 
@@ -83,7 +93,7 @@ const UNNAMED = Uint8Array.of(0)
 export class Coordination {
   readonly #parts: CoordinationParts
   /** Writes that wait until a member has been let in. */
-  #held: { order: WriteOrder; done: WriteDone }[] = []
+  #held: { write: CoordinatedWrite; done: WriteDone }[] = []
   /** Writes that were forwarded here last, by peer and message. */
   readonly #taken = new Set<string>()
   /** Forwarded here, and not yet answered. */
@@ -140,7 +150,7 @@ export class Coordination {
   }
 
   write(request: WriteRequest, done: WriteDone): void {
-    const { tombstone, wallMs, touches = false } = request
+    const { tombstone, wallMs, touches = false, operation = NOTHING } = request
     const { membership } = this.#parts
     const set = propertiesOf(membership, request.bucket)
     const newest = set?.newest === true
@@ -152,11 +162,19 @@ export class Coordination {
     this.#write(
       {
         rowKey: makeRowKey(request.bucket, request.key),
-        fields: writeFields(request, request.operation ?? NOTHING, expiryMs),
+        tombstone,
+        incomplete: false,
+        wallMs,
+        expiryMs,
+        operation,
+        operationIsClients: operation.length > 0,
+        attributes: request.attributes,
+        value: request.value,
+        settled: undefined,
         context: request.context,
         replaces: (request.replaces === true || (newest && isPut)) && request.context === undefined,
         touches,
-        w: request.w ?? withinReach(set?.w, membership.ring.n),
+        w: request.w ?? withinReach(set?.w, membership.ring.n) ?? 'quorum',
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
         preferred: request.preferred,
@@ -211,13 +229,22 @@ export class Coordination {
       this.#parts.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(OVERLOADED, false) })
       return
     }
-    const order: WriteOrder = {
+    // Same field order as in `write`, so that V8 gives both one shape.
+    const write: CoordinatedWrite = {
       rowKey: message.rowKey,
-      fields: writeFields(message, message.operation, message.expiryMs),
+      tombstone: message.tombstone,
+      incomplete: false,
+      wallMs: message.wallMs,
+      expiryMs: message.expiryMs ?? 0,
+      operation: message.operation,
+      operationIsClients: message.operation.length > 0,
+      attributes: message.attributes,
+      value: message.value,
+      settled: undefined,
       context: message.blind ? undefined : message.context,
       replaces: message.replaces && message.blind,
       touches: message.touches === true,
-      w: choiceOf(w),
+      w: choiceOf(w) ?? 'quorum',
       sloppy: !message.strict,
       returnObject: message.returnObject,
       preferred: '',
@@ -225,7 +252,7 @@ export class Coordination {
       forwarded: true,
     }
     this.#forwarded++
-    this.#write(order, (outcome) => {
+    this.#write(write, (outcome) => {
       this.#forwarded--
       const remote =
         outcome.status === 'error'
@@ -324,11 +351,11 @@ export class Coordination {
     const held = this.#held
     this.#held = []
     const open = !this.#holdsWrites
-    for (const { order, done } of held) {
-      if (nowMs >= order.deadlineMs)
+    for (const { write, done } of held) {
+      if (nowMs >= write.deadlineMs)
         done({ status: 'error', code: 'TIMEOUT', message: 'A node was joining; nothing was written.' })
-      else if (open) this.#write(order, done)
-      else this.#held.push({ order, done })
+      else if (open) this.#write(write, done)
+      else this.#held.push({ write, done })
     }
   }
 
@@ -361,45 +388,45 @@ export class Coordination {
     return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.wayMs(from)
   }
 
-  #write(order: WriteOrder, done: WriteDone): void {
+  #write(write: CoordinatedWrite, done: WriteDone): void {
     const { membership } = this.#parts
     const n = membership.ring.n
-    if (isOutOfRange(order.w, order, n)) return done(outOfRange('w', n))
+    if (isOutOfRange(write.w, write, n)) return done(outOfRange('w', n))
     if (this.#isFull) return done(OVERLOADED)
     if (this.#holdsWrites) {
-      this.#held.push({ order, done })
+      this.#held.push({ write, done })
       return
     }
-    const placement = this.placement(order.rowKey)
-    const w = quorumOf(order.w, placement.owners.length)
+    const placement = this.placement(write.rowKey)
+    const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
-      if (order.forwarded) return this.#coordinate(order, w, placement, done)
-      return this.#forwardWrite(this.#named(order), w, placement, done)
+      if (write.forwarded) return this.#coordinate(write, w, placement, done)
+      return this.#forwardWrite(this.#named(write), w, placement, done)
     }
     const got = this.#reachable(placement.owners)
-    if (got < w && !(order.sloppy && this.#reachable(membership.ring.members) >= w))
+    if (got < w && !(write.sloppy && this.#reachable(membership.ring.members) >= w))
       return done(unreachable(w, got, placement.owners.length))
-    if (this.#isBetterElsewhere(order)) this.#forwardWrite(this.#named(order), w, placement, done)
-    else this.#coordinate(order, w, placement, done)
+    if (this.#isBetterElsewhere(write)) this.#forwardWrite(this.#named(write), w, placement, done)
+    else this.#coordinate(write, w, placement, done)
   }
 
   /** This owner cannot store it, and another may. An overloaded one does not send its load to others. */
-  #isBetterElsewhere(order: WriteOrder): boolean {
-    if (order.forwarded) return false
-    const refusal = this.#parts.replica.wouldRefuse(order.fields.tombstone)
+  #isBetterElsewhere(write: CoordinatedWrite): boolean {
+    if (write.forwarded) return false
+    const refusal = this.#parts.replica.wouldRefuse(write.tombstone)
     return refusal !== undefined && refusal !== 'overloaded'
   }
 
   /** Where no owner begins it, this node does if it is one (and says why it cannot), or may stand in for one. */
-  #forwardWrite(order: WriteOrder, w: number, placement: Placement, done: WriteDone): void {
+  #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
     // An owner may have gone back to an older build before gossip has told so.
-    if (order.fields.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
-    if (order.replaces && !this.#understandReplacing(placement.owners)) return this.#replaceRead(order, done)
+    if (write.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
+    if (write.replaces && !this.#understandReplacing(placement.owners)) return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#parts.membership.self)
-    const instead = order.sloppy || isMine ? () => this.#coordinate(order, w, placement, done) : undefined
-    const { preferred, deadlineMs } = order
-    const context = order.context && this.#contextFor(placement.owners, order.context)
-    const body = forwardBody({ ...order, context }, this.#forwardedChoice(order.w, placement))
+    const instead = write.sloppy || isMine ? () => this.#coordinate(write, w, placement, done) : undefined
+    const { preferred, deadlineMs } = write
+    const context = write.context && this.#contextFor(placement.owners, write.context)
+    const body = forwardBody(write, context, this.#forwardedChoice(write.w, placement))
     this.#forward(body, placement, preferred, deadlineMs, done as (o: unknown) => void, instead)
   }
 
@@ -428,12 +455,12 @@ export class Coordination {
   }
 
   /** For owners that know of contexts only: what is to be replaced is read from here, and goes along as one. */
-  #replaceRead(order: WriteOrder, done: WriteDone): void {
-    const { rowKey, sloppy, deadlineMs, forwarded } = order
+  #replaceRead(write: CoordinatedWrite, done: WriteDone): void {
+    const { rowKey, sloppy, deadlineMs, forwarded } = write
     this.read({ rowKey, r: 'quorum', sloppy, deadlineMs, forwarded }, (found) => {
       if (found.status === 'error') return done(found)
-      const context = contextToReplace(found.object, order.fields.operation)
-      this.#write({ ...order, context, replaces: false, preferred: found.fastest }, done)
+      const context = contextToReplace(found.object, write.operation)
+      this.#write({ ...write, context, replaces: false, preferred: found.fastest }, done)
     })
   }
 
@@ -444,17 +471,17 @@ export class Coordination {
     return reachable
   }
 
-  #coordinate(order: WriteOrder, needed: number, placement: Placement, done: WriteDone): void {
-    const { rowKey, w, fields, deadlineMs } = order
-    const bytes = fields.value.length
-    if (bytes <= limits.largeValueBytes) return this.#begin(order, needed, placement, done)
+  #coordinate(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
+    const { rowKey, w, value, deadlineMs } = write
+    const bytes = value.length
+    if (bytes <= limits.largeValueBytes) return this.#begin(write, needed, placement, done)
     this.#largeWrites.take({
       bytes,
       deadlineMs,
       begin: (ended) => {
         // The key may have other owners by now.
         const now = this.placement(rowKey)
-        this.#begin(order, quorumOf(w, now.owners.length), now, (outcome) => {
+        this.#begin(write, quorumOf(w, now.owners.length), now, (outcome) => {
           ended()
           done(outcome)
         })
@@ -463,29 +490,13 @@ export class Coordination {
     })
   }
 
-  #begin(order: WriteOrder, needed: number, placement: Placement, done: WriteDone): void {
+  #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
     const { conversations, membership, clock } = this.#parts
-    const { rowKey, context, replaces, returnObject, deadlineMs, sloppy } = order
-    const { tombstone, wallMs, operation, expiryMs } = order.fields
-    const settled = this.#parts.node.settled.at(wallMs)
-    const write = writeFields(order.fields, operation, expiryMs, settled)
-    const request: WriteMachineRequest = {
-      id: conversations.nextId(),
-      self: membership.self,
-      rowKey,
-      task: { kind: 'write', write, context: context ?? NOTHING },
-      needed,
-      choice: order.w ?? 'quorum',
-      sloppy,
-      durableBy: this.#durableBy,
-      placement,
-      returnObject,
-      deadlineMs,
-    }
-    const machine =
-      tombstone || replaces || order.touches
-        ? this.#lookingFirst(request, write, order)
-        : new WriteMachine(request)
+    write.settled = this.#parts.node.settled.at(write.wallMs)
+    const id = conversations.nextId()
+    const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
+    const readsFirst = write.tombstone || write.replaces || write.touches
+    const machine = readsFirst ? this.#lookingFirst(write, plan) : new WriteMachine(write, plan)
     conversations.begin(machine, clock.monotonicMs(), this.#toDisk(done) as (outcome: unknown) => void)
   }
 
@@ -499,15 +510,16 @@ export class Coordination {
   }
 
   /** A delete, a touch, or a put that replaces what is there. */
-  #lookingFirst(request: WriteMachineRequest, write: WriteFields, { context, touches }: WriteOrder): Machine {
-    const { needed, placement } = request
+  #lookingFirst(write: CoordinatedWrite, plan: WritePlan): Machine {
+    const { rowKey, context, touches } = write
+    const { needed, placement } = plan
     const majority = quorum(placement.owners.length)
     const r = context === undefined ? majority : Math.min(needed, majority)
     const readChoice: QuorumChoice = r === majority ? 'quorum' : r
-    const newest = resolvesNewest(this.#parts.membership, request.rowKey)
-    const looking = { ...request, write, newest, r, readChoice, w: needed }
-    if (touches) return new TouchMachine(looking)
-    return write.tombstone ? new DeleteMachine({ ...looking, context }) : new ReplaceMachine(looking)
+    const newest = resolvesNewest(this.#parts.membership, rowKey)
+    const read = { r, readChoice, newest }
+    if (touches) return new TouchMachine(write, plan, read)
+    return write.tombstone ? new DeleteMachine(write, plan, read) : new ReplaceMachine(write, plan, read)
   }
 
   get #durableBy(): DurableBy {
@@ -521,10 +533,10 @@ export class Coordination {
    * A write that goes over the network carries an operation id, if not the client's then one of ours: should its frame ever arrive
    * twice, it is still one write.
    */
-  #named(order: WriteOrder): WriteOrder {
-    if (order.fields.operation.length > 0) return order
+  #named(write: CoordinatedWrite): CoordinatedWrite {
+    if (write.operation.length > 0) return write
     const operation = Buffer.concat([UNNAMED, this.#parts.random.bytes(OPERATION_BYTES)])
-    return { ...order, fields: { ...order.fields, operation, operationIsClients: true } }
+    return { ...write, operation, operationIsClients: true }
   }
 
   #forward(
@@ -572,61 +584,6 @@ function asVisible<Outcome extends Found>(
   return object === outcome.object ? outcome : { ...outcome, object }
 }
 
-/** Requests as a node's coordination takes them, whoever asked: a client here, or a node that forwarded. */
-
-/** A read, whoever asked for it. */
-export interface ReadOrder {
-  readonly rowKey: Uint8Array
-  readonly r: QuorumChoice | undefined
-  readonly sloppy: boolean
-  readonly deadlineMs: number
-  /** It was forwarded here and goes no further. */
-  readonly forwarded: boolean
-}
-
-/** A write, whoever asked for it. */
-export interface WriteOrder {
-  readonly rowKey: Uint8Array
-  readonly fields: WriteFields
-  readonly context: Uint8Array | undefined
-  /** What a quorum read sees takes the place of the context that is not there. */
-  readonly replaces: boolean
-  /** It raises ends to `fields.expiryMs` and writes no version. */
-  readonly touches: boolean
-  readonly w: QuorumChoice | undefined
-  readonly sloppy: boolean
-  readonly returnObject: boolean
-  readonly preferred: string
-  readonly deadlineMs: number
-  /** It was forwarded here and goes no further. */
-  readonly forwarded: boolean
-}
-
-export function writeFields(
-  {
-    tombstone,
-    wallMs,
-    attributes,
-    value,
-  }: Pick<WriteFields, 'tombstone' | 'wallMs' | 'attributes' | 'value'>,
-  operation: Uint8Array,
-  expiryMs = 0,
-  settled?: WriteFields['settled'],
-): WriteFields {
-  const operationIsClients = operation.length > 0
-  return {
-    tombstone,
-    incomplete: false,
-    wallMs,
-    expiryMs,
-    operation,
-    attributes,
-    value,
-    operationIsClients,
-    settled,
-  }
-}
-
 /** As a forwarded request says that all owners are asked for, whatever N is where it arrives. */
 const ALL = 255
 
@@ -651,19 +608,25 @@ export function choiceOf(forwarded: number): QuorumChoice | undefined {
   return forwarded === ALL ? 'all' : forwarded
 }
 
-export function forwardBody(order: WriteOrder, w: number): ForwardBody {
-  const { rowKey, fields, context, replaces, touches, returnObject } = order
+function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardBody {
+  const { rowKey, tombstone, wallMs, expiryMs = 0, operation, attributes, value } = write
+  const { replaces, touches, returnObject } = write
   const blind = context === undefined
   return {
     type: 'forwardWrite',
-    ...fields,
+    tombstone,
+    wallMs,
+    expiryMs,
+    operation,
+    attributes,
+    value,
     rowKey,
     w,
     blind,
     replaces,
     touches,
     returnObject,
-    strict: !order.sloppy,
+    strict: !write.sloppy,
     context: context ?? NOTHING,
   }
 }
@@ -695,7 +658,7 @@ export function isBegun(failure: Failure): boolean {
   return failure.begun !== false && !NOT_BEGUN.includes(failure.code)
 }
 
-export function outOfRange(name: string, n: number): Failure {
+function outOfRange(name: string, n: number): Failure {
   return {
     status: 'error',
     code: 'BAD_PARAM',
@@ -704,7 +667,7 @@ export function outOfRange(name: string, n: number): Failure {
   }
 }
 
-export function unreachable(needed: number, got: number, n: number): Failure {
+function unreachable(needed: number, got: number, n: number): Failure {
   const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
   return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n } }
 }

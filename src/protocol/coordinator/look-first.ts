@@ -15,76 +15,81 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../kernel/index.js'
-import type { DurableBy, Effect, Input, Machine, Placement, WriteFields } from '../effects.js'
+import type { Effect, Input, Machine, Placement, WriteFields } from '../effects.js'
 import type { QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
-import { WriteMachine, type WriteTask } from './write.js'
+import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask } from './write.js'
 
 const NOTHING = new Uint8Array(0)
 
-export interface LookFirstRequest {
-  readonly id: number
-  readonly self: string
-  readonly rowKey: Uint8Array
-  readonly write: WriteFields
+/** The read that comes before the write. */
+export interface FirstRead {
+  readonly r: number
+  /** Resolved again if the owners change. Default: `r`. */
+  readonly readChoice?: QuorumChoice
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
-  readonly r: number
-  readonly w: number
-  /** What R and W came from; absent: these numbers. */
-  readonly readChoice?: QuorumChoice | undefined
-  readonly choice?: QuorumChoice | undefined
-  readonly sloppy: boolean
-  readonly durableBy: DurableBy
-  readonly placement: Placement
-  readonly returnObject: boolean
-  readonly deadlineMs: number
 }
 
 export abstract class LookFirstMachine implements Machine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
-  readonly #request: LookFirstRequest
+  protected readonly write: CoordinatedWrite
+  protected readonly firstRead: FirstRead
+  readonly #plan: WritePlan
   #placement: Placement
-  #read: ReadMachine | undefined
-  #write: WriteMachine | undefined
+  #reading: ReadMachine | undefined
+  #writing: WriteMachine | undefined
   #readOpen = true
 
-  constructor(request: LookFirstRequest) {
-    this.id = request.id
-    this.rowKey = request.rowKey
-    this.deadlineMs = request.deadlineMs
-    this.#request = request
-    this.#placement = request.placement
+  constructor(write: CoordinatedWrite, plan: WritePlan, firstRead: FirstRead) {
+    this.id = plan.id
+    this.rowKey = write.rowKey
+    this.deadlineMs = write.deadlineMs
+    this.write = write
+    this.firstRead = firstRead
+    this.#plan = plan
+    this.#placement = plan.placement
   }
 
   /** What follows from what the read has found (undefined: nobody asked has ever heard of the key). Undefined: nothing is left to do. */
   protected abstract task(object: Uint8Array | undefined): WriteTask | undefined
 
   get lateMs(): number {
-    return (this.#readOpen ? this.#read?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
+    return (this.#readOpen ? this.#reading?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
   }
 
   get heldBytes(): number {
-    return (this.#write ?? this.#read)?.heldBytes ?? 0
+    return (this.#writing ?? this.#reading)?.heldBytes ?? 0
   }
 
   start(nowMs: number, out: Effect[]): void {
-    const { r: needed, readChoice: choice } = this.#request
-    this.#read = new ReadMachine({ ...this.#request, needed, choice, placement: this.#placement })
-    this.#read.start(nowMs, out)
+    const { r: needed, readChoice: choice } = this.firstRead
+    const { id, self } = this.#plan
+    const { rowKey, sloppy, deadlineMs } = this.write
+    this.#reading = new ReadMachine({
+      id,
+      self,
+      rowKey,
+      needed,
+      choice,
+      sloppy,
+      placement: this.#placement,
+      deadlineMs,
+    })
+    this.#reading.start(nowMs, out)
   }
 
   step(input: Input, nowMs: number, out: Effect[]): void {
     if (input.kind === 'placement') this.#placement = input.placement
-    if (this.#readOpen) this.#relay(nowMs, out, (own) => this.#read?.step(input, nowMs, own))
-    this.#write?.step(input, nowMs, out)
+    if (this.#readOpen) this.#relay(nowMs, out, (own) => this.#reading?.step(input, nowMs, own))
+    this.#writing?.step(input, nowMs, out)
   }
 
   expire(nowMs: number, out: Effect[]): void {
-    if (this.#write === undefined) this.#relay(nowMs, out, (own) => this.#read?.expire(nowMs, own))
-    else this.#write.expire(nowMs, out)
+    if (this.#writing === undefined) this.#relay(nowMs, out, (own) => this.#reading?.expire(nowMs, own))
+    else this.#writing.expire(nowMs, out)
   }
 
   /** The read's effects pass through, but for its answer, which starts the write, and its end, which is not ours. */
@@ -109,7 +114,7 @@ export abstract class LookFirstMachine implements Machine {
         status: 'ok',
         context: NOTHING,
         object: undefined,
-        fastest: this.#request.self,
+        fastest: this.#plan.self,
       } as const
       out.push(
         { kind: 'done', conversation: this.id, outcome: nothing },
@@ -117,9 +122,13 @@ export abstract class LookFirstMachine implements Machine {
       )
       return
     }
-    const { w: needed } = this.#request
-    this.#write = new WriteMachine({ ...this.#request, task, needed, placement: this.#placement })
-    this.#write.start(nowMs, out)
+    const { id, self, needed, durableBy } = this.#plan
+    this.#writing = new WriteMachine(
+      this.write,
+      { id, self, placement: this.#placement, needed, durableBy },
+      task,
+    )
+    this.#writing.start(nowMs, out)
   }
 }
 
@@ -130,25 +139,10 @@ export abstract class LookFirstMachine implements Machine {
  * would remove is live, it mints nothing; but it still makes sure that W nodes hold the state in which it is gone: answering from one
  * surviving tombstone, which may die with its node, would let an acknowledged delete be undone.
  */
-
-export interface DeleteRequest extends LookFirstRequest {
-  /** undefined = whatever the read sees. */
-  readonly context: Uint8Array | undefined
-}
-
 export class DeleteMachine extends LookFirstMachine {
-  readonly #write: WriteFields
-  readonly #context: Uint8Array | undefined
-
-  constructor(request: DeleteRequest) {
-    super(request)
-    this.#write = request.write
-    this.#context = request.context
-  }
-
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
-    const write = this.#write
-    const context = this.#context
+    const { write } = this
+    const { context } = write
     if (object === undefined) return context === undefined ? undefined : { kind: 'write', write, context }
     const removes = context === undefined ? liveCount(object) > 0 : this.#removes(object, context)
     if (!removes) return { kind: 'keep', object }
@@ -168,19 +162,10 @@ export class DeleteMachine extends LookFirstMachine {
  * Where the read finds that the operation has been carried out already, nothing is minted: what was written beside it since is not for this attempt to
  * replace. What it found is still made durable on W nodes.
  */
-
 export class ReplaceMachine extends LookFirstMachine {
-  readonly #write: WriteFields
-  readonly #newest: boolean
-
-  constructor(request: LookFirstRequest) {
-    super(request)
-    this.#write = request.write
-    this.#newest = request.newest === true
-  }
-
   protected override task(object: Uint8Array | undefined): WriteTask {
-    const write = this.#newest && object !== undefined ? stampedAbove(object, this.#write) : this.#write
+    const write =
+      this.firstRead.newest && object !== undefined ? stampedAbove(object, this.write) : this.write
     if (object === undefined) return { kind: 'write', write, context: NOTHING }
     const { operation } = write
     if (attemptIn(object, operation) !== undefined) return { kind: 'keep', object, operation }
@@ -217,18 +202,10 @@ function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefin
  * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may lack the
  * version that the client means. Ends that are late enough already are replicated too: only one node may have them.
  */
-
 export class TouchMachine extends LookFirstMachine {
-  readonly #request: LookFirstRequest
-
-  constructor(request: LookFirstRequest) {
-    super(request)
-    this.#request = request
-  }
-
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
-    const { write, newest = false } = this.#request
-    const { wallMs, expiryMs = 0 } = write
+    const { newest = false } = this.firstRead
+    const { wallMs, expiryMs = 0 } = this.write
     if (object === undefined || liveCount(visibleObject(object, wallMs, newest)) === 0) return undefined
     return { kind: 'keep', object: touchObject(object, wallMs, expiryMs) }
   }

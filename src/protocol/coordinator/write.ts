@@ -49,21 +49,40 @@ export type WriteTask =
   /** `operation`: whose write it is that is there already. */
   | { readonly kind: 'keep'; readonly object: Uint8Array; readonly operation?: Uint8Array }
 
-export interface WriteRequest {
+/**
+ * A put, delete or touch with the bucket's defaults filled in. The coordinator builds it once, from a client's request or a
+ * forwarded one. The same object then goes through the state machine and the key queue to the kernel.
+ */
+export interface CoordinatedWrite extends WriteFields {
+  readonly rowKey: Uint8Array
+  /** Undefined for a blind write. */
+  readonly context: Uint8Array | undefined
+  /** The context is taken from a quorum read. */
+  readonly replaces: boolean
+  /** Extends the expiry to `expiryMs` and writes no version. */
+  readonly touches: boolean
+  /** Resolved again if the owners change during the write. */
+  readonly w: QuorumChoice
+  /** Fallbacks count towards W. */
+  readonly sloppy: boolean
+  readonly returnObject: boolean
+  /** The owner to try first when forwarding, or ''. */
+  readonly preferred: string
+  readonly deadlineMs: number
+  /** Another node forwarded it, so it is not forwarded again. */
+  readonly forwarded: boolean
+  /** Set when the write begins, since it may wait in a queue first. */
+  settled: WriteFields['settled']
+}
+
+/** The coordinator's decisions when a write begins. */
+export interface WritePlan {
   readonly id: number
   readonly self: string
-  readonly rowKey: Uint8Array
-  readonly task: WriteTask
-  /** W */
-  readonly needed: number
-  /** What W came from: asked for anew where another list of owners is in force. Absent: that number. */
-  readonly choice?: QuorumChoice | undefined
-  /** Nodes that stand in for owners count towards W. */
-  readonly sloppy: boolean
-  readonly durableBy: DurableBy
   readonly placement: Placement
-  readonly returnObject: boolean
-  readonly deadlineMs: number
+  /** W as a number of nodes under `placement`. */
+  readonly needed: number
+  readonly durableBy: DurableBy
 }
 
 const NO_ACTOR = new Uint8Array(14)
@@ -92,24 +111,26 @@ export class WriteMachine implements Machine {
   #answered = false
   #closed = false
 
-  constructor(request: WriteRequest) {
-    const { placement, needed, sloppy, durableBy, self } = request
-    this.id = request.id
-    this.#self = request.self
-    this.rowKey = request.rowKey
-    this.#task = request.task
+  /** `task` is given by writes that read first. */
+  constructor(write: CoordinatedWrite, plan: WritePlan, task?: WriteTask) {
+    const { placement, needed, durableBy, self } = plan
+    const { sloppy } = write
+    this.id = plan.id
+    this.#self = self
+    this.rowKey = write.rowKey
+    this.#task = task ?? { kind: 'write', write, context: write.context ?? NOTHING }
     this.#placement = placement
-    this.#returnObject = request.returnObject
-    this.deadlineMs = request.deadlineMs
+    this.#returnObject = write.returnObject
+    this.deadlineMs = write.deadlineMs
     this.#sloppy = sloppy
-    this.#choice = request.choice ?? needed
+    this.#choice = write.w
     this.#tally = new QuorumTally(placement.owners, needed, sloppy)
     if (placement.others !== undefined) this.#tally.alsoIn(placement.others, this.#choice)
-    this.#isOwner = this.#holders.includes(request.self)
+    this.#isOwner = this.#holders.includes(self)
     this.#ownRow = this.#isOwner
     // What a node that is no owner keeps is a hint. Those are never acknowledged from memory, and count for no strict write.
     this.#durable = new DurableCopy(self, this.#isOwner || !sloppy ? durableBy : 'self')
-    if (!this.#isOwner) this.#tally.standInMyself(request.self, placement)
+    if (!this.#isOwner) this.#tally.standInMyself(self, placement)
   }
 
   get heldBytes(): number {

@@ -40,8 +40,8 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     [
       {
         file: 'src/node/requests/coordination.js',
-        find: 'new TouchMachine(looking)',
-        replace: 'new TouchMachine({ ...looking, r: 1, readChoice: 1 })',
+        find: 'new TouchMachine(write, plan, read)',
+        replace: 'new TouchMachine(write, plan, { ...read, r: 1, readChoice: 1 })',
       },
     ],
   ),
