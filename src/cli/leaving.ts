@@ -3,9 +3,9 @@
  * directory may only be deleted after that, so the command waits until the process has stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { ClusterJson, MemberJson } from '../cluster-json.js'
 import { machineName } from '../core-names.js'
 import { count } from '../findings/amounts.js'
-import type { Cluster, Member } from '../findings/look.js'
 import { named } from '../findings/names.js'
 import { urlOf } from '../findings/presence.js'
 import { type Answer, ask, Fault } from './ask.js'
@@ -30,7 +30,7 @@ export async function untilLeft(
   { url, timeout, json: isSilent }: Invocation['settings'],
 ): Promise<void> {
   const tell = (line: string) => (isSilent ? undefined : printLine(line))
-  const read = (answer: Answer) => json<Cluster>(answer, url, ['self', 'members'])
+  const read = (answer: Answer) => json<ClusterJson>(answer, url, ['self', 'members'])
   let cluster = read(await look(url, recordedBy, timeout))
   const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
   const leaver = meant.find(({ status }) => status === 'leaving') ?? meant.at(-1)
@@ -73,7 +73,7 @@ export async function untilLeft(
   )
 }
 
-function lastWork({ self, members, pendingHints }: Cluster, leaver: Member): string {
+function lastWork({ self, members, pendingHints }: ClusterJson, leaver: MemberJson): string {
   const away = members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness))
   if (away.some(({ id }) => id === leaver.id)) return 'cannot be reached, and has not finished leaving'
   const work =
@@ -84,7 +84,7 @@ function lastWork({ self, members, pendingHints }: Cluster, leaver: Member): str
 }
 
 /** The address of a staying member that answers here, of the first few. */
-async function otherMember({ members }: Cluster): Promise<URL | undefined> {
+async function otherMember({ members }: ClusterJson): Promise<URL | undefined> {
   const staying = members
     .filter(
       ({ name, status, liveness }) => status === 'member' && liveness === 'up' && machineName(name) === name,
@@ -95,7 +95,7 @@ async function otherMember({ members }: Cluster): Promise<URL | undefined> {
 }
 
 /** Asks at the member's own address. */
-async function probe(member: Member): Promise<'running' | 'silent' | 'gone'> {
+async function probe(member: MemberJson): Promise<'running' | 'silent' | 'gone'> {
   if (!URL.canParse(urlOf(member))) return 'gone'
   const askedMs = performance.now()
   try {

@@ -1,17 +1,13 @@
 /** Tells people, as long as they wait, how far partitions are on their way to other owners. */
+import type { ClusterJson, MoveJson } from '../cluster-json.js'
 import { Arrivals, type Arrived } from '../findings/arrivals.js'
-import { type Move, moveLines } from '../findings/move.js'
-import { type AskedCluster, bytesAwaited } from './arrivals.js'
+import { moveLines } from '../findings/move.js'
+import { bytesAwaited } from './arrivals.js'
 import { type Answer, ask } from './ask.js'
 import { movingBar } from './moving-bar.js'
 import { json } from './refusal.js'
 import { personReads, printLine } from './terminal.js'
 import { isOf, Ways } from './ways.js'
-
-interface Cluster extends AskedCluster {
-  readonly transfers: number
-  readonly move: Move | null
-}
 
 const LOOK_MS = 500
 /** Between two lines where no person looks on. */
@@ -28,7 +24,7 @@ export async function untilMoved(
   const arrivals = new Arrivals()
   const ways = new Ways(url)
   for (;;) {
-    const cluster = json<Cluster>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
+    const cluster = json<ClusterJson>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
     const { transfers, move } = cluster
     if (transfers === 0 || move == null) return told.end()
     if (!isSilent) arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
@@ -50,7 +46,7 @@ export async function look(
 }
 
 export interface Teller {
-  show(move: Move, arrived: Arrived | undefined): void | Promise<void>
+  show(move: MoveJson, arrived: Arrived | undefined): void | Promise<void>
   end(): void | Promise<void>
 }
 

@@ -1,28 +1,21 @@
+import type { RingJson } from '../cluster-json.js'
 import { ask } from './ask.js'
 import { json } from './refusal.js'
 import type { Invocation } from './resolve.js'
 import { printJson, printLine, wrapped } from './terminal.js'
 
-interface Ring {
-  readonly q: number
-  readonly ringDigest: string
-  readonly members: readonly { readonly name: string }[]
-  /** For each partition, its owners in order, as indices into members. */
-  readonly partitions: readonly (readonly number[])[]
-}
-
 /** `rotunda ring`: which nodes own which partitions. */
 export async function ring({ settings }: Invocation): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/ring', timeoutMs })
-  const content = json<Ring>(answer, url, ['members', 'partitions'])
+  const content = json<RingJson>(answer, url, ['members', 'partitions'])
   if (settings.json) await printJson(content)
   else await printLine(ringText(content))
   return 0
 }
 
 /** A paragraph for each list of owners: its partitions. */
-function ringText({ q, ringDigest, members, partitions }: Ring): string {
+function ringText({ q, ringDigest, members, partitions }: RingJson): string {
   const byOwners = new Map<string, number[]>()
   for (const [partition, indices] of partitions.entries()) {
     const owners = indices.map((index) => members[index]?.name ?? '?').join(' ')

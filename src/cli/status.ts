@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { isCoreName } from '../core-names.js'
 import { clocks } from '../findings/agreement.js'
 import { count } from '../findings/amounts.js'
 import { Arrivals, type Arrived } from '../findings/arrivals.js'
 import { machinesOf } from '../findings/cores.js'
-import { type Move, moveLines } from '../findings/move.js'
+import { moveLines } from '../findings/move.js'
 import { named, sharedAddresses } from '../findings/names.js'
 import { bytesAwaited } from './arrivals.js'
 import { ask, Fault } from './ask.js'
@@ -15,45 +16,6 @@ import { CLEAR, jsonText, oneLine, personReads, print, printLine, table } from '
 import { Ways } from './ways.js'
 
 type Settings = Invocation['settings']
-
-interface Member {
-  readonly id: string
-  readonly name: string
-  readonly address: string
-  readonly zone: string
-  readonly weight: number
-  readonly status: string
-  readonly liveness: string
-  readonly incomplete: boolean
-  readonly replacedBy?: string
-  readonly speaks?: { readonly wire: readonly [number, number]; readonly storage: readonly [number, number] }
-}
-
-interface Cluster {
-  readonly self: string
-  readonly n: number
-  readonly r: number
-  readonly w: number
-  readonly q: number
-  readonly members: readonly Member[]
-  readonly pendingHints: number
-  readonly tombstones: number
-  readonly reapingStoppedBy: readonly { readonly name: string; readonly reason: string }[]
-  readonly transfers: number
-  readonly toHandOver?: number
-  readonly move?: Move | null
-  readonly versions?: { readonly wire: number; readonly storage: number }
-  readonly refused?: readonly { readonly reason: string }[]
-  readonly waitsFor?: string | null
-  /** Earlier builds do not say it. */
-  readonly condition?: { readonly exposure?: readonly string[] | null } | null
-}
-
-interface Ring {
-  readonly members: readonly { readonly id: string }[]
-  /** For each partition, its owners as indices into members. */
-  readonly partitions: readonly (readonly number[])[]
-}
 
 const WATCH_MS = 2_000
 /** Other members get this long to tell their time. */
@@ -90,12 +52,12 @@ async function statusNow({
     ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }),
     ask(url, { method: 'GET', path: '/v1/cluster/ring', timeoutMs }),
   ])
-  const cluster = json<Cluster>(answers[0], url, ['members', 'q'])
+  const cluster = json<ClusterJson>(answers[0], url, ['members', 'q'])
   if (asJson) return jsonText(cluster)
   // Whoever has several must see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
-  const owned = copiesOwned(json<Ring>(answers[1], url, ['members', 'partitions']))
+  const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
   const [arrived, wrongClocks] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
     clockLines(url, cluster).catch(ignoreFault),
@@ -112,36 +74,37 @@ function ignoreFault(error: unknown): undefined {
 /** Large partitions all arrive at the very end, so the pace is measured in bytes. */
 async function measureMove(
   url: URL,
-  first: Cluster,
+  first: ClusterJson,
   timeoutMs: number | undefined,
 ): Promise<Arrived | undefined> {
   const [arrivals, ways] = [new Arrivals(), new Ways(url)]
-  const look = async (cluster: Cluster) => arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
+  const look = async (cluster: ClusterJson) =>
+    arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
   await look(first)
   for (let pauses = 0; pauses < 2 && arrivals.arrived !== undefined; pauses++) {
     await sleep(PACE_MS)
     await look(
-      json<Cluster>(await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }), url, ['members']),
+      json<ClusterJson>(await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }), url, ['members']),
     )
   }
   return arrivals.arrived
 }
 
-async function clockLines(url: URL, { condition }: Cluster): Promise<string[]> {
+async function clockLines(url: URL, { condition }: ClusterJson): Promise<string[]> {
   if (condition == null) return []
   const look = await lookBy(url, CLOCK_MS)
   return typeof look === 'string' ? [] : clocks(look).map(({ problem }) => problem)
 }
 
 /** For each member's id the number of partitions that it holds a copy of. */
-function copiesOwned({ members, partitions }: Ring): Map<string, number> {
+function copiesOwned({ members, partitions }: RingJson): Map<string, number> {
   const counts = members.map(() => 0)
   for (const ofPartition of partitions) for (const index of ofPartition) counts[index]!++
   return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
 function statusText(
-  cluster: Cluster,
+  cluster: ClusterJson,
   owned: ReadonlyMap<string, number>,
   arrived: Arrived | undefined,
   wrongClocks: readonly string[],
@@ -204,22 +167,22 @@ function statusText(
 }
 
 /** Those that were removed stay in the table, so that nobody looks for them, and are no members. */
-function memberCount(members: readonly Member[]): string {
-  const isMember = ({ name, status }: Member) => status !== 'removed' && !isCoreName(name)
+function memberCount(members: readonly MemberJson[]): string {
+  const isMember = ({ name, status }: MemberJson) => status !== 'removed' && !isCoreName(name)
   return count(members.filter(isMember).length, 'member')
 }
 
-function inUse({ versions }: Cluster): string {
+function inUse({ versions }: ClusterJson): string {
   return versions === undefined ? '' : `, wire ${versions.wire}, storage ${versions.storage}`
 }
 
 /** Because of whom the members do not use what others of them speak already. */
-function heldBack({ members, versions }: Cluster): string[] {
+function heldBack({ members, versions }: ClusterJson): string[] {
   if (versions === undefined) return []
   // A machine that has not come yet has no address, and has said nothing.
   const present = members.filter(({ status, address }) => status !== 'removed' && address !== '')
   const wait = (what: 'wire' | 'storage') => {
-    const highest = (member: Member) => member.speaks?.[what][1] ?? 1
+    const highest = (member: MemberJson) => member.speaks?.[what][1] ?? 1
     const best = Math.max(...present.map(highest))
     const behind = present.filter((member) => highest(member) < best).map(({ name }) => name)
     if (behind.length === 0) return []
@@ -230,17 +193,17 @@ function heldBack({ members, versions }: Cluster): string[] {
 }
 
 /** Where one of its processes is on its way, so is the member. */
-function statusOf(cores: readonly [Member, ...Member[]]): string {
+function statusOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
   return (cores.find(({ status }) => status !== 'member') ?? cores[0]).status
 }
 
-function conditionOf(cores: readonly [Member, ...Member[]]): string {
+function conditionOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
   const conditions = new Set(cores.map(condition))
   if (conditions.size === 1) return condition(cores[0])
   return cores.map((core) => `${core.name} ${condition(core)}`).join(', ')
 }
 
-function condition({ liveness, incomplete }: Member): string {
+function condition({ liveness, incomplete }: MemberJson): string {
   const word = liveness === 'self' ? 'up' : liveness
   return incomplete ? `${word}, rebuilding` : word
 }

@@ -4,23 +4,15 @@
  *
  * Members of earlier builds know no names in requests. They are asked where they have said who they are, and a command ends where several members tell the same address.
  */
+
 import type { Agent } from 'node:http'
+import type { MemberJson } from '../cluster-json.js'
 import { takesNames } from '../findings/look.js'
 import { clientAddress } from '../wire/client-address.js'
 import { type Answer, ask, Fault, type Question } from './ask.js'
 import { codeOf } from './refusal.js'
 
-/** As GET /v1/cluster shows it. */
-export interface KnownMember {
-  readonly id: string
-  readonly name: string
-  /** Empty for a machine that has not come yet. */
-  readonly address: string
-  /** Builds that know no TLS do not say it (wire/client-address.ts). */
-  readonly tls?: boolean
-  /** Builds that are older still do not say it. */
-  readonly speaks?: { readonly wire: readonly [number, number] }
-}
+export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 
 export interface Way {
   readonly url: URL

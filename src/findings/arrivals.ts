@@ -1,4 +1,5 @@
 /** How many bytes of moving partitions have arrived at their new owners, and how fast they come. */
+import type { MoveJson } from '../cluster-json.js'
 
 /** The pace is taken over so long, and not before there have been looks for so long. */
 const WINDOW_MS = 10_000
@@ -13,10 +14,7 @@ export interface Arrived {
 }
 
 /** What a member says of a move. Earlier builds say nothing of bytes. */
-export type MovedBytes =
-  | { readonly bytesMoving?: number | null; readonly bytesArrived?: number }
-  | null
-  | undefined
+export type MovedBytes = Pick<MoveJson, 'bytesMoving' | 'bytesArrived'> | null | undefined
 
 /** Undefined: no member can tell. A joining node does not know the size of its share, so another member's estimate is used. */
 export function bytesToArrive(own: MovedBytes, others: readonly MovedBytes[]): number | undefined {

@@ -1,5 +1,6 @@
+import type { ConditionJson } from '../cluster-json.js'
 import { machinesOf } from './cores.js'
-import type { Condition, Look, Report, Seen } from './look.js'
+import type { Look, Report, Seen } from './look.js'
 
 /** `now`: clients fail, or what is left has to bear it alone. `soon`: it will come to that. `later`: by day. */
 export const URGENCIES = ['now', 'soon', 'later'] as const
@@ -19,7 +20,7 @@ export type Check = (look: Look) => readonly Finding[]
 
 type CheckOfOne = (
   member: Seen,
-  condition: Condition,
+  condition: ConditionJson,
   report: Report,
 ) => Omit<Finding, 'members'> | false | undefined
 

@@ -2,97 +2,24 @@
  * What the checks are made on: how the asked node sees the cluster, and what every member that answers says of itself, through that node. Who asks, and how, is the caller's: the command asks
  * with Node's own HTTP, the page with the browser's.
  */
+import type { ClusterJson, ConditionJson, GcBlocker, MemberJson, RefusedNode } from '../cluster-json.js'
 import { WIRE_OF_PASSING } from '../wire/versions.js'
-
-export interface Member {
-  readonly id: string
-  readonly name: string
-  /** host:port for clients; empty for a machine that has not come yet. */
-  readonly address: string
-  /** Builds that know no TLS do not say it. */
-  readonly tls?: boolean
-  /** Builds that are older still do not say it. */
-  readonly speaks?: { readonly wire: readonly [number, number] }
-  readonly status: string
-  readonly liveness: string
-  readonly incomplete: boolean
-  /** Since the node that says so heard it; null or absent: it cannot tell. */
-  readonly silentSeconds?: number | null
-}
-
-/** See src/edges/http/routes/cluster.ts. */
-export interface Condition {
-  readonly build: string
-  readonly wallMs: number
-  readonly reasons: readonly string[]
-  readonly knownElsewhere: string | null
-  /** Earlier builds do not say it. */
-  readonly exposure?: readonly string[] | null
-  readonly storage: {
-    readonly state: string
-    readonly stalledSeconds: number
-    readonly tablesDamaged: number
-    readonly rowsDamaged: number
-    readonly fences: number
-    readonly freeBytes: number | null
-    readonly floorBytes: number
-    readonly shrinking: { readonly bytes: number; readonly seconds: number } | null
-  }
-  readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
-  readonly reapingStillSeconds: number
-  readonly comparedSeconds: number
-  /** Earlier builds do not say it. */
-  readonly inTheClear?: readonly string[] | null
-  readonly certificateEndsMs: number | null
-  /** Earlier builds do not say it. */
-  readonly clientAuthoritiesEndMs?: number | null
-  readonly means: {
-    readonly openFilesLimit: number | null
-    readonly memoryBytes: number
-    readonly memoryLimitBytes: number
-    readonly swappedBytes: number | null
-    /** Earlier builds do not say it. */
-    readonly cores?: number
-  } | null
-  /** Earlier builds do not say it. */
-  readonly busyPercent?: number | null
-}
-
-/** A node that a member does not talk to. */
-export interface Refused {
-  readonly id: string
-  readonly why?: string
-  readonly reason: string
-}
-
-/** GET /v1/cluster, as far as it matters here. */
-export interface Cluster {
-  readonly self: string
-  readonly members: readonly Member[]
-  readonly pendingHints: number
-  readonly tombstones: number
-  readonly reapingStoppedBy?: readonly { readonly name: string; readonly reason: string }[]
-  readonly refused?: readonly Refused[]
-  readonly waitsFor?: string | null
-  /** Builds that do not say how they are have none. */
-  readonly condition?: Condition | null
-}
 
 /** What a member says. */
 export interface Report {
   /** Members that it does not reach. */
-  readonly misses: readonly Member[]
+  readonly misses: readonly MemberJson[]
   readonly pendingHints: number
   readonly tombstones: number
-  readonly reapingStoppedBy: readonly { readonly name: string; readonly reason: string }[]
-  readonly refused: readonly Refused[]
-  readonly condition: Condition | undefined
+  readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
+  readonly refused: readonly Pick<RefusedNode, 'id' | 'why' | 'reason'>[]
+  readonly condition: ConditionJson | undefined
   /** Its wall clock less the one here, and by how much that may be wrong: it was read at some moment between question and answer. */
   readonly clock: { readonly aheadMs: number; readonly uncertainMs: number } | undefined
 }
 
 /** A member, as the asked node shows it, and what it says itself; undefined: it did not answer in time, or is not up. */
-export interface Seen extends Member {
+export interface Seen extends MemberJson {
   readonly report: Report | undefined
 }
 
@@ -105,7 +32,7 @@ export interface Look {
 
 /** What a member answered, and when, by the wall clock here. */
 export interface View {
-  readonly cluster: Cluster
+  readonly cluster: ClusterJson
   readonly askedMs: number
   readonly answeredMs: number
 }
@@ -149,6 +76,6 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
 }
 
 /** Does its build take requests that another node passes on to it? */
-export function takesNames({ speaks }: Pick<Member, 'speaks'>): boolean {
+export function takesNames({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
   return (speaks?.wire[1] ?? 1) >= WIRE_OF_PASSING
 }

@@ -1,16 +1,17 @@
 /** How far partitions are on their way to other owners, for a bar and in one line beside it. */
+
+import type { MoveJson } from '../cluster-json.js'
 import { bytesText, duration } from './amounts.js'
 import type { Arrived } from './arrivals.js'
-import type { Move } from './move.js'
 
 /** In bytes where they are known; never all of it, for the end is when nothing moves any more. */
-export function shareMoved({ partitions, left }: Move, arrived: Arrived | undefined): number {
+export function shareMoved({ partitions, left }: MoveJson, arrived: Arrived | undefined): number {
   const ofPartitions = partitions === 0 ? 0 : (partitions - left) / partitions
   const ofBytes = arrived === undefined || arrived.of === 0 ? 0 : arrived.bytes / arrived.of
   return Math.min(0.99, Math.max(ofPartitions, ofBytes))
 }
 
-export function barText(move: Move, arrived: Arrived | undefined): string {
+export function barText(move: MoveJson, arrived: Arrived | undefined): string {
   const { partitions, left, waitsFor } = move
   const head = `${partitions - left} of ${partitions} partitions`
   const away = [...new Set(waitsFor.filter(({ isThere }) => !isThere).map(({ name }) => name))]
@@ -33,7 +34,7 @@ function pace({ bytes, of, perSecond, leftSeconds }: Arrived): string {
   return `${bytesText(perSecond)}/s, ${duration(leftSeconds)} left`
 }
 
-function pacePartitions({ perSecond, leftSeconds }: Move): string {
+function pacePartitions({ perSecond, leftSeconds }: MoveJson): string {
   if (perSecond === null || leftSeconds === null) return 'time left unknown'
   return `${perSecond.toFixed(1)} a second, ${duration(leftSeconds)} left`
 }

@@ -1,9 +1,10 @@
 /** Who is there: members that are away, that some do not reach, that have not come, or do not say how they are. */
 
+import type { MemberJson } from '../cluster-json.js'
 import { isCoreName, machineName } from '../core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
-import type { Look, Member, Seen } from './look.js'
+import type { Look, Seen } from './look.js'
 import { takesNames } from './look.js'
 import { named } from './names.js'
 
@@ -40,7 +41,7 @@ function mayBeSplit(look: Look): boolean {
 }
 
 /** It runs, and another check says why members do not talk to it. */
-function isRefused({ members }: Look, { id }: Member): boolean {
+function isRefused({ members }: Look, { id }: MemberJson): boolean {
   return members.some(({ report }) =>
     report?.refused.some((one) => one.id === id && one.why === 'other-secret'),
   )
@@ -101,7 +102,7 @@ export const away: Check = (look) => {
 }
 
 /** A process of a member whose first process is away, too: that is told of the member. */
-function isAwayAsAWhole(look: Look, { name }: Member): boolean {
+function isAwayAsAWhole(look: Look, { name }: MemberJson): boolean {
   const machine = machineName(name)
   const first = look.members.filter((member) => member.name === machine)
   return machine !== name && first.length > 0 && !first.some((member) => isReached(look, member))
@@ -191,12 +192,12 @@ function untold({ members }: Look): readonly Finding[] {
   return findings
 }
 
-export function urlOf({ tls, address }: Member): string {
+export function urlOf({ tls, address }: MemberJson): string {
   return `${tls === true ? 'https' : 'http'}://${address}`
 }
 
 /** By the asked node, or by another one that says so. */
-function isReached({ members }: Look, { id, liveness }: Member): boolean {
+function isReached({ members }: Look, { id, liveness }: MemberJson): boolean {
   if (liveness === 'self' || liveness === 'up') return true
   return members.some(({ id: other, report }) => {
     return other !== id && report !== undefined && report.misses.every((missed) => missed.id !== id)
@@ -204,7 +205,7 @@ function isReached({ members }: Look, { id, liveness }: Member): boolean {
 }
 
 /** Since anybody heard it. */
-function silence({ members }: Look, { id }: Member): number | undefined {
+function silence({ members }: Look, { id }: MemberJson): number | undefined {
   const seconds = members.flatMap(({ report }) => {
     const missed = report?.misses.find((each) => each.id === id)
     return missed?.silentSeconds ?? []

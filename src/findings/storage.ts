@@ -1,7 +1,8 @@
 /** What members store on, and whether they still can. */
+
+import type { ConditionJson } from '../cluster-json.js'
 import { bytesText, duration } from './amounts.js'
 import { ofEachMachine } from './finding.js'
-import type { Condition } from './look.js'
 
 const DAY_SECONDS = 24 * 3_600
 
@@ -33,11 +34,11 @@ export const room = ofEachMachine(({ name }, { storage }) => {
   )
 })
 
-function isFull({ freeBytes, floorBytes }: Condition['storage']): boolean {
+function isFull({ freeBytes, floorBytes }: ConditionJson['storage']): boolean {
   return freeBytes !== null && freeBytes < floorBytes
 }
 
-function secondsLeft({ freeBytes, floorBytes, shrinking }: Condition['storage']): number {
+function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storage']): number {
   if (freeBytes === null || shrinking === null || shrinking.bytes === 0) return Number.POSITIVE_INFINITY
   return ((freeBytes - floorBytes) * shrinking.seconds) / shrinking.bytes
 }

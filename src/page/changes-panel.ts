@@ -1,6 +1,7 @@
 /** A change of the cluster: first its plan, then, once somebody has said yes, the change itself. How far it is stands above (move-panel.ts). */
+
+import type { ClusterJson } from '../cluster-json.js'
 import { bytesText, count } from '../findings/amounts.js'
-import type { Cluster } from './answers.js'
 import { CHANGES, type Change, type Field, make, type Plan, planOf, type Values } from './changes.js'
 import { type Child, html } from './dom.js'
 
@@ -21,7 +22,7 @@ export class ChangesPanel {
     this.#done = done
   }
 
-  panel(cluster: Cluster): Child[] {
+  panel(cluster: ClusterJson): Child[] {
     return [
       html('h2', {}, 'Change the cluster'),
       this.#form(cluster),
@@ -29,7 +30,7 @@ export class ChangesPanel {
     ]
   }
 
-  #form(cluster: Cluster): Node {
+  #form(cluster: ClusterJson): Node {
     const choose = (event: Event) => {
       this.#change = CHANGES.find(({ kind }) => kind === (event.target as HTMLSelectElement).value)!
       this.#show(undefined)
@@ -56,7 +57,7 @@ export class ChangesPanel {
     )
   }
 
-  #result(cluster: Cluster): Child[] {
+  #result(cluster: ClusterJson): Child[] {
     const shown = this.#shown
     if (shown === undefined) return []
     if (shown.is === 'told') return [html('p', { class: shown.mood }, shown.text)]
@@ -127,7 +128,11 @@ function isForEver({ kind }: Change): boolean {
 }
 
 /** Ids keep what was typed for one change out of another. */
-function input({ kind }: Change, { name, words, kind: type, isRequired }: Field, { members }: Cluster): Node {
+function input(
+  { kind }: Change,
+  { name, words, kind: type, isRequired }: Field,
+  { members }: ClusterJson,
+): Node {
   const attributes = { id: `${kind}-${name}`, name, required: isRequired }
   if (type !== 'member') {
     const further =
@@ -168,7 +173,7 @@ function valuesOf({ fields }: Change, form: FormData): Values {
 }
 
 /** Where a new machine finds the cluster. */
-function peersOf({ members }: Cluster): string {
+function peersOf({ members }: ClusterJson): string {
   const up = members.filter(({ liveness, peerAddress }) => /^(self|up)$/.test(liveness) && peerAddress !== '')
   return up
     .slice(0, 3)

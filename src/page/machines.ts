@@ -1,24 +1,29 @@
 /** A member that uses several cores is told as one process for each. Here it is one again, with all that they own. */
+
+import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { machineName } from '../core-names.js'
 import { machinesOf } from '../findings/cores.js'
-import type { Cluster, Member, Ring } from './answers.js'
 
-export interface Machine extends Member {
+export interface Machine extends MemberJson {
   /** One of its further processes that is not there, or has something to do first, while the member itself is well. */
-  readonly ailing?: Member | undefined
+  readonly ailing?: MemberJson | undefined
 }
 
 export interface Machines {
-  readonly cluster: Omit<Cluster, 'members'> & { readonly members: readonly Machine[] }
-  readonly ring: Ring
+  readonly cluster: Omit<ClusterJson, 'members'> & { readonly members: readonly Machine[] }
+  readonly ring: RingJson
 }
 
-export function asMachines(cluster: Cluster, ring: Ring): Machines {
+export function asMachines(cluster: ClusterJson, ring: RingJson): Machines {
   const machines = machinesOf(cluster.members)
   if (machines.length === cluster.members.length) return { cluster, ring }
   const firstOf = new Map(machines.flatMap((all) => all.map(({ id }) => [id, all[0].id] as const)))
   const idOf = (id: string) => firstOf.get(id) ?? id
-  const owners = ring.members.map(({ id, name }) => ({ id: idOf(id), name: machineName(name) }))
+  const owners = ring.members.map(({ id, name, address }) => ({
+    id: idOf(id),
+    name: machineName(name),
+    address,
+  }))
   const members = owners.filter(({ id }, at) => owners.findIndex((owner) => owner.id === id) === at)
   const indices = owners.map(({ id }) => members.findIndex((member) => member.id === id))
   return {
@@ -35,6 +40,6 @@ export function asMachines(cluster: Cluster, ring: Ring): Machines {
   }
 }
 
-function isAiling({ status, liveness, incomplete }: Member): boolean {
+function isAiling({ status, liveness, incomplete }: MemberJson): boolean {
   return !/^(self|up)$/.test(liveness) || incomplete || status !== 'member'
 }

@@ -1,7 +1,8 @@
 /** The members as the asked node sees them, and what each says of itself. */
+
+import type { MemberJson, RingJson } from '../cluster-json.js'
 import { bytesText, duration } from '../findings/amounts.js'
 import type { Seen as SeenMember } from '../findings/look.js'
-import type { Member, Ring } from './answers.js'
 import { type Child, html } from './dom.js'
 import type { Machine, Machines } from './machines.js'
 import type { Seen } from './watch.js'
@@ -63,18 +64,18 @@ export function membersPanel({ cluster, ring }: Machines, look: Seen['look'], ch
 }
 
 /** Who is away goes first: others may be many. */
-function isThere({ liveness }: Member): number {
+function isThere({ liveness }: MemberJson): number {
   return liveness === 'self' || liveness === 'up' ? 1 : 0
 }
 
-function partitionsOwned({ members, partitions }: Ring): Map<string, number> {
+function partitionsOwned({ members, partitions }: RingJson): Map<string, number> {
   const counts = members.map(() => 0)
   for (const owners of partitions) for (const index of owners) counts[index]!++
   return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
 /** By keyboard and by touch it shows the same as a pointer on the row. */
-function nameOf({ id, name, liveness }: Member, { pressed, press }: Choice): Node {
+function nameOf({ id, name, liveness }: MemberJson, { pressed, press }: Choice): Node {
   const attributes = {
     type: 'button',
     'aria-pressed': id === pressed ? 'true' : 'false',
@@ -90,7 +91,7 @@ function nameOf({ id, name, liveness }: Member, { pressed, press }: Choice): Nod
 }
 
 /** One zone for all says nothing. */
-function place({ zone, weight, address }: Member, hasZones: boolean): string {
+function place({ zone, weight, address }: MemberJson, hasZones: boolean): string {
   return [hasZones && `zone ${zone}`, weight !== 1 && `weight ${weight}`, address].filter(Boolean).join(' · ')
 }
 

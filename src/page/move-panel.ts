@@ -1,11 +1,11 @@
 /** How far partitions are on their way to other owners; nothing where none moves. What to do about members that hold them up stands at the top of the page. */
 
+import type { ClusterJson } from '../cluster-json.js'
 import { barText, shareMoved } from '../findings/move-progress.js'
-import type { Cluster } from './answers.js'
 import { type Child, html } from './dom.js'
 import type { Seen } from './watch.js'
 
-export function movePanel({ move, members }: Cluster, arrived: Seen['arrived']): Child {
+export function movePanel({ move, members }: ClusterJson, arrived: Seen['arrived']): Child {
   if (move == null) return undefined
   const share = shareMoved(move, arrived)
   return html(
@@ -22,7 +22,7 @@ export function movePanel({ move, members }: Cluster, arrived: Seen['arrived']):
   )
 }
 
-function sentence(members: Cluster['members']): string {
+function sentence(members: ClusterJson['members']): string {
   const of = (status: string) => members.filter((member) => member.status === status).map(({ name }) => name)
   const told = [
     ...of('joining').map((name) => `${name} is joining`),

@@ -2,8 +2,9 @@
  * The ring as a picture: inside, all partitions with their owners from the first (outermost) to the last; around them the members, each as long as its weight, those of a zone side by side.
  * Shades tell members apart; one that cannot be reached is hatched. Whoever is chosen stands out.
  */
+
+import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { count } from '../findings/amounts.js'
-import type { Cluster, Member, Ring } from './answers.js'
 import { type Child, html, show, svg } from './dom.js'
 
 /** The middle is at 0, 0. */
@@ -39,14 +40,14 @@ function piece(inner: number, outer: number, from: number, to: number): string {
 }
 
 interface Placed {
-  readonly member: Member
+  readonly member: MemberJson
   readonly index: number
   readonly from: number
   readonly to: number
 }
 
 /** Those who own partitions, by zone and name, each with its part of the circle. */
-function placed(cluster: Cluster, ring: Ring): readonly Placed[] {
+function placed(cluster: ClusterJson, ring: RingJson): readonly Placed[] {
   const members = ring.members
     .flatMap(({ id }, index) => {
       const member = cluster.members.find((each) => each.id === id)
@@ -75,7 +76,7 @@ function compare(one: string, other: string): number {
 }
 
 /** For each member, by its index in the ring, what it owns. Neighbours are one piece where there is no room for gaps. */
-function cells({ q, n, partitions, members }: Ring): string[] {
+function cells({ q, n, partitions, members }: RingJson): string[] {
   const paths = members.map(() => '')
   const height = (PARTITIONS.outer - PARTITIONS.inner) / n
   const gap = q <= GAPS_UP_TO ? Math.min(0.15 / q, 0.0006) : 0
@@ -99,7 +100,7 @@ function cells({ q, n, partitions, members }: Ring): string[] {
   return paths
 }
 
-function stateClass({ liveness, status }: Member): string {
+function stateClass({ liveness, status }: MemberJson): string {
   if (liveness !== 'self' && liveness !== 'up') return 'is-away'
   return status === 'joining' ? 'is-joining' : ''
 }
@@ -107,7 +108,7 @@ function stateClass({ liveness, status }: Member): string {
 export class RingPanel {
   readonly element = html('figure', { class: 'ring' })
   readonly #choose: (id: string | undefined) => void
-  #cells: { readonly ring: Ring; readonly paths: readonly string[] } | undefined
+  #cells: { readonly ring: RingJson; readonly paths: readonly string[] } | undefined
   #shown = ''
 
   /** `choose` is called with the member to which somebody points. */
@@ -116,7 +117,7 @@ export class RingPanel {
   }
 
   /** `marked`: a partition that somebody has asked for. */
-  show(cluster: Cluster, ring: Ring, chosen: string | undefined, marked: number | undefined): void {
+  show(cluster: ClusterJson, ring: RingJson, chosen: string | undefined, marked: number | undefined): void {
     const facts = cluster.members.map(({ id, name, zone, weight, status, liveness }) => [
       id,
       name,
@@ -206,12 +207,12 @@ function hatch(): SVGElement {
   )
 }
 
-function shortName({ name, liveness }: Member): string {
+function shortName({ name, liveness }: MemberJson): string {
   const sign = liveness === 'self' || liveness === 'up' ? '' : '✕ '
   return `${sign}${name.length > NAME_LETTERS ? `${name.slice(0, NAME_LETTERS - 1)}…` : name}`
 }
 
-function label(member: Member, turn: number, members: number): SVGElement {
+function label(member: MemberJson, turn: number, members: number): SVGElement {
   const text = shortName(member)
   const [x, y] = point(LABELS, turn).split(' ') as [string, string]
   const isLeft = turn > 0.5
@@ -272,7 +273,7 @@ function mark(partition: number, q: number): SVGElement {
   })
 }
 
-function middle({ n, q }: Cluster, ring: Ring, chosen: Placed | undefined): Child[] {
+function middle({ n, q }: ClusterJson, ring: RingJson, chosen: Placed | undefined): Child[] {
   const line = (text: string, dy: number, name: string) =>
     svg('text', { y: dy, class: name, 'text-anchor': 'middle' }, text)
   if (chosen === undefined)
@@ -290,7 +291,7 @@ function middle({ n, q }: Cluster, ring: Ring, chosen: Placed | undefined): Chil
   ]
 }
 
-function described({ members, q, n }: Cluster, ring: Ring): string {
+function described({ members, q, n }: ClusterJson, ring: RingJson): string {
   const away = members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness))
   const reached =
     away.length === 0 ? 'all can be reached' : `${away.map(({ name }) => name).join(', ')} cannot be reached`

@@ -1,17 +1,17 @@
 /** Rates and percentiles of one member, from what two of its answers differ by. */
-import type { KeyRequests } from './answers.js'
+import type { KeyRequestsJson } from '../cluster-json.js'
 
 /** What the member had counted at a moment. */
-export interface Reading extends KeyRequests {
+export interface Reading extends KeyRequestsJson {
   readonly atMs: number
   /** Of these processes, by id. */
   readonly of: string
 }
 
 /** Clients are served by any process of a member. */
-export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyRequests>): Reading {
+export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyRequestsJson>): Reading {
   const all = [...processes.values()]
-  const sum = (of: (one: KeyRequests) => number) => all.reduce((total, one) => total + of(one), 0)
+  const sum = (of: (one: KeyRequestsJson) => number) => all.reduce((total, one) => total + of(one), 0)
   const { limitsSeconds } = all[0]!
   return {
     atMs,

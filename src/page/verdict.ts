@@ -1,8 +1,9 @@
 /** The sentence at the top of the page, and the one below it: is all well, and what does it mean for clients? */
+
+import type { ClusterJson, RingJson } from '../cluster-json.js'
 import { machineName } from '../core-names.js'
 import { count } from '../findings/amounts.js'
 import type { Finding } from '../findings/finding.js'
-import type { Cluster, Ring } from './answers.js'
 
 export type Mood = 'well' | 'soon' | 'now'
 
@@ -17,7 +18,7 @@ export interface Verdict {
   readonly others: readonly Finding[]
 }
 
-export function verdictOf(cluster: Cluster, ring: Ring, findings: readonly Finding[]): Verdict {
+export function verdictOf(cluster: ClusterJson, ring: RingJson, findings: readonly Finding[]): Verdict {
   const meaning = meaningOf(cluster, ring)
   for (const mood of ['now', 'soon'] as const) {
     const [first, ...more] = findings.filter(({ urgency }) => urgency === mood)
@@ -51,7 +52,7 @@ function inWords(number: number): string {
 }
 
 /** What clients notice, as far as this node reaches the others. */
-function meaningOf({ n, r, members }: Cluster, { members: owners, partitions }: Ring): string {
+function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions }: RingJson): string {
   if (n === 0) return 'It serves nobody until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)

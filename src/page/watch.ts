@@ -3,19 +3,19 @@
  * of themselves. While nobody sees the page it asks for nothing.
  */
 
+import type { ClusterJson, RingJson } from '../cluster-json.js'
 import { Arrivals, type Arrived, bytesToArrive } from '../findings/arrivals.js'
 import { findingsOf, notBegun } from '../findings/checks.js'
 import { coresOf } from '../findings/cores.js'
 import type { Finding } from '../findings/finding.js'
 import { type Look, lookAt, type View } from '../findings/look.js'
-import type { Cluster, Ring } from './answers.js'
 import { ask, Refusal } from './node.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
 /** What is known now. */
 export interface Seen {
-  readonly cluster: Cluster
-  readonly ring: Ring
+  readonly cluster: ClusterJson
+  readonly ring: RingJson
   readonly look: Look | undefined
   readonly findings: readonly Finding[]
   /** Of partitions that move; undefined where none does, or nobody can tell. */
@@ -46,7 +46,7 @@ const MISSED = 2
 export class Watch {
   readonly #changed: (state: State) => void
   #state: State = { is: 'asking' }
-  #ring: Ring | undefined
+  #ring: RingJson | undefined
   #reading: Reading | undefined
   #traffic: readonly Traffic[] = []
   /** What other members said last, by id. */
@@ -116,9 +116,9 @@ export class Watch {
 
   async #look(): Promise<Seen> {
     const own = await viewOf(undefined)
-    const cluster = own.cluster as Cluster
+    const cluster = own.cluster as ClusterJson
     if (cluster.ringDigest !== this.#ring?.ringDigest || this.#ring === undefined)
-      this.#ring = await ask<Ring>('v1/cluster/ring')
+      this.#ring = await ask<RingJson>('v1/cluster/ring')
     if (this.#looks++ % LOOKS_A_READING === 0) await this.#read(cluster)
     await this.#hearOthers(cluster)
     const look = await lookAt(own, async (id) => aged(this.#views.get(id!)))
@@ -135,13 +135,13 @@ export class Watch {
     }
   }
 
-  async #read({ self, requests, members }: Cluster): Promise<void> {
+  async #read({ self, requests, members }: ClusterJson): Promise<void> {
     if (requests === null) return
     const counted = new Map([[self, requests]])
     const others = coresOf(members, self).filter(({ id, liveness }) => id !== self && liveness === 'up')
     await Promise.all(others.map(({ id }) => this.#hear(id)))
     for (const { id } of others) {
-      const { requests: more } = (this.#views.get(id)?.cluster ?? {}) as Partial<Cluster>
+      const { requests: more } = (this.#views.get(id)?.cluster ?? {}) as Partial<ClusterJson>
       if (more != null) counted.set(id, more)
     }
     const reading = readingOf(performance.now(), counted)
@@ -153,7 +153,7 @@ export class Watch {
   }
 
   /** All of them where somebody came, went or fell silent; else those whose word is the oldest, first of those that miss somebody. */
-  async #hearOthers({ self, members }: Cluster): Promise<void> {
+  async #hearOthers({ self, members }: ClusterJson): Promise<void> {
     const up = members.filter(({ id, liveness }) => id !== self && liveness === 'up')
     const company = members.map(({ id, liveness }) => `${id} ${liveness}`).join()
     for (const id of this.#views.keys()) if (up.every((other) => other.id !== id)) this.#views.delete(id)
@@ -169,9 +169,9 @@ export class Watch {
   }
 
   /** Only a new owner knows what it has. */
-  #arrived({ move }: Cluster): Arrived | undefined {
+  #arrived({ move }: ClusterJson): Arrived | undefined {
     if (move == null) this.#arrivals = new Arrivals()
-    const others = [...this.#views.values()].map(({ cluster }) => (cluster as Cluster).move)
+    const others = [...this.#views.values()].map(({ cluster }) => (cluster as ClusterJson).move)
     this.#arrivals.look(performance.now(), bytesToArrive(move, others))
     return this.#arrivals.arrived
   }
@@ -197,7 +197,7 @@ function urgency(view: View | undefined): number {
 
 async function viewOf(member: string | undefined): Promise<View> {
   const askedMs = wallMs()
-  const cluster = await ask<Cluster>('v1/cluster', { query: { member } })
+  const cluster = await ask<ClusterJson>('v1/cluster', { query: { member } })
   return { cluster, askedMs, answeredMs: wallMs() }
 }
 

@@ -2,7 +2,7 @@
  * Where the page goes on when its node is gone: at another member that answers this browser. Nodes let no other page read their answers, so the page itself has to go there; that it would get
  * an answer can be seen all the same.
  */
-import type { Member } from './answers.js'
+import type { MemberJson } from '../cluster-json.js'
 import { type Child, html } from './dom.js'
 import { token } from './node.js'
 import type { Seen } from './watch.js'
@@ -11,7 +11,7 @@ const PATIENCE_MS = 2_000
 /** Time to say no. */
 const LEAVE_MS = 8_000
 
-type Found = 'looking' | 'nobody' | Member
+type Found = 'looking' | 'nobody' | MemberJson
 
 export class WayOn {
   readonly #changed: () => void
@@ -50,7 +50,7 @@ export class WayOn {
     ]
   }
 
-  async #search(members: readonly Member[]): Promise<void> {
+  async #search(members: readonly MemberJson[]): Promise<void> {
     this.#found = 'looking'
     const answering = await Promise.any(members.map(answers)).catch(() => undefined)
     if (this.#found !== 'looking') return
@@ -86,7 +86,7 @@ function isInUse(): boolean {
 }
 
 /** The answer itself is hidden from this page; that there is one is not. */
-async function answers(member: Member): Promise<Member> {
+async function answers(member: MemberJson): Promise<MemberJson> {
   await fetch(new URL('health/live', urlOf(member)), {
     mode: 'no-cors',
     signal: AbortSignal.timeout(PATIENCE_MS),
@@ -94,6 +94,6 @@ async function answers(member: Member): Promise<Member> {
   return member
 }
 
-function urlOf({ tls, address }: Member): string {
+function urlOf({ tls, address }: MemberJson): string {
   return `${tls === true ? 'https' : 'http'}://${address}/`
 }

@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { exposure } from '../../src/cli/exposure.js'
+import type { ConditionJson, MemberJson } from '../../src/cluster-json.js'
 import {
   addresses,
   builds,
@@ -13,7 +14,7 @@ import {
 } from '../../src/findings/agreement.js'
 import { certificates, clientAuthorities } from '../../src/findings/certificates.js'
 import { findingsOf } from '../../src/findings/checks.js'
-import type { Condition, Look, Member, Report, Seen } from '../../src/findings/look.js'
+import type { Look, Report, Seen } from '../../src/findings/look.js'
 import { exposure as exposed, memory, openFiles, processor } from '../../src/findings/machines.js'
 import { away, cutOff, notCome, unableToServe, unknown } from '../../src/findings/presence.js'
 import { disk, room } from '../../src/findings/storage.js'
@@ -23,7 +24,7 @@ import { anchorsOf } from '../house/rules/documents.js'
 const MB = 1_000_000
 const GB = 1_000 * MB
 
-const STORAGE: Condition['storage'] = {
+const STORAGE: ConditionJson['storage'] = {
   ...{ state: 'open', stalledSeconds: 0, tablesDamaged: 0, rowsDamaged: 0, fences: 0 },
   ...{ freeBytes: 100 * GB, floorBytes: 100 * MB, shrinking: { bytes: 0, seconds: 2_400 } },
 }
@@ -31,26 +32,34 @@ const MEANS = {
   ...{ openFilesLimit: 16_384, memoryBytes: 100 * MB, memoryLimitBytes: GB, swappedBytes: 0 },
   cores: 2,
 }
-const WELL: Condition = {
+const WELL: ConditionJson = {
   ...{ build: '1.0.0', wallMs: 0, reasons: [], knownElsewhere: null, storage: STORAGE, means: MEANS },
   hints: { bytes: 0, limitBytes: 4 * GB, stillSeconds: 0 },
   ...{ reapingStillSeconds: 0, comparedSeconds: 10, certificateEndsMs: null },
 }
 
-function member(name: string, more: Partial<Member> = {}): Member {
-  const speaks = { wire: [1, 5] as const }
-  const own = { id: `id-${name}`, name, address: `${name}:7400`, speaks }
+function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
+  const speaks = { wire: [1, 5], storage: [1, 1] } as const
+  const own = {
+    id: `id-${name}`,
+    name,
+    address: `${name}:7400`,
+    peerAddress: '',
+    zone: '',
+    weight: 1,
+    speaks,
+  }
   return { ...own, status: 'member', liveness: 'up', incomplete: false, silentSeconds: 0, ...more }
 }
 
-function report(more: Partial<Report> = {}, condition: Partial<Condition> = {}): Report {
+function report(more: Partial<Report> = {}, condition: Partial<ConditionJson> = {}): Report {
   return {
     ...{ misses: [], pendingHints: 0, tombstones: 0, reapingStoppedBy: [], refused: [] },
     ...{ condition: { ...WELL, ...condition }, clock: { aheadMs: 0, uncertainMs: 1 }, ...more },
   }
 }
 
-function well(name: string, condition: Partial<Condition> = {}, more: Partial<Report> = {}): Seen {
+function well(name: string, condition: Partial<ConditionJson> = {}, more: Partial<Report> = {}): Seen {
   return { ...member(name), report: report(more, condition) }
 }
 
@@ -59,7 +68,7 @@ function look(asked: Seen, ...others: readonly Seen[]): Look {
   return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others] }
 }
 
-const stored = (storage: Partial<Condition['storage']>) =>
+const stored = (storage: Partial<ConditionJson['storage']>) =>
   look(well('n1', { storage: { ...STORAGE, ...storage } }))
 const problems = (found: readonly { readonly problem: string }[]) => found.map(({ problem }) => problem)
 
@@ -91,7 +100,7 @@ test('a member that nobody reaches is away, for as long as the one says that hea
   t.deepEqual(problems(away(look(well('n1', {}, { misses: lost(null) }), gone))), [
     'n3 has been away since before n1 started',
   ])
-  const frozen = { ...gone, liveness: 'suspected' }
+  const frozen = { ...gone, liveness: 'suspected' as const }
   t.regex(away(look(well('n1', {}, { misses: lost(9) }), frozen))[0]!.problem, /^n3 has not answered for 9 s/)
 })
 
@@ -142,7 +151,7 @@ test('a machine that has not come yet is not away', (t) => {
 
 test('who does not say how it is is not known, and not well', (t) => {
   const older = { ...member('n2'), report: report({ condition: undefined }) }
-  const oldest = { ...member('n3', { speaks: { wire: [1, 2] } }), report: undefined }
+  const oldest = { ...member('n3', { speaks: { wire: [1, 2], storage: [1, 1] } }), report: undefined }
   const silent = { ...member('n4'), report: undefined }
   t.deepEqual(problems(unknown(look(well('n1'), older, oldest, silent))), [
     'n4 is up, but did not say how it is: its disk, clock and memory are not known',
@@ -221,7 +230,7 @@ test('builds, addresses and strangers', (t) => {
   t.deepEqual(problems(addresses(look(well('n1'), twin))), [
     'n1 and n2 tell clients the same address, n1:7400',
   ])
-  const refused = [{ id: 'x', reason: 'n9 is too new' }]
+  const refused = [{ id: 'x', why: 'no-common-version' as const, reason: 'n9 is too new' }]
   t.deepEqual(problems(strangers(look(well('n1', {}, { refused }), well('n2', {}, { refused })))), [
     'n1 refuses a node: n9 is too new',
   ])
@@ -242,7 +251,7 @@ test('hints: stuck only where everybody is up, near the limit always', (t) => {
 test('comparisons and deletes: after half an hour, where everybody is up', (t) => {
   t.deepEqual(comparisons(look(well('n1', { comparedSeconds: 1_799 }))), [])
   t.is(comparisons(look(well('n1', { comparedSeconds: 1_800 }))).length, 1)
-  const stopped = { tombstones: 3, reapingStoppedBy: [{ name: 'n2', reason: 'silent' }] }
+  const stopped = { tombstones: 3, reapingStoppedBy: [{ name: 'n2', reason: 'silent' as const }] }
   t.deepEqual(deletes(look(well('n1', { reapingStillSeconds: 1_799 }, stopped))), [])
   t.deepEqual(deletes(look(well('n1', { reapingStillSeconds: 1_800 }))), [])
   const stays = look(well('n1', { reapingStillSeconds: 1_800, comparedSeconds: 1_800 }, stopped))
@@ -378,7 +387,7 @@ test('what the processes of a member share is told once, of the member', (t) => 
 function without(
   here: readonly string[],
   gone: readonly string[],
-  condition: Partial<Condition> = {},
+  condition: Partial<ConditionJson> = {},
   more: Partial<Report> = {},
 ): Look {
   const misses = gone.map((name) => ({ ...member(name, { liveness: 'down' }), report: undefined }))
@@ -411,6 +420,8 @@ test('advice to restart a member says to wait while another one is away', (t) =>
 })
 
 test('a member with another secret is told once, and not as away', (t) => {
-  const refused = [{ id: 'id-n3', why: 'other-secret', reason: 'n1 refuses n3: their secrets differ' }]
+  const refused = [
+    { id: 'id-n3', why: 'other-secret' as const, reason: 'n1 refuses n3: their secrets differ' },
+  ]
   t.deepEqual(problems(findingsOf(without(['n1', 'n2'], ['n3'], {}, { refused }))), [refused[0]!.reason])
 })

@@ -2,12 +2,12 @@
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
+import type { MoveJson } from '../../src/cluster-json.js'
 import { Arrivals } from '../../src/findings/arrivals.js'
-import type { Move } from '../../src/findings/move.js'
 import { barText } from '../../src/findings/move-progress.js'
 import { rotunda } from '../cluster/run.js'
 
-const MOVE: Move = {
+const MOVE: MoveJson = {
   ...{ partitions: 144, left: 100, perSecond: null, leftSeconds: null, rowsSent: 5, bytesSent: 999 },
   ...{ bytesMoving: 2_000_000, bytesArrived: 0, waitsFor: [] },
 }
@@ -46,7 +46,7 @@ test('the text beside the bar fits into 80 columns, and says what it waits for',
     '44 of 144 partitions, 4.0 a second, 25 s left',
   )
   const waits = (name: string, isThere = false) =>
-    ({ name, task: 'hand-over', partitions: 3, isThere }) as const
+    ({ id: name, name, task: 'hand-over', partitions: 3, isThere }) as const
   t.is(
     barText({ ...MOVE, waitsFor: [waits('n1', true), waits('n2')] }, arrived),
     '44 of 144 partitions, 1.23 of 22.4 MB; waits for n2, which is away',

@@ -1,12 +1,18 @@
 /** Members with several processes, as the page shows them. */
 import test from 'ava'
-import type { Cluster, Ring } from '../../src/page/answers.js'
+import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import { asMachines } from '../../src/page/machines.js'
 
-const process = (name: string, liveness = 'up') => ({ id: `id of ${name}`, name, liveness, status: 'member' })
+const process = (name: string, liveness = 'up') => ({
+  id: `id of ${name}`,
+  name,
+  address: '',
+  liveness,
+  status: 'member',
+})
 
-function seen(members: readonly ReturnType<typeof process>[]): readonly [Cluster, Ring] {
-  const cluster = { self: members[0]!.id, members, n: 2 } as unknown as Cluster
+function seen(members: readonly ReturnType<typeof process>[]): readonly [ClusterJson, RingJson] {
+  const cluster = { self: members[0]!.id, members, n: 2 } as unknown as ClusterJson
   const owners = members.map((_, index) => [index, (index + 2) % members.length])
   return [cluster, { members, partitions: owners, q: members.length, n: 2, ringDigest: '' }]
 }

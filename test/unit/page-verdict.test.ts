@@ -1,20 +1,21 @@
 /** The sentences at the top of the page. */
 import test from 'ava'
+import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import type { Finding } from '../../src/findings/finding.js'
-import type { Cluster, Ring } from '../../src/page/answers.js'
 import { verdictOf } from '../../src/page/verdict.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */
-function seen(up: readonly boolean[], n: number): [Cluster, Ring] {
+function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
   const members = up.map((isUp, index) => ({
     id: `${index}`,
     name: `n${index}`,
+    address: '',
     liveness: isUp ? 'up' : 'down',
   }))
   const partitions = up.map((_, first) =>
     Array.from({ length: n }, (_each, rank) => (first + rank) % up.length),
   )
-  const cluster = { members, n, r: Math.floor(n / 2) + 1, q: up.length } as unknown as Cluster
+  const cluster = { members, n, r: Math.floor(n / 2) + 1, q: up.length } as unknown as ClusterJson
   return [cluster, { members, partitions, q: up.length, n, ringDigest: '' }]
 }
 

@@ -1,35 +1,14 @@
 /** The members of a cluster as a backup or a restore asks them: each by name, with connections that are kept and patience for one that is busy. */
+
 import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { HistoryMark } from '../../protocol/reaping/history.js'
+import type { ClusterJson, RingJson } from '../../cluster-json.js'
 import { type Answer, ask, Fault, type Question } from '../ask.js'
 import { json, refusal } from '../refusal.js'
 import { type KnownMember, type Way, Ways } from '../ways.js'
 
 export type Member = KnownMember
-
-interface MemberJson extends KnownMember {
-  readonly status: string
-}
-
-interface ClusterJson {
-  readonly clusterId: string
-  readonly self: string
-  readonly n: number
-  readonly q: number
-  readonly ringDigest: string
-  readonly members: readonly MemberJson[]
-  /** Absent or null: the node keeps none. */
-  readonly reapHistory?: (HistoryMark & { readonly fromFoundation: boolean; readonly run?: string }) | null
-}
-
-interface RingJson {
-  readonly q: number
-  readonly ringDigest: string
-  readonly members: readonly { readonly id: string }[]
-  readonly partitions: readonly (readonly number[])[]
-}
 
 /** The table in force, as one node has it. */
 export interface RingSeen {

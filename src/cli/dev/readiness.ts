@@ -1,4 +1,5 @@
 /** When a development cluster serves: each node is ready and sees all the others up. */
+import type { ClusterJson } from '../../cluster-json.js'
 import { ask } from '../ask.js'
 import type { NodePlan } from './plan.js'
 
@@ -29,10 +30,6 @@ export async function untilReady(
   }
 }
 
-interface View {
-  readonly members: readonly { readonly name: string; readonly status: string; readonly liveness: string }[]
-}
-
 /** Why the cluster does not serve yet, as far as this node can tell. */
 async function obstacle(
   { name, url: address }: NodePlan,
@@ -46,7 +43,7 @@ async function obstacle(
       return `${name} is not ready${reasons.length === 0 ? '' : ` (${reasons.join(' ')})`}`
     }
     const cluster = await ask(url, { method: 'GET', path: '/v1/cluster' })
-    const { members } = JSON.parse(cluster.body.toString()) as View
+    const { members } = JSON.parse(cluster.body.toString()) as ClusterJson
     const up = members.filter(({ status, liveness }) => status === 'member' && /^(self|up)$/.test(liveness))
     const unseen = names.filter((each) => !up.some((member) => member.name === each))
     return unseen.length === 0 ? undefined : `${name} does not see ${unseen.join(', ')}`

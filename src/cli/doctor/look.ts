@@ -1,6 +1,7 @@
 /** Asks all members for `rotunda doctor`, through the node that --url names. */
 import { performance } from 'node:perf_hooks'
-import { type Cluster, type Look, lookAt, type View } from '../../findings/look.js'
+import type { ClusterJson } from '../../cluster-json.js'
+import { type Look, lookAt, type View } from '../../findings/look.js'
 import { ask, Fault } from '../ask.js'
 import { json } from '../refusal.js'
 import { isOf } from '../ways.js'
@@ -27,7 +28,7 @@ async function view(
   const answeredMs = wallMs()
   if (answer === undefined || (member !== undefined && (answer.status !== 200 || !isOf(answer, member))))
     return undefined
-  return { cluster: json<Cluster>(answer, url, ['self', 'members']), askedMs, answeredMs }
+  return { cluster: json<ClusterJson>(answer, url, ['self', 'members']), askedMs, answeredMs }
 }
 
 /** It does not jump while an answer is under way. */

@@ -1,5 +1,6 @@
 /** Performs what membership asks for: writes its state before it is adopted, tells peers, keeps the connections that it calls for. */
 
+import type { RefusedNode } from '../../cluster-json.js'
 import { coreName, isCoreName, machineName } from '../../core-names.js'
 import { limits } from '../../limits.js'
 import type { Audit } from '../../ports/audit.js'
@@ -41,7 +42,6 @@ import {
   WIRE_OF_EXPIRY,
   WIRE_OF_NEWS,
 } from '../../wire/versions.js'
-import type { RefusedNode } from '../cluster-view.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'

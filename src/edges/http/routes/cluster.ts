@@ -1,5 +1,13 @@
 /** What a node says of itself in GET /v1/cluster: its storage, its clock, what its machine lets it have. `rotunda doctor` reads it. */
 
+import type {
+  ClusterJson,
+  ConditionJson,
+  KeyRequestsJson,
+  MemberJson,
+  MoveJson,
+  RingJson,
+} from '../../../cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
 import type { Edge } from '../../edge.js'
@@ -51,7 +59,7 @@ const MEANS = {
 
 export const CONDITION = new Named(
   'Condition',
-  object({
+  object<keyof ConditionJson>({
     build: described(TEXT, 'The version of its package.'),
     wallMs: described(COUNT, 'Its wall clock, in milliseconds since 1970.'),
     reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
@@ -98,7 +106,7 @@ const FAILED = 500
 
 export const KEY_REQUESTS = new Named(
   'KeyRequests',
-  object({
+  object<keyof KeyRequestsJson>({
     reads: COUNT,
     writes: COUNT,
     failures: { ...COUNT, description: 'Those that were answered with a status of 500 or more.' },
@@ -107,7 +115,7 @@ export const KEY_REQUESTS = new Named(
   }),
 )
 
-export function keyRequests({ measurements, socketMeasurements }: Edge): Json {
+export function keyRequests({ measurements, socketMeasurements }: Edge): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
   for (const edge of [measurements, socketMeasurements]) {
@@ -130,7 +138,7 @@ const RANGE = { ...listOf(COUNT), minItems: 2, maxItems: 2 }
 
 const MEMBER_SHOWN = new Named(
   'Member',
-  object(
+  object<Exclude<keyof MemberJson, 'replacedBy'>>(
     {
       id: TEXT,
       name: TEXT,
@@ -168,7 +176,7 @@ const WAITED_FOR = object({
 
 const MOVE = new Named(
   'Move',
-  object({
+  object<keyof MoveJson>({
     partitions: { ...COUNT, description: 'That the present change gives other owners.' },
     left: { ...COUNT, description: 'Those of them that have not come there yet.' },
     perSecond: { ...AMOUNT, description: 'As this node has seen it lately; null: it cannot tell.' },
@@ -233,7 +241,7 @@ const REFUSED = object({
 
 const CLUSTER = new Named(
   'Cluster',
-  object({
+  object<keyof ClusterJson>({
     clusterId: TEXT,
     self: { ...TEXT, description: 'The id of the node that answers.' },
     n: COUNT,
@@ -270,7 +278,7 @@ const CLUSTER = new Named(
   }),
 )
 
-function clusterJson(view: ClusterView, requests: Json | null): unknown {
+function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): unknown {
   const { partitions: q, move, condition } = view
   const members = view.members.map(({ speaks: { wire, storage }, ...member }) => {
     return { ...member, speaks: { wire: [wire.min, wire.max], storage: [storage.min, storage.max] } }
@@ -296,7 +304,7 @@ export const showCluster = control({
   errors: ['NOT_PASSED_ON'],
   work({ exchange, query: { member, timeout }, sinceMs }) {
     const { database } = exchange.edge
-    const show = (view: ClusterView, requests: Json | null) =>
+    const show = (view: ClusterView, requests: KeyRequestsJson | null) =>
       sendJson(exchange, clusterJson(view, requests), givenBy(exchange, member))
     if (member === undefined || member === database.nodeId)
       show(database.cluster(), keyRequests(exchange.edge))
@@ -319,7 +327,7 @@ const HASH_RULE = {
 
 const RING = new Named(
   'Ring',
-  object({
+  object<keyof RingJson | 'hashRule'>({
     q: COUNT,
     n: COUNT,
     ringDigest: TEXT,

@@ -1,0 +1,183 @@
+/**
+ * The JSON of `GET /v1/cluster` and `GET /v1/cluster/ring`. The command and the dashboard read these types, the node's views are derived from them,
+ * and the compiler holds the OpenAPI schemas to their field names.
+ *
+ * Unless noted, a field is optional because earlier builds do not send it. Null means unknown or not applicable.
+ */
+
+export interface ClusterJson {
+  readonly clusterId: string
+  /** The id of the member that answers. */
+  readonly self: string
+  readonly n: number
+  readonly r: number
+  readonly w: number
+  /** The number of partitions. */
+  readonly q: number
+  /** 16 hex digits: a digest of the placement table and the settings it follows from. */
+  readonly ringDigest: string
+  readonly members: readonly MemberJson[]
+  /** The versions that all members use together. */
+  readonly versions?: { readonly wire: number; readonly storage: number }
+  readonly features?: readonly string[]
+  /** Nodes that this one refused to talk to in the last ten minutes. */
+  readonly refused?: readonly RefusedNode[]
+  readonly pendingHints: number
+  /** Keys for which this node holds only tombstones. */
+  readonly tombstones: number
+  /** Members that blocked the last round of tombstone GC. Empty if there is nothing to collect. */
+  readonly reapingStoppedBy: readonly GcBlocker[]
+  /** Partitions that are moving to other owners, and how many of them this node has yet to transfer. */
+  readonly transfers: number
+  readonly toHandOver?: number
+  readonly move?: MoveJson | null
+  readonly reapHistory?: GcHistoryJson | null
+  /** Why the node is not a member yet, in words. */
+  readonly waitsFor?: string | null
+  /** Null if the node is not a member yet, or its build does not report it. */
+  readonly condition?: ConditionJson | null
+  /** Null if the request was proxied to another member. */
+  readonly requests: KeyRequestsJson | null
+}
+
+export interface MemberJson {
+  readonly id: string
+  readonly name: string
+  /** host:port for clients. Empty for a replacement that has not joined yet. */
+  readonly address: string
+  /** Clients use TLS at that address. */
+  readonly tls?: boolean
+  /** host:port for other nodes. */
+  readonly peerAddress: string
+  readonly zone: string
+  readonly weight: number
+  readonly status: 'joining' | 'member' | 'leaving' | 'removed'
+  /** The name of its successor. Present only if it was replaced. */
+  readonly replacedBy?: string
+  readonly liveness: 'self' | 'up' | 'suspected' | 'down'
+  /** Time since this node last heard from it. Null if it has not since starting. */
+  readonly silentSeconds?: number | null
+  /** It is rebuilding its rows from the other owners. */
+  readonly incomplete: boolean
+  /** The lowest and highest versions of its build, as last announced. The lowest storage version is the one its directory may hold. */
+  readonly speaks?: { readonly wire: readonly [number, number]; readonly storage: readonly [number, number] }
+}
+
+export interface RefusedNode {
+  readonly id: string
+  readonly name: string
+  readonly peerAddress: string
+  readonly build: string
+  readonly why: 'other-cluster' | 'no-common-version' | 'other-secret'
+  /** The same as a sentence. */
+  readonly reason: string
+}
+
+export interface GcBlocker {
+  readonly id: string
+  readonly name: string
+  /** `away`: unreachable. `silent`: timed out. `rebuilding`: it lost rows. `restarted`: during the round. `unavailable`: it cannot tell. */
+  readonly reason: 'away' | 'silent' | 'rebuilding' | 'restarted' | 'unavailable'
+}
+
+/** The position of a member's tombstone GC history, which backups record. */
+export interface GcHistoryJson {
+  /** 16 hex digits. */
+  readonly history: string
+  readonly rounds: number
+  /** The history goes back to the cluster's creation. */
+  readonly fromFoundation: boolean
+  /** The run of the member that the history covers in full. */
+  readonly run?: string
+}
+
+/** The progress of the current rebalance. */
+export interface MoveJson {
+  /** Partitions that get other owners, and how many of them have not arrived yet. */
+  readonly partitions: number
+  readonly left: number
+  /** The recent rate, as this node sees it. */
+  readonly perSecond: number | null
+  readonly leftSeconds: number | null
+  /** Rows of moving partitions that this node has sent since it started, and their bytes. A row sent to two nodes counts twice. */
+  readonly rowsSent: number
+  readonly bytesSent?: number
+  /** The estimated size of the partitions that new owners do not have in full, counted once for each such owner. */
+  readonly bytesMoving?: number | null
+  /** The part of `bytesMoving` that this node has received as a new owner. */
+  readonly bytesArrived?: number
+  /** The member that blocks the most partitions comes first. */
+  readonly waitsFor: readonly MoveBlocker[]
+}
+
+export interface MoveBlocker {
+  readonly id: string
+  readonly name: string
+  /** `hand-over`: send the new owners what they lack. `let-go`: acknowledge the cutover. `receive`: be reachable. */
+  readonly task: 'hand-over' | 'let-go' | 'receive'
+  readonly partitions: number
+  /** It answers this node. */
+  readonly isThere: boolean
+}
+
+/** A node's report on itself, for diagnostics. Times are milliseconds since the Unix epoch. */
+export interface ConditionJson {
+  /** The package version, or '' if the node was given none. */
+  readonly build: string
+  readonly wallMs: number
+  /** Why it cannot coordinate requests now. */
+  readonly reasons: readonly string[]
+  /** Describes another cluster that counts this node as a member. */
+  readonly knownElsewhere: string | null
+  /** Sentences on what others on the network can do to the node or its clients. */
+  readonly exposure?: readonly string[] | null
+  readonly storage: {
+    readonly state: string
+    /** How long an overdue write has been running. */
+    readonly stalledSeconds: number
+    readonly tablesDamaged: number
+    /** Since the start: damaged rows, and how often storage was closed and checked after a failed write. */
+    readonly rowsDamaged: number
+    readonly fences: number
+    readonly freeBytes: number | null
+    /** With less free space the node accepts no rows. */
+    readonly floorBytes: number
+    readonly shrinking: { readonly bytes: number; readonly seconds: number } | null
+  }
+  readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
+  readonly reapingStillSeconds: number
+  /** The longest time for which a partition has not been found in sync with another owner. */
+  readonly comparedSeconds: number
+  /** Ids of members whose links are unencrypted although this node encrypts. */
+  readonly inTheClear?: readonly string[] | null
+  /** When the server certificate expires. */
+  readonly certificateEndsMs: number | null
+  /** When the last CA for client certificates expires. */
+  readonly clientAuthoritiesEndMs?: number | null
+  /** The resources of the process. Null for a node without a host of its own. */
+  readonly means: {
+    readonly openFilesLimit: number | null
+    readonly memoryBytes: number
+    readonly memoryLimitBytes: number
+    readonly swappedBytes: number | null
+    readonly cores?: number
+  } | null
+  /** The load of the main thread in the last ten minutes. */
+  readonly busyPercent?: number | null
+}
+
+/** Requests for keys since the node started. */
+export interface KeyRequestsJson {
+  readonly reads: number
+  readonly writes: number
+  readonly failures: number
+  /** Upper bounds of the latency histogram. `counts` has one more entry, for slower requests. */
+  readonly limitsSeconds: readonly number[]
+  readonly counts: readonly number[]
+}
+
+export interface RingJson extends Pick<ClusterJson, 'q' | 'n' | 'ringDigest'> {
+  readonly members: readonly Pick<MemberJson, 'id' | 'name' | 'address' | 'tls'>[]
+  /** Each partition's owners in order, as indices into `members`. */
+  readonly partitions: readonly (readonly number[])[]
+}
