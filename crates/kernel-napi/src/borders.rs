@@ -1,4 +1,4 @@
-//! Faults as numbers, and the one thing that a slice from JavaScript does not promise.
+//! The JavaScript boundary: faults as numbers, and a check for overlapping slices.
 
 use rotunda_kernel::Fault;
 

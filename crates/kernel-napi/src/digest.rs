@@ -4,7 +4,7 @@ use napi::bindgen_prelude::BufferSlice;
 use napi_derive::napi;
 use rotunda_kernel::{Fault, digest, key, object::compare};
 
-/// Fills the first two bytes of a row key; the top 32 bits of the key hash, or -1 for a row key that is none.
+/// Fills the first two bytes of a row key. Returns the top 32 bits of the key hash, or -1 for a malformed row key.
 #[napi(catch_unwind)]
 pub fn seal_row_key(mut row_key: BufferSlice) -> f64 {
     key::seal_row_key(&mut row_key).map_or(-1.0, f64::from)

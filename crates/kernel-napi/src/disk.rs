@@ -1,8 +1,8 @@
-//! What Node does not say of a disk.
+//! File system calls that Node lacks.
 
 use napi_derive::napi;
 
-/// Bytes of the unit in which the file system that holds `path` counts its blocks; 0 where that is not known here.
+/// The fragment size (`f_frsize`) of the file system that holds `path`, in bytes; 0 if unknown.
 #[napi(catch_unwind)]
 pub fn fragment_bytes(path: &[u8]) -> i64 {
     fragment_of(path).unwrap_or(0)
@@ -12,7 +12,7 @@ pub fn fragment_bytes(path: &[u8]) -> i64 {
 fn fragment_of(path: &[u8]) -> Option<i64> {
     let path = std::ffi::CString::new(path).ok()?;
     let mut found = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-    // SAFETY: the path ends with a zero, and the room is that of the structure which is filled, whole, where the call succeeds.
+    // SAFETY: the path is NUL-terminated, and a successful call initialises the whole structure.
     let found =
         unsafe { (libc::statvfs(path.as_ptr(), found.as_mut_ptr()) == 0).then(|| found.assume_init()) }?;
     i64::try_from(found.f_frsize).ok()
@@ -23,8 +23,7 @@ fn fragment_of(_path: &[u8]) -> Option<i64> {
     None
 }
 
-/// Sets blocks of the disk aside for bytes `from` to `to` of an open file, without writing them; the file is as long as that then. False where the
-/// file system cannot, or has no room.
+/// Preallocates bytes `from` to `to` of an open file, extending it. False if that is unsupported or the disk is full.
 #[napi(catch_unwind)]
 pub fn allocate_blocks(file: i32, from: i64, to: i64) -> bool {
     allocate(file, from, to)

@@ -1,4 +1,4 @@
-//! Files that one process at a time may hold.
+//! Exclusive file locks.
 
 use std::{
     collections::HashMap,
@@ -9,10 +9,11 @@ use std::{
 
 use napi_derive::napi;
 
-/// By path. Closing a file lets go of it, and so does the end of the process, however that comes.
+/// Locked files by path. Closing a file unlocks it, and so does any exit of the process.
 static HELD: LazyLock<Mutex<HashMap<String, File>>> = LazyLock::new(Mutex::default);
 
-/// Holds the file, which must exist, until `let_go`. 0; or 1 where someone else holds it, in this process or another; or -1 where it cannot be held.
+/// Locks an existing file until `unlock_file`. Returns 0, 1 if this or another process has the lock, or -1 if it cannot
+/// be locked.
 #[napi(catch_unwind)]
 pub fn hold_file(path: String) -> i32 {
     match lock(&path) {
@@ -25,7 +26,7 @@ pub fn hold_file(path: String) -> i32 {
     }
 }
 
-/// Lets go of a file that `hold_file` holds under this path.
+/// Releases the lock that `lock_file` took under this path.
 #[napi(catch_unwind)]
 pub fn let_go(path: String) {
     HELD.lock().unwrap_or_else(PoisonError::into_inner).remove(&path);

@@ -1,4 +1,4 @@
-//! Logs by handle. All work on files is done on the threads of libuv's pool; what a batch holds is copied within the call that brings it.
+//! Log engines by handle. File I/O runs on libuv's thread pool; a batch is copied before its call returns.
 //!
 //! A failure is an error whose message begins with its kind: `full: …`.
 
@@ -44,7 +44,7 @@ fn failure(fault: Fault) -> Error {
 /// Runs on a thread of the pool.
 pub struct Work<T>(Option<Box<dyn FnOnce() -> Result<T, Fault> + Send>>);
 
-/// What becomes of a result on the main thread.
+/// Converts a result to a JavaScript value on the main thread.
 pub trait Shown: Send + Sized + 'static {
     type Js<'task>: ToNapiValue + TypeName;
     fn show(self, env: &Env) -> napi::Result<Self::Js<'_>>;
@@ -102,13 +102,13 @@ impl Shown for Page {
     }
 }
 
-/// 1 where an opening would leave out damaged batches that lie before others, else 0. Changes nothing.
+/// 1 if opening would skip damaged batches in the middle of the log, else 0. Changes nothing.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
 pub fn log_examine(directory: String) -> AsyncTask<Work<u32>> {
     work(move || rotunda_log::examine(Path::new(&directory)).map(u32::from))
 }
 
-/// Opens the log in a directory that is there and held. Its handle.
+/// Opens the log in an existing, locked directory. Returns its handle.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
 pub fn log_open(directory: String, read_only: bool) -> AsyncTask<Work<u32>> {
     work(move || {
@@ -123,14 +123,14 @@ pub fn log_open(directory: String, read_only: bool) -> AsyncTask<Work<u32>> {
     })
 }
 
-/// Closes a log that nobody uses any more.
+/// Closes a log that is no longer in use.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
 pub fn log_close(handle: u32) -> napi::Result<AsyncTask<Work<u32>>> {
     let log = with_logs(|logs| logs.open.remove(&handle)).ok_or_else(unknown)?;
     Ok(work(move || log.close().map(|()| 0)))
 }
 
-/// Commits operations, each a key and its value; those whose number is in `deleted`, rising, delete their key.
+/// Commits operations, each a key and a value. `deleted` lists the indexes of deletes, in ascending order.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
 pub fn log_commit(
     handle: u32,
@@ -167,7 +167,7 @@ pub fn log_get(handle: u32, keys: Vec<&[u8]>) -> napi::Result<AsyncTask<Work<Vec
     Ok(work(move || log.get(&keys.iter().map(|key| &**key).collect::<Vec<_>>())))
 }
 
-/// The same at once, where nothing has to be waited for; else `null`.
+/// The synchronous variant. Returns `null` if it would block.
 #[napi(catch_unwind, ts_return_type = "(Buffer | undefined)[] | null")]
 pub fn log_get_now<'env>(env: &'env Env, handle: u32, keys: Vec<&[u8]>) -> napi::Result<Option<Array<'env>>> {
     log_of(handle)?.get_now(&keys).map(|rows| values(env, &rows)).transpose()
@@ -192,7 +192,8 @@ fn sync(file: &File) -> io::Result<()> {
     file.sync_data()
 }
 
-/// The standard library asks the drive to write out what it holds, which some file systems cannot; a plain sync is all that there is then.
+/// The standard library flushes the drive's cache, which some file systems do not support. Falls back to a plain
+/// `fsync`.
 #[cfg(target_vendor = "apple")]
 fn sync(file: &File) -> io::Result<()> {
     use std::os::fd::AsRawFd;
@@ -203,7 +204,7 @@ fn sync(file: &File) -> io::Result<()> {
     })
 }
 
-/// By its number: the C library of older systems does not have this call.
+/// Uses the raw system call, because older C libraries have no wrapper for it.
 #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
 fn read_now(file: &File, out: &mut [u8], offset: u64) -> bool {
     use std::os::fd::AsRawFd;
@@ -233,7 +234,7 @@ fn read_now(_: &File, _: &mut [u8], _: u64) -> bool {
 fn room(path: &Path) -> Option<(u64, u64)> {
     let path = std::ffi::CString::new(path.as_os_str().as_encoded_bytes()).ok()?;
     let mut found = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-    // SAFETY: the path ends with a zero, and the room is that of the structure which is filled, whole, where the call succeeds.
+    // SAFETY: the path is NUL-terminated, and a successful call initialises the whole structure.
     let found =
         unsafe { (libc::statvfs(path.as_ptr(), found.as_mut_ptr()) == 0).then(|| found.assume_init()) }?;
     let unit = found.f_frsize as u64;

@@ -38,7 +38,8 @@ pub fn merkle_clear(handle: u32) -> i32 {
     }))
 }
 
-/// Rows were committed: for each its key, the row before and the row after (no bytes: none), into the tree of its handle.
+/// Applies committed rows to the trees with these handles. Each is a key, the old row and the new row (empty if
+/// absent).
 #[napi(catch_unwind)]
 pub fn merkle_commit(handles: &[u32], rows: Vec<&[u8]>) -> i32 {
     let (rows, rest) = rows.as_chunks::<3>();
@@ -59,7 +60,7 @@ pub fn merkle_pack(handle: u32, first: u32, count: u32, mut out: BufferSlice) ->
     length_or_code(with_tree(handle, |tree| tree.pack(first as usize, count as usize, &mut out)))
 }
 
-/// Adds what was packed.
+/// Adds packed leaves to a tree.
 #[napi(catch_unwind)]
 pub fn merkle_unpack(handle: u32, first: u32, packed: &[u8]) -> i32 {
     code(with_tree(handle, |tree| tree.unpack(first as usize, packed)))
@@ -77,7 +78,8 @@ pub fn merkle_bytes(handle: u32) -> f64 {
     with_tree(handle, |tree| Ok(tree.held().bytes as f64)).unwrap_or_else(|fault| f64::from(fault.code()))
 }
 
-/// Splits a tree into 2^`bits`. Of each that holds rows, its number and its handle into `out` (little endian u32s); how many. The tree itself is freed.
+/// Splits a tree into 2^`bits` and frees it. Writes number and handle of each non-empty child to `out` (little endian
+/// u32s), and returns their count.
 #[napi(catch_unwind)]
 pub fn merkle_split(handle: u32, bits: u32, mut out: BufferSlice) -> i32 {
     length_or_code(FOREST.with_borrow_mut(|forest| {

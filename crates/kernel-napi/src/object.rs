@@ -32,13 +32,13 @@ pub fn object_skeleton(object: &[u8], mut out: BufferSlice) -> i32 {
     length_or_code(skeleton(object, &mut out))
 }
 
-/// As `compare_objects`, the second one's skeleton in place of the second.
+/// Like `compare_objects`, but takes only the metadata of the second object.
 #[napi(catch_unwind)]
 pub fn compare_skeleton(object: &[u8], skeleton: &[u8]) -> i32 {
     compare::compare_skeleton(object, skeleton).map_or_else(Fault::code, |relation| relation as i32)
 }
 
-/// The context of somebody who has seen all of the object, into `out`.
+/// Writes the context that covers the whole object into `out`.
 #[napi(catch_unwind)]
 pub fn read_context(object: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
@@ -47,7 +47,7 @@ pub fn read_context(object: &[u8], mut out: BufferSlice) -> i32 {
     length_or_code(context::read_context(object, &mut out))
 }
 
-/// All owners have this object: notes in the table what need not be carried any more.
+/// Records in the table which fingerprints are prunable, given that all owners have this object.
 #[napi(catch_unwind)]
 pub fn note_settled(object: &[u8], mut table: BufferSlice) -> i32 {
     if overlaps(&table, &[object]) {
@@ -78,7 +78,7 @@ pub fn live_covered(object: &[u8], context: &[u8]) -> i32 {
     length_or_code(context::live_covered(object, context))
 }
 
-/// How each sibling stands, a byte each, into `out`: 0 another one of its operation is shown, 1 another one stands for it, 2 it is shown itself.
+/// Writes each sibling's visibility into `out`: 0 a hidden retry, 1 a repeat of an equal version, 2 shown.
 #[napi(catch_unwind)]
 pub fn sibling_standings(object: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
@@ -96,7 +96,7 @@ pub fn shed_object(object: &[u8], mut out: BufferSlice) -> i32 {
     length_or_code(object::shed(object, &mut out))
 }
 
-/// How many entries of the object's clock are of actors of whom no sibling is left.
+/// Counts the clock entries whose actor has no sibling left.
 #[napi(catch_unwind)]
 pub fn spare_entries(object: &[u8]) -> i32 {
     length_or_code(object::spare_entries(object))

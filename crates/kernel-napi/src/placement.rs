@@ -1,4 +1,4 @@
-//! Placement: rare and long, so it answers with buffers of its own. What was computed once stays in a checkpoint.
+//! Placement. Calls are rare and slow, so they return new buffers. Checkpoints cache earlier results.
 
 use napi::bindgen_prelude::{Buffer, Error, Result};
 use napi_derive::napi;

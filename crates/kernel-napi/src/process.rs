@@ -1,25 +1,27 @@
-//! The process: its end, and what the system lets it have.
+//! Process exit and resource limits.
 
 use napi_derive::napi;
 
-/// Ends the process with this exit code, whatever its threads do. Node's own exit joins the threads of its pool first, and waits for ever for one that a disk or a database keeps.
+/// Exits at once with this code. Node's own exit joins the thread pool, and hangs if a thread is stuck on a disk or
+/// database.
 #[napi(catch_unwind)]
 pub fn end_process(code: i32) {
     // SAFETY: it takes no pointer, runs no code of this process any more, and does not return.
     unsafe { libc::_exit(code) }
 }
 
-/// Gives the system back what was freed and the C library keeps for later. In a thread of its own, since it may take a while.
+/// Returns freed memory from the C library to the system. Runs in its own thread, since it may take a while.
 #[napi(catch_unwind)]
 pub fn release_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
-        // SAFETY: it takes no pointer, and touches free memory only, under the locks of the library. Without a thread to be had, what is kept stays.
+        // SAFETY: it takes no pointer, and touches only free memory, under the library's locks. Skipped if no thread
+        // can be started.
         let _ = std::thread::Builder::new().spawn(|| unsafe { libc::malloc_trim(0) });
     }
 }
 
-/// How many files the process may have open at a time, sockets included; 0 where nothing says so.
+/// The limit of open files, sockets included; 0 if unknown.
 #[napi(catch_unwind)]
 pub fn open_files_limit() -> f64 {
     files_limit()

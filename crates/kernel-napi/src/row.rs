@@ -13,7 +13,8 @@ const INCOMPLETE: u32 = 2;
 const CLIENT_OPERATION: u32 = 4;
 const FINGERPRINTS: u32 = 8;
 
-/// Applies a client's write to a row, into `out`. An expiry of 0 is none; what is settled counts with the flag for fingerprints only.
+/// Applies a client's write to a row, into `out`. An expiry of 0 means never. The `prunable` arguments count only with
+/// the fingerprints flag.
 #[napi(catch_unwind)]
 #[allow(clippy::too_many_arguments)]
 pub fn apply_write(

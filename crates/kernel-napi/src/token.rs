@@ -11,7 +11,7 @@ pub fn seal_token(keys: &[u8], mut buffer: BufferSlice, start: u32, end: u32) ->
     length_or_code(token::seal(keys, &mut buffer, start as usize, end as usize).ok_or(Fault::OutTooSmall))
 }
 
-/// Opens the text at `start` in place; where the mac of the token begins, or -4 where it is none of ours.
+/// Decodes and verifies the text at `start` in place. Returns the offset of its mac, or -4 for an invalid token.
 #[napi(catch_unwind)]
 pub fn open_token(keys: &[u8], mut buffer: BufferSlice, start: u32, text_bytes: u32) -> i32 {
     length_or_code(

@@ -1,5 +1,4 @@
-//! Checksums and digests: CRC-32C for what lies on a disk, XXH3 for comparing values among friends, BLAKE3 with a key
-//! where somebody might forge.
+//! Checksums and digests: CRC-32C on disk, XXH3 for comparing among trusted peers, keyed BLAKE3 against forgery.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 
@@ -18,7 +17,7 @@ pub fn crc32c(bytes: &[u8], seed: u32) -> u32 {
     crc32c::crc32c_append(seed, bytes)
 }
 
-/// XXH3-128 of `bytes`, big endian: equal bytes or, for all that chance can do, different digests. Not against forgers.
+/// XXH3-128 of `bytes`, big endian. Safe from accidental collisions, not from deliberate ones.
 #[inline]
 pub fn digest(bytes: &[u8]) -> Digest {
     xxh3_128(bytes).to_be_bytes()
@@ -30,7 +29,7 @@ pub fn operation_hash(operation: &[u8]) -> [u8; 8] {
     xxh3_64(operation).to_be_bytes()
 }
 
-/// Eight bytes for a value and what stands with it.
+/// An eight-byte hash of a value and the fields that go with it.
 #[inline]
 pub fn fingerprint_of(head: &[u8], value: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(value, xxh3_64(head)).to_be_bytes()

@@ -9,21 +9,21 @@ pub enum Fault {
     Already,
     /// The write would leave more live values, or more bytes of them, than the limits allow.
     TooManySiblings,
-    /// The bytes are no row of a known version.
+    /// The row is malformed or of an unknown version.
     BadRow,
-    /// The bytes are no canonical clock.
+    /// The bytes are not a canonical clock.
     BadContext,
     /// The counter of the actor has reached 2^53 - 1.
     Exhausted,
-    /// The bytes are no canonical object.
+    /// The bytes are not a canonical object.
     BadObject,
     /// The caller's buffer is smaller than the documented bound (a mistake of the caller).
     OutTooSmall,
     /// A field of a write is longer than its format can hold (a mistake of the caller).
     BadWrite,
-    /// The membership changes are no valid packed set.
+    /// The packed membership changes are malformed.
     BadChanges,
-    /// The tree does not exist (any more), or the bytes are no levels of a tree.
+    /// The tree does not exist (any more), or its bytes are malformed.
     BadTree,
 }
 

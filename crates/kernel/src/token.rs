@@ -1,11 +1,12 @@
-//! Sealed tokens: bytes of ours that go out as base64url (RFC 4648, section 5, no padding) and come back. One buffer holds
+//! Sealed tokens: authenticated bytes that go to clients as base64url (RFC 4648, section 5, no padding). One buffer
+//! holds
 //!
 //! ```text
 //! what the token is bound to │ version (1) │ key id (4) │ … │ mac (16)
 //!                            ^ start                        ^ end
 //! ```
 //!
-//! and the mac covers all that is before it. What a token means, and what it is bound to, is the business of `src/edges/sealed-token.ts`.
+//! and the mac covers everything before it. The server decides what a token means and what it is bound to.
 
 use crate::digest::{self, DIGEST_BYTES, MAC_KEY_BYTES};
 
@@ -33,8 +34,8 @@ const DIGITS: [u8; 256] = {
     digits
 };
 
-/// Seals the token in `buffer[start..end]` with the first of `keys`: its key id goes behind the version, the mac to `end`, and the text of the
-/// whole behind that. The number of characters, or `None` where there is no key or too little room.
+/// Seals the token in `buffer[start..end]` with the first of `keys`. Writes the key id after the version, the mac at
+/// `end`, and the text after that. Returns the text's length, or `None` if there is no key or the buffer is too small.
 pub fn seal(keys: &[u8], buffer: &mut [u8], start: usize, end: usize) -> Option<usize> {
     let (id, key) = keys.first_chunk::<TOKEN_KEY_BYTES>()?.split_at(KEY_ID_BYTES);
     let id_at = start.checked_add(VERSION_BYTES)?;
@@ -49,8 +50,8 @@ pub fn seal(keys: &[u8], buffer: &mut [u8], start: usize, end: usize) -> Option<
     encode(&bytes[start..], room)
 }
 
-/// Opens the token whose text is `buffer[start..start + text_bytes]`: turned into its bytes in place. Where its mac begins, or `None` where it is no
-/// canonical text, or sealed with none of `keys`, or for something else than what stands before it.
+/// Decodes the text in `buffer[start..start + text_bytes]` in place. Returns the offset of its mac, or `None` if the
+/// text is not canonical, was sealed with none of `keys`, or is bound to other bytes than those before it.
 pub fn open(keys: &[u8], buffer: &mut [u8], start: usize, text_bytes: usize) -> Option<usize> {
     let text = buffer.get_mut(start..start.checked_add(text_bytes)?)?;
     let length = decode_in_place(text)?;
@@ -81,7 +82,7 @@ fn encode(bytes: &[u8], out: &mut [u8]) -> Option<usize> {
     Some(length)
 }
 
-/// Puts the bytes of `text` at its beginning; their number, or `None` where it is not the one text of any bytes.
+/// Decodes `text` in place. Returns the length, or `None` if the text is not canonical.
 fn decode_in_place(text: &mut [u8]) -> Option<usize> {
     let length = text.len() * 3 / 4;
     // One character is left over: six bits are no byte.

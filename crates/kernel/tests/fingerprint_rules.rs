@@ -64,12 +64,13 @@ fn versions_and_contexts_carry_so_much_and_no_more() {
         Context::split(&context).expect("a context").fingerprints.len(),
         MAX_NAMED * FINGERPRINT_BYTES
     );
-    // Somebody who never held any of it has what the context names.
+    // A replica that never held these versions gets their fingerprints from the context.
     let elsewhere = named(&[], &ACTORS[0], &context, 301, NOTHING);
     assert_eq!(seen(&elsewhere), MAX_NAMED);
 }
 
-/// The answer to a write covers what others have replaced meanwhile, and names it: elsewhere another copy of that may be, which nobody would know for one.
+/// The answer to a write lists the fingerprints of versions that others replaced. Otherwise a copy elsewhere would go
+/// unrecognised.
 #[test]
 fn contexts_name_what_they_cover_although_its_successor_was_not_seen() {
     let first = named(&[], &ACTORS[0], &[], 1, NOTHING);
@@ -84,7 +85,7 @@ fn contexts_name_what_they_cover_although_its_successor_was_not_seen() {
     assert_eq!(object(&after).siblings.len(), 1, "the copy of the first has gone");
 }
 
-/// There is room for 24 names: what others have replaced must not take it from what the client has written itself.
+/// A context holds 24 fingerprints. Versions that others replaced must not crowd out the client's own.
 #[test]
 fn the_writes_of_a_client_are_named_first() {
     let own = chain(20, NOTHING);
@@ -122,7 +123,7 @@ fn what_is_noted_as_settled_is_left_out() {
     assert_eq!(seen(&chain(9, Settled { before_ms: 0, table: &[1, 2, 3] })), 8, "no table at all");
 }
 
-/// Versions of which each had seen a copy of some before it, as clients make them; whoever meets whom first, they end alike, and the latest stays.
+/// Each version has seen copies of earlier ones. Replicas converge in any merge order, and the latest version survives.
 #[test]
 fn whoever_meets_first_they_end_alike() {
     for seed in 0..500 {

@@ -44,7 +44,7 @@ fn where_removals_void_each_other_the_table_is_the_same() {
     }
 }
 
-/// What nobody who keeps to the rules says, but bytes can.
+/// Changes that no correct node records, but the format allows.
 #[test]
 fn changes_that_follow_what_is_not_there_have_a_place_too() {
     for seed in 0..300 {

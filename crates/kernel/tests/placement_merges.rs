@@ -25,7 +25,7 @@ fn join(number: u64) -> Act {
     Act::Join { member: id(number), weight: 1.0, zone: vec![0] }
 }
 
-/// Sides that each recorded so many changes on the same ring.
+/// Sides that each recorded `depth` changes on the same ring.
 fn sides(seed: u64, base: &Log, plan: &Plan, sides: u64, depth: usize) -> Vec<Log> {
     let mut chance = Chance(seed);
     let side = |side: u64| {

@@ -73,7 +73,7 @@ impl World {
         World { replicas: replicas.collect(), clients: vec![Seen::default()], ..World::default() }
     }
 
-    /// A deletion, one of three values that everybody writes, or one that nobody wrote before.
+    /// A deletion, one of three common values, or a new value.
     fn put(&self, chance: &mut Chance) -> Put {
         let value = match chance.below(8) {
             0..=1 => None,
@@ -334,8 +334,8 @@ fn a_counter_at_its_end_is_refused() {
     assert_eq!(outcome, Err(Fault::Exhausted));
 }
 
-/// The repeat of a blind put goes through another coordinator. It has heard of the first attempt: there is one version. It has not: there are two, and whoever
-/// writes next has seen both.
+/// A blind put is repeated through another coordinator. If that knows the first attempt there is one version. If not
+/// there are two, and the next writer has seen both.
 #[test]
 fn a_repeat_through_another_coordinator() {
     for has_heard in [true, false] {
@@ -358,8 +358,8 @@ fn a_repeat_through_another_coordinator() {
     }
 }
 
-/// Somebody reads the first attempt and replaces it while the repeat is carried out elsewhere. Whoever meets whom first, all end with the new value and the
-/// repeat: nobody can tell it from a write of the same value by somebody who has not seen the new one.
+/// A client replaces the first attempt while the repeat runs elsewhere. All replicas end with the new value and the
+/// repeat, which cannot be told from a concurrent write of the same value.
 #[test]
 fn a_repeat_beside_what_has_replaced_the_first_attempt() {
     for meetings in [[(0, 1), (1, 0), (2, 0)], [(1, 0), (0, 1), (2, 1)], [(2, 0), (2, 1), (0, 2)]] {

@@ -23,7 +23,7 @@ const NODES: usize = 5;
 const QUORUM: usize = 2;
 const UNLIMITED: Limits = Limits { max_siblings: u64::MAX, max_bytes: u64::MAX };
 
-/// Steps after which whoever is there has told all others what it holds.
+/// Steps after which all reachable nodes have exchanged their rows.
 const SETTLES: u64 = 30;
 
 type Known = BTreeSet<usize>;
@@ -53,7 +53,7 @@ struct Operation {
     is_acknowledged: bool,
     /// All owners have had it at once.
     was_everywhere: bool,
-    /// After that it was repeated through a node that could reach none of them. Somebody may have replaced it long since, and nobody need remember it: the known limit.
+    /// It was then retried through a node that reached no owner. It may long be replaced and forgotten: a known limit.
     may_stay: bool,
 }
 
@@ -81,7 +81,7 @@ struct World {
     operations: Vec<Operation>,
     late: Vec<Late>,
     now: u64,
-    /// Since when nobody is away.
+    /// Since when all nodes are up.
     whole_since: u64,
 }
 
@@ -259,7 +259,7 @@ impl World {
             self.clients[client] = Client { token: Token { context, known }, open: None };
             return;
         }
-        // Who gives no name does not repeat it, and reads.
+        // A client does not retry an unnamed write: it reads.
         self.clients[client].open = is_named.then_some(id);
         if !is_named {
             self.read(client);
@@ -306,7 +306,7 @@ impl World {
             .collect()
     }
 
-    /// The same of the deleted: the answer to a write covers them, whoever had seen them.
+    /// The same for tombstones, which the answer to a write always covers.
     fn known_graves(&self, object: &[u8]) -> Known {
         let graves = ids_in(object).into_iter().filter(|id| self.operations[*id].is_delete);
         graves.flat_map(|id| self.operations[id].known.iter().copied().chain([id])).collect()
@@ -486,7 +486,7 @@ fn without_fingerprints_copies_are_left_behind() {
     assert!(outcomes.len() > 40, "only {}", outcomes.len());
 }
 
-/// Whoever repeats a write with another context may leave the first attempt behind, and loses nothing.
+/// A retry with another context may leave the first attempt behind, but loses nothing.
 #[test]
 fn nothing_is_lost_where_contexts_change() {
     for seed in 0..4_000 {

@@ -1,4 +1,4 @@
-//! The laws of letting go of spare entries. `s(x)` is x without them.
+//! The laws of version-vector pruning. `s(x)` is x without its unused entries.
 //!
 //! ```text
 //!   live(s(x)) = live(x)       seen(s(x)) ⊆ seen(x)       s(s(x)) = s(x)
@@ -51,7 +51,7 @@ proptest! {
         prop_assert_eq!(spare_entries(&less), Ok(0));
     }
 
-    /// Whoever met x, and whoever was made from nothing, meets s(x) and ends with the same siblings.
+    /// A replica that merged x, or started empty, gets the same siblings from s(x) as from x.
     #[test]
     fn merging_gives_the_same_siblings((seen, live) in sets(), (more, alive) in sets()) {
         let object = object_of(&seen, &live);
@@ -78,7 +78,8 @@ proptest! {
     }
 }
 
-/// The counterexample: somebody holds a value still that the object has replaced. So nothing is shed before all have said that they do not.
+/// The counterexample: a replica still holds a replaced value. So pruning waits until all members confirm that they
+/// hold none.
 #[test]
 fn what_somebody_still_holds_comes_back() {
     let (old, new) = ((0, 1), (1, 1));

@@ -10,7 +10,7 @@ pub const RECORD_HEAD: usize = 10;
 /// In place of a value's length: the key is deleted.
 pub const DELETED: u32 = u32::MAX;
 const LONGEST_KEY: usize = u16::MAX as usize;
-/// A batch must fit into a segment, whose places have 32 bits.
+/// A batch must fit into a segment, whose offsets have 32 bits.
 const LONGEST_BATCH: usize = 1 << 30;
 
 /// Operations that take effect together. The bytes are copied in as they will lie on the disk.
@@ -20,14 +20,14 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Without operations. `room` is what the keys and values will need, about.
+    /// An empty batch. `capacity` estimates the bytes of its keys and values.
     pub fn new(operations: usize, room: usize) -> Batch {
         let mut bytes = Vec::with_capacity(BATCH_HEAD + operations * RECORD_HEAD + room);
         bytes.resize(BATCH_HEAD, 0);
         Batch { bytes, records: 0 }
     }
 
-    /// The key has this value from now on.
+    /// Adds a put.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         if value.len() > LONGEST_BATCH {
             return Err(too_long("a value", LONGEST_BATCH));
@@ -35,7 +35,7 @@ impl Batch {
         self.record(key, value.len() as u32, value)
     }
 
-    /// The key is not there from now on.
+    /// Adds a delete.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
         self.record(key, DELETED, &[])
     }
@@ -56,7 +56,7 @@ impl Batch {
         Ok(())
     }
 
-    /// No operation is in it.
+    /// Whether it has no operations.
     pub fn is_empty(&self) -> bool {
         self.records == 0
     }
@@ -66,7 +66,7 @@ impl Batch {
         self.bytes.len()
     }
 
-    /// The bytes for this place of a segment, checksums included.
+    /// Computes the checksums for this offset of a segment, and returns the bytes to write.
     pub fn seal(&mut self, nonce: u64, offset: u64) -> &[u8] {
         let mut at = BATCH_HEAD;
         while at < self.bytes.len() {
@@ -93,7 +93,7 @@ fn too_long(what: &str, most: usize) -> Fault {
     Fault::new(Kind::Unknown, format!("{what} has {most} bytes at most"))
 }
 
-/// Of the record at the beginning of `bytes`, which has a whole head.
+/// The size of the first record in `bytes`, whose head must be complete.
 fn record_size(bytes: &[u8]) -> usize {
     let (key, value) = lengths(bytes);
     size_of(key, value) as usize
@@ -103,12 +103,12 @@ fn lengths(record: &[u8]) -> (usize, u32) {
     (usize::from(u16_at(record, 4)), u32_at(record, 6))
 }
 
-/// What a record takes in a segment.
+/// The bytes that a record takes in a segment.
 pub fn size_of(key: usize, value: u32) -> u64 {
     (RECORD_HEAD + key) as u64 + if value == DELETED { 0 } else { u64::from(value) }
 }
 
-/// Each sum is one of a place, too: bytes of another file, or of another place of this one, are no records here.
+/// Checksums include file and offset, so misplaced bytes are never taken for records.
 fn seed(nonce: u64, offset: u64) -> u32 {
     crc32c_append(crc32c(&nonce.to_le_bytes()), &offset.to_le_bytes())
 }
@@ -126,7 +126,7 @@ fn record_sum(nonce: u64, offset: u64, rest: &[u8]) -> u32 {
 pub struct Record<'a> {
     /// Where it begins in the segment.
     pub offset: u32,
-    /// Whose it is.
+    /// Its key.
     pub key: &'a [u8],
     /// Length of the value, or `DELETED`.
     pub length: u32,

@@ -3,18 +3,18 @@
 use crate::Log;
 use crate::state::Part;
 
-/// So many neighbours are made one where they fit into half a segment.
+/// This many adjacent segments are merged if they fit into half a segment.
 const SMALL_NEIGHBOURS: usize = 8;
-/// All keys of a run are in memory once more: that is for no more than so many full segments.
+/// The largest run, in full segments. Compaction holds a second copy of a run's keys in memory.
 const MOST_SEGMENTS: u64 = 2;
-/// With less room than this on the disk, little is worth compacting.
+/// Below this much free space, even small savings are worth a compaction.
 const LITTLE_ROOM: u64 = 512 * 1024 * 1024;
 
 /// Neighbours to replace, oldest first.
 pub struct Run {
-    /// As places name them.
+    /// The segment numbers, as in `Place`.
     pub numbers: Vec<u32>,
-    /// Without rests.
+    /// Compact without pauses.
     pub hurried: bool,
 }
 
@@ -27,7 +27,7 @@ impl Log {
         parts.sort_by_key(|(_, part)| part.segment.span.first);
         let is_pressed = free < LITTLE_ROOM.min(disk / 2);
         let least = if is_pressed { 8 } else { 2 };
-        // What is written anew needs its room before the old one is given back.
+        // The new segment needs its space before the old ones are deleted.
         let fits = |run: &[(u32, &Part)]| 2 * sum(run, |part| part.live) <= free;
         let is_worth = |part: &Part| may(part) && part.dead() * least >= part.length;
         let worst = (0..parts.len())

@@ -1,7 +1,7 @@
-//! Compaction: neighbouring segments are replaced by one that has only what still counts.
+//! Compaction: replaces adjacent segments by one that holds only their live records.
 //!
-//! It reads and writes in small steps, and rests between them as long as each took. Nothing changes for anybody until the new segment is on the disk under its name; from then
-//! on the old ones do not count any more, also for a start that finds all of them.
+//! It works in small steps, and pauses after each for as long as it took. Nothing changes until the new segment is
+//! durable under its final name. From then on the old ones are obsolete, even if a restart still finds them.
 
 use crate::Log;
 use crate::batch::{Batch, DELETED, RECORD_HEAD, Record, size_of};
@@ -15,9 +15,9 @@ use crate::segment::{HEADER, Reach, Segment, Span, used_up};
 use crate::state::{Part, State};
 use std::{collections::BTreeMap, fs, sync::Arc, thread, time::Instant};
 
-/// Copied between two rests.
+/// Bytes copied between two pauses.
 const STEP_BYTES: usize = 1024 * 1024;
-/// Keys that are looked at while nobody can write.
+/// Keys examined at a time while writes are locked out.
 const STEP_KEYS: usize = 512;
 
 /// A key among the records of a run.
@@ -33,7 +33,7 @@ struct Plan {
     keys: Vec<u8>,
     /// Records to copy, and where they are.
     kept: Vec<((usize, usize), Place)>,
-    /// Deletions that nobody needs.
+    /// Deletions that are no longer needed.
     forgotten: Vec<((usize, usize), Place)>,
     /// Older values that will be gone.
     purged: Vec<((usize, usize), u32)>,
@@ -52,7 +52,7 @@ impl Log {
         let Some(run) = self.choose() else { return Ok(false) };
         let result = self.replace(&run);
         if let Err(Fault { kind: Kind::Corrupt | Kind::Io, .. }) = result {
-            // They are left alone until the next start: the rows that cannot be read are written anew by whoever has them.
+            // These segments are skipped until the next start. Other replicas restore the unreadable rows.
             let mut state = self.change();
             for number in &run.numbers {
                 if let Some(part) = state.parts.get_mut(number) {
@@ -106,7 +106,7 @@ impl Log {
         let before = segments.values().min_by_key(|(segment, _)| segment.span.first);
         let before = before.map_or(0, |(segment, _)| segment.reach.before);
         let plan = self.plan(run, &segments, span.first == 1)?;
-        // What made a record an old one must not be lost with the power when that is gone.
+        // Newer records must be durable before the ones that they replaced are deleted.
         let written =
             self.sync().and_then(|reach| self.copy(run, &plan, &segments, (span, Reach { before, ..reach })));
         if written.is_err() {
@@ -161,7 +161,7 @@ impl Log {
         Ok(plan)
     }
 
-    /// Writes what is kept into a segment of its own. Gives its length and the new places, in the order of those kept.
+    /// Copies the kept records into a new segment. Returns its length and their new places, in order.
     fn copy(
         &self,
         run: &Run,
@@ -209,7 +209,8 @@ impl Log {
         Ok((output, at, places))
     }
 
-    /// Gives the new segment its name. Should that fail, nobody knows which files the next opening will find: either do, as long as no others are made of them.
+    /// Renames the new segment into place. After a failure the next opening may find the old or the new files. Both are
+    /// valid, as long as neither is compacted again.
     fn publish(&self, span: Span) -> Result<(), Fault> {
         let path = |extension| span.path(&self.directory, extension);
         let named =
@@ -220,7 +221,7 @@ impl Log {
         Ok(named?)
     }
 
-    /// From now on everybody reads from the new segment.
+    /// Points all reads at the new segment.
     fn switch(&self, run: &Run, plan: &Plan, segment: Segment, length: u64, places: &[u32]) {
         let number = self.change().add(Arc::new(segment), length, true);
         let moved: Vec<_> = plan.kept.iter().zip(places).collect();
@@ -243,7 +244,7 @@ impl Log {
             let mut state = self.change();
             run.numbers.iter().filter_map(|number| state.parts.remove(number)).collect()
         };
-        // Nobody waits while files are deleted.
+        // Files are deleted outside the lock.
         replaced.iter().for_each(|part| part.segment.doom());
     }
 }

@@ -5,29 +5,29 @@ use std::{fmt, io};
 /// The kinds of `EngineError` that a log can end in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// No room on the disk.
+    /// The disk is full.
     Full,
     /// The device failed.
     Io,
     /// The files are damaged.
     Corrupt,
-    /// They may not be opened, or not be written.
+    /// The files may not be opened or written.
     Unavailable,
-    /// A mistake of the caller, or what the system has no name for.
+    /// A mistake of the caller, or an unclassified system error.
     Unknown,
 }
 
 /// Why a call has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// What to take it for.
+    /// The class of the failure.
     pub kind: Kind,
-    /// What has happened, for people.
+    /// A description for people.
     pub message: String,
 }
 
 impl Fault {
-    /// A fault that no call of the system has told.
+    /// A fault that does not come from a system call.
     pub fn new(kind: Kind, message: impl Into<String>) -> Fault {
         Fault { kind, message: message.into() }
     }

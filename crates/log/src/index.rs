@@ -24,18 +24,19 @@ pub struct Place {
 }
 
 impl Place {
-    /// The key is there.
+    /// Whether the record is a value and not a deletion.
     pub fn is_value(self) -> bool {
         self.length != DELETED
     }
 }
 
-/// What is known of a key.
+/// The index entry of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Of the newest record.
     pub place: Place,
-    /// Older values of the key that still lie in segments: as long as there are any, a deleted key has to stay known. `MANY` and more are not counted.
+    /// Counts the key's older values in segments, saturating at `MANY`. A deleted key stays in the index while there
+    /// are any.
     pub stale: u16,
 }
 
@@ -46,16 +47,17 @@ impl Entry {
     }
 }
 
-/// A count that has stopped.
+/// A saturated count.
 pub const MANY: u16 = u16::MAX;
 
 const HEAD: usize = 4;
 const ENTRY: usize = 14;
 const LEAF_BYTES: usize = 4096;
 
-/// See above.
+/// The in-memory index of all keys.
 pub struct Index {
-    /// By a key that is not above any of the leaf's, and above all of the leaf before. The first one is empty.
+    /// Leaves by lower bound: at most their first key, and above all keys of the previous leaf. The first bound is
+    /// empty.
     leaves: BTreeMap<Box<[u8]>, Leaf>,
 }
 
@@ -66,14 +68,14 @@ impl Default for Index {
 }
 
 impl Index {
-    /// What is known of the key.
+    /// Looks up a key.
     pub fn get(&self, key: &[u8]) -> Option<Entry> {
         let (_, leaf) = self.leaves.range::<[u8], _>(up_to(key)).next_back()?;
         let spot = leaf.find(key);
         spot.exact.then(|| leaf.entry(spot.at))
     }
 
-    /// Sets what is known of the key.
+    /// Inserts or replaces the entry of a key.
     pub fn set(&mut self, key: &[u8], entry: Entry) {
         let Some((_, leaf)) = self.leaves.range_mut::<[u8], _>(up_to(key)).next_back() else { return };
         let spot = leaf.find(key);
@@ -103,7 +105,7 @@ impl Index {
         }
     }
 
-    /// Shows keys from `from` on in byte order, as long as `each` says so.
+    /// Visits keys from `from` on in byte order, while `each` returns true.
     pub fn walk(&self, from: &[u8], mut each: impl FnMut(&[u8], Entry) -> bool) {
         let Some((start, _)) = self.leaves.range::<[u8], _>(up_to(from)).next_back() else { return };
         let mut key = Vec::new();
@@ -128,11 +130,11 @@ pub struct Builder {
     last: Vec<u8>,
 }
 
-/// Room for later keys, before a leaf has to be split.
+/// Leaves space for later keys before a leaf must split.
 const FULL_LEAF: usize = LEAF_BYTES / 4 * 3;
 
 impl Builder {
-    /// The key is above all before.
+    /// Appends a key, which must be greater than all earlier ones.
     pub fn push(&mut self, key: &[u8], entry: Entry) {
         if self.bytes.len() > FULL_LEAF {
             self.end_leaf();
@@ -149,7 +151,7 @@ impl Builder {
     }
 
     fn end_leaf(&mut self) {
-        // A copy is as long as it has to be.
+        // A clone has no spare capacity.
         let leaf = Leaf { bytes: self.bytes.clone() };
         self.bytes.clear();
         self.leaves.push((std::mem::take(&mut self.first), leaf));
@@ -248,7 +250,7 @@ impl Leaf {
         self.bytes[at + size - ENTRY..at + size].copy_from_slice(&packed(entry));
     }
 
-    /// The key behind this one takes over what it shared with it alone.
+    /// The next key takes over the part of the prefix that only this record stored.
     fn remove(&mut self, at: usize) {
         let next = self.after(at);
         if next == self.bytes.len() {
@@ -282,7 +284,7 @@ impl Leaf {
         Some((key.into(), Leaf { bytes }))
     }
 
-    /// Makes `key`, that of the record before `at`, the one of the record at `at`. Gives the end of that.
+    /// Advances `key` from the previous record to the one at `at`. Returns that record's end.
     fn step(&self, at: usize, key: &mut Vec<u8>) -> usize {
         let length = usize::from(u16_at(&self.bytes, at + 2));
         key.truncate(usize::from(u16_at(&self.bytes, at)));

@@ -1,7 +1,7 @@
-//! Key files: what a finished segment holds, without the values, so that a start need not read those.
+//! Key files (Bitcask's hint files): the keys of a finished segment, so that startup need not read its values.
 //!
-//! One is written when all of its segment is on the disk, and not before. So a segment without one is looked through at the next start, and one whose key
-//! file is damaged is, too.
+//! A key file is written only after its segment is durable. Startup scans a segment whose key file is missing or
+//! damaged.
 
 use crate::Calls;
 use crate::batch::{DELETED, Record, u16_at, u32_at};
@@ -35,15 +35,15 @@ pub struct KeyRecord {
 pub struct Keys {
     bytes: Vec<u8>,
     at: usize,
-    /// What is not in `bytes` yet, and how much that is.
+    /// The file, and how many of its bytes are unread.
     rest: Option<(File, u64)>,
 }
 
-/// Of a file, in memory at a time, unless one key is longer.
+/// Bytes of a file in memory at a time, unless one key is longer.
 const PIECE: usize = 32 * 1024;
 
 impl Keys {
-    /// Of all records of a segment, in the order in which they were written.
+    /// Builds the entries from all records of a segment, given in write order.
     pub fn of(mut records: Vec<Record>) -> Keys {
         records.sort_by(|one, other| one.key.cmp(other.key));
         let mut bytes = Vec::new();
@@ -79,7 +79,7 @@ impl Keys {
         Ok(Some(KeyRecord { offset: u32_at(entry, 0), length: u32_at(entry, 4), stale: u16_at(entry, 8) }))
     }
 
-    /// Whether so many bytes are left; they are in memory then.
+    /// Buffers `wanted` bytes. False if fewer are left.
     fn have(&mut self, wanted: usize) -> io::Result<bool> {
         if self.bytes.len() - self.at < wanted
             && let Some((file, left)) = &mut self.rest
@@ -112,7 +112,7 @@ impl Keys {
         (calls.sync_names)(directory)
     }
 
-    /// Those of a segment, if there is a file that was made of it and is whole.
+    /// Loads a segment's key file, if it exists, matches the segment and is intact.
     pub fn load(directory: &Path, segment: &Segment) -> io::Result<Option<Keys>> {
         let length = segment.file().metadata()?.len();
         let mut file = match File::open(segment.span.path(directory, "keys")) {
@@ -155,7 +155,7 @@ pub fn has_keys(directory: &Path, segment: &Segment) -> io::Result<bool> {
     }
 }
 
-/// Whether a key file has a segment of this span is for the caller to know.
+/// Removes the key file of a span, without checking for its segment.
 pub fn remove(directory: &Path, span: Span) -> io::Result<()> {
     fs::remove_file(span.path(directory, "keys"))
 }

@@ -46,21 +46,21 @@ use std::{
 use worker::Signal;
 use writing::Writer;
 
-/// What the standard library cannot ask of the system.
+/// System calls that the standard library lacks.
 #[derive(Clone, Copy)]
 pub struct Calls {
-    /// Has the drive write out what the file was given.
+    /// Makes a file's data durable.
     pub sync: fn(&File) -> io::Result<()>,
     /// Makes new names in a directory durable.
     pub sync_names: fn(&Path) -> io::Result<()>,
-    /// Room on the disk of a path that this user may still fill, and all of it; `None` where nobody knows.
+    /// The available and total bytes of the disk under a path; `None` if unknown.
     pub room: fn(&Path) -> Option<(u64, u64)>,
     /// Fills the bytes with what begins at this offset, if that is in memory; false where it would have to wait for the disk.
     pub read_now: fn(&File, &mut [u8], u64) -> bool,
 }
 
 impl Calls {
-    /// What the standard library can do.
+    /// Fallbacks that use only the standard library.
     pub const DEFAULT: Calls = Calls {
         sync: File::sync_data,
         sync_names: segment::sync_names,
@@ -69,7 +69,7 @@ impl Calls {
     };
 }
 
-/// An open log. One process at a time may have a directory open, which is for the caller to see to.
+/// An open log. The caller must ensure that only one process opens a directory at a time.
 pub struct Log {
     directory: PathBuf,
     calls: Calls,
@@ -148,7 +148,7 @@ impl Log {
     }
 }
 
-/// Who panics while it writes leaves the writer broken, and that says so itself.
+/// Ignores poisoning: a panic during a write leaves the writer marked as broken.
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-//! The index at a start: the keys of all segments, each in byte order, merged into one row.
+//! Builds the index at startup by a k-way merge of the sorted keys of all segments.
 //!
-//! A binary heap of the segments has that with the lowest key on top, and of equal keys the oldest segment. So all versions of a key come one after the other, the newest last, and
-//! the index is written from its beginning to its end.
+//! A binary heap of the segments has that with the lowest key on top, and of equal keys the oldest segment. So all
+//! versions of a key come one after the other, the newest last, and the index is written from its beginning to its end.
 
 use crate::index::{Builder, Entry, Place};
 use crate::keys::{KeyRecord, Keys};
@@ -10,7 +10,7 @@ use std::{cmp::Ordering, io};
 
 /// The keys of one segment, and the one that is next.
 struct Source {
-    /// Of the segment, as places name it; older ones have lower numbers.
+    /// The segment's number; older segments have lower ones.
     number: u32,
     keys: Keys,
     /// The first bytes of `key`, which tell most keys apart.

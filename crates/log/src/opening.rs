@@ -1,4 +1,4 @@
-//! The start: which files count, and what is in them.
+//! Recovery at startup: finds the valid files and loads them.
 
 use crate::fault::Fault;
 use crate::keys::{Keys, has_keys};
@@ -19,7 +19,7 @@ use std::{
 struct Files {
     /// Segments that count, oldest first.
     spans: Vec<Span>,
-    /// What a crash has left.
+    /// Files left over from a crash.
     leftovers: Vec<PathBuf>,
 }
 
@@ -53,7 +53,7 @@ fn files_of(directory: &Path) -> Result<Files, Fault> {
     Ok(files)
 }
 
-/// Whether an opening would do without batches that lay before others, and remove the evidence. Changes nothing.
+/// Whether opening would skip batches in the middle of the log and erase the evidence. Changes nothing.
 pub fn examine(directory: &Path) -> Result<bool, Fault> {
     let Files { spans, .. } = match files_of(directory) {
         Err(_) if !directory.exists() => return Ok(false),
@@ -151,7 +151,7 @@ fn read(
         return Ok(None);
     }
     if writable && is_damaged(&found, &bytes, is_last) && has_keys(directory, &segment)? {
-        // `examine` took the key file at its word. Without that it looks itself.
+        // `examine` trusted the key file. Without one it scans the segment.
         crate::keys::remove(directory, segment.span)?;
         let path = segment.span.path(directory, "log");
         return Err(Fault::corrupt(format!("{} and its key file are damaged; start again", path.display())));
@@ -159,7 +159,8 @@ fn read(
     let keys = Keys::of(found.records);
     if writable {
         if is_last {
-            // After a failed sync the system takes for written what is not: only what is written anew is sure to reach the disk.
+            // After a failed sync the system marks unwritten pages clean, so only rewriting them is sure to reach the
+            // disk.
             segment.write(&bytes[..end], 0)?;
         }
         finish(directory, &segment, end as u64, &keys, calls)?;
@@ -167,7 +168,7 @@ fn read(
     Ok(Some((segment, end as u64, keys)))
 }
 
-/// Nothing more is written to the segment: cuts off what was set aside, and writes the key file.
+/// Seals a segment: truncates its preallocated space and writes the key file.
 pub fn finish(
     directory: &Path,
     segment: &Segment,
@@ -181,7 +182,7 @@ pub fn finish(
 }
 
 impl Log {
-    /// Of a segment that is written: from its key file, or from itself.
+    /// The keys of a written segment, from its key file or by scanning it.
     pub(crate) fn keys_of(&self, segment: &Segment, length: u64) -> Result<Keys, Fault> {
         if let Some(keys) = Keys::load(&self.directory, segment)? {
             return Ok(keys);

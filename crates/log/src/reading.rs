@@ -1,4 +1,5 @@
-//! Reads: all places in one look at the index, then the values. Their segments stay as long as somebody reads from them, so what is found belongs together.
+//! Reads look up all places at once, then fetch the values. Segments stay open while they are read, so the result is a
+//! snapshot.
 
 use crate::Log;
 use crate::batch::{RECORD_HEAD, checked, size_of};
@@ -8,7 +9,7 @@ use crate::segment::Segment;
 use crate::state::State;
 use std::sync::Arc;
 
-/// Bytes of values that are copied at once on a thread that has more to do.
+/// The most bytes that `get_now` copies, since it runs on a busy thread.
 const MOST_NOW: u64 = 128 * 1024;
 
 /// A value, at the end of the record that was read.
@@ -27,7 +28,7 @@ impl Row {
 /// Rows in byte order, one after the other: `[length of the key u32][length of the value u32][key][value]`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Page {
-    /// See above.
+    /// The encoded rows.
     pub bytes: Vec<u8>,
     /// The range holds nothing after them.
     pub done: bool,
@@ -48,7 +49,7 @@ impl Log {
         rows.collect()
     }
 
-    /// What `get` gives, if that needs neither the disk nor any patience: for a thread that must not stand still. `None`: ask `get`.
+    /// A non-blocking `get`. Returns `None` if it would have to wait or copy too much: call `get` then.
     pub fn get_now(&self, keys: &[&[u8]]) -> Option<Vec<Option<Row>>> {
         let places: Vec<_> = {
             let state = self.state.try_read().ok()?;
@@ -69,9 +70,11 @@ impl Log {
         rows.collect()
     }
 
-    /// Rows from `from` on, up to `to`: at most `max_rows`, and none after the one that reaches `max_bytes` of keys and values.
+    /// Rows from `from` on, up to `to`: at most `max_rows`, and none after the one that reaches `max_bytes` of keys and
+    /// values.
     ///
-    /// A damaged value is shown as it lies there, and one that cannot be read as zeros, so that they hide none of the others: whoever stores rows here has checksums in them.
+    /// A damaged value is returned as it is, and an unreadable one as zeros, so that neither hides other rows. Callers
+    /// keep their own checksums in the values.
     pub fn scan(
         &self,
         from: &[u8],
@@ -126,7 +129,7 @@ fn find(state: &State, key: &[u8]) -> Option<(Arc<Segment>, Place)> {
     Some((state.parts.get(&place.segment)?.segment.clone(), place))
 }
 
-/// The whole record, which is that of this place.
+/// Reads the record at this place and verifies it.
 pub fn read_record(segment: &Segment, key: usize, place: Place) -> Result<Vec<u8>, Fault> {
     let mut record = vec![0; size_of(key, place.length) as usize];
     segment.read(&mut record, u64::from(place.offset))?;

@@ -19,7 +19,7 @@ pub const HEADER: usize = 44;
 const MAGIC: &[u8; 8] = b"RTNDSEGM";
 const VERSION: u32 = 1;
 
-/// What a segment stands for.
+/// The part of the history that a segment covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// Position of its oldest records, from 1 on.
@@ -51,14 +51,14 @@ impl Span {
         (span.path(Path::new(""), "log").file_stem()? == stem && first > 0 && first <= last).then_some(span)
     }
 
-    /// All of the other's records have been looked at when this one was made.
+    /// Whether this segment is a compaction that includes the other.
     pub fn replaces(self, other: Span) -> bool {
         self.generation > other.generation && self.first <= other.first && other.last <= self.last
     }
 }
 
-/// How far the history was on the disk when a segment was begun. Where it does not reach so far any more, writes are missing: the disk has lost them, or the files were
-/// copied while a process wrote to them, and what compaction left out of one has its newer record in a part of another that is not there.
+/// How far the log was durable when a segment was created. If it is shorter now, writes are missing: the disk lost
+/// them, or the files were copied while in use and lack the newer version of a record that compaction dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
     /// Position of the newest segment with records.
@@ -69,7 +69,7 @@ pub struct Reach {
     pub before: u32,
 }
 
-/// Some hundred petabytes have been written.
+/// The error for exhausted positions, after some hundred petabytes of writes.
 pub fn used_up() -> Fault {
     Fault::new(
         Kind::Unavailable,
@@ -77,13 +77,12 @@ pub fn used_up() -> Fault {
     )
 }
 
-/// An open segment. Who reads from it keeps it: a file that has been replaced is deleted when the last one lets go of it, since Windows
-/// deletes no open files.
+/// An open segment. A replaced file is deleted when its last reader drops it, because Windows cannot delete open files.
 #[derive(Debug)]
 pub struct Segment {
-    /// What it stands for.
+    /// The part of the history that it covers.
     pub span: Span,
-    /// What was there before.
+    /// How far the log was durable when it was created.
     pub reach: Reach,
     /// Goes into every checksum of the file.
     pub nonce: u64,
@@ -101,7 +100,7 @@ impl Segment {
         Ok(Segment::of(directory, span, reach, nonce, file))
     }
 
-    /// Opens one that is there. `None`: nothing was ever written behind its header, and that is not whole.
+    /// Opens an existing segment. `None` if its header is torn and nothing follows it.
     pub fn open(directory: &Path, span: Span, writable: bool) -> Result<Option<Segment>, Fault> {
         let path = span.path(directory, "log");
         let file = open(&path, File::options().read(true).write(writable))?;
@@ -139,7 +138,7 @@ impl Segment {
         self.file.as_ref().expect("it is open until it is dropped")
     }
 
-    /// Another one has taken its place: the files go with the last reader.
+    /// Marks it as replaced: its files are deleted after the last reader.
     pub fn doom(&self) {
         self.doomed.store(true, Ordering::Relaxed);
     }
@@ -149,7 +148,7 @@ impl Segment {
         read_at(self.file(), out, offset)
     }
 
-    /// All that is in it.
+    /// Reads the whole file.
     pub fn read_all(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; self.file().metadata()?.len() as usize];
         self.read(&mut bytes, 0)?;
@@ -166,7 +165,7 @@ impl Drop for Segment {
     fn drop(&mut self) {
         self.file = None;
         if self.doomed.load(Ordering::Relaxed) {
-            // What stays is removed at the next opening.
+            // If this fails, the next opening removes the files.
             let _ = fs::remove_file(self.span.path(&self.directory, "keys"));
             let _ = fs::remove_file(self.span.path(&self.directory, "log"));
         }
@@ -182,7 +181,8 @@ pub fn create(path: &Path) -> io::Result<File> {
     open(path, &mut options)
 }
 
-/// Without access times: the first read behind each write would set one, which is a write of its own. Only the owner of a file may do without.
+/// Opens without access times, which would cost a write for the first read after each write. Only a file's owner may do
+/// so.
 #[cfg(target_os = "linux")]
 fn open(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     use std::os::unix::fs::OpenOptionsExt;
@@ -264,11 +264,12 @@ pub struct Survey<'a> {
     pub records: Vec<Record<'a>>,
     /// Behind the last whole batch.
     pub end: usize,
-    /// Something in the middle is no batch, although one comes behind it.
+    /// Whether invalid bytes lie before a valid batch.
     pub damaged: bool,
 }
 
-/// Finds every whole batch. Behind one that is not whole it looks on at every byte: what follows a torn end is never one, since its place is in its checksum.
+/// Finds every intact batch. After a damaged one it tries every offset. Stale bytes after a torn end never match, since
+/// checksums include the offset.
 pub fn survey(bytes: &[u8], nonce: u64) -> Survey<'_> {
     let mut found = Survey { records: Vec::new(), end: HEADER.min(bytes.len()), damaged: false };
     let mut at = found.end;
@@ -279,7 +280,7 @@ pub fn survey(bytes: &[u8], nonce: u64) -> Survey<'_> {
             (found.end, at) = (end, end);
         } else {
             at += 1;
-            // Room that was set aside is full of zeros.
+            // Preallocated space is all zeros.
             at += bytes[at..].iter().take_while(|&&byte| byte == 0).count().saturating_sub(16);
         }
     }

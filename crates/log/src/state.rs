@@ -1,4 +1,4 @@
-//! What is in memory: the index, and for each segment how much of it still counts.
+//! The in-memory state: the index, and the live bytes of each segment.
 
 use crate::batch::{DELETED, size_of};
 use crate::index::{Entry, Index, MANY, Place};
@@ -26,12 +26,12 @@ impl Part {
     }
 }
 
-/// All of it.
+/// The index and the segments.
 #[derive(Default)]
 pub struct State {
     /// By key.
     pub index: Index,
-    /// By the number that places name them with.
+    /// Segments by number.
     pub parts: BTreeMap<u32, Part>,
     last: u32,
 }
@@ -70,7 +70,7 @@ impl State {
         }
     }
 
-    /// So many older values of the key are in no segment any more; if none is, a deleted key need not be known.
+    /// Notes that `values` older values of the key are gone. A deleted key is forgotten when none is left.
     pub fn purged(&mut self, key: &[u8], values: u32) {
         let Some(Entry { place, stale }) = self.index.get(key) else { return };
         if stale == MANY {
@@ -92,7 +92,7 @@ impl State {
         }
     }
 
-    /// A record counts as the newest of its key, or no more.
+    /// Adds a record to its segment's live bytes, or subtracts it.
     pub fn count(&mut self, key: usize, place: Place, more: bool) {
         if let Some(part) = self.parts.get_mut(&place.segment) {
             let size = size_of(key, place.length);

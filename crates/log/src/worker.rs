@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Wakes the thread in the background, and ends it.
 #[derive(Default)]
 pub struct Signal {
-    /// Something to do; the end.
+    /// Whether there is work, and whether to stop.
     flags: Mutex<(bool, bool)>,
     changed: Condvar,
 }
@@ -26,7 +26,7 @@ impl Signal {
         self.changed.notify_all();
     }
 
-    /// What runs ends at its next step.
+    /// Stops compaction at its next step.
     pub fn stop(&self) {
         lock(&self.flags).1 = true;
         self.changed.notify_all();
@@ -37,7 +37,7 @@ impl Signal {
         lock(&self.flags).1
     }
 
-    /// Until there is something to do, or it is time to look. False at the end.
+    /// Waits for work or the next poll. False when stopped.
     fn wait(&self) -> bool {
         let waiting = self.changed.wait_timeout_while(lock(&self.flags), LOOK, |flags| !flags.0 && !flags.1);
         let (mut flags, _) = waiting.unwrap_or_else(PoisonError::into_inner);
@@ -59,7 +59,7 @@ impl Log {
         Ok(())
     }
 
-    /// Until nothing is worth it. What fails is tried again the next time: it loses nothing, but room.
+    /// Compacts until nothing is worth it. A failure only costs disk space, and is retried next time.
     pub fn compact_all(&self) {
         let result = loop {
             match self.compact() {

@@ -9,14 +9,14 @@ use crate::segment::{HEADER, Reach, Segment, Span};
 use crate::{Log, lock};
 use std::{fs, io, sync::Arc};
 
-/// Room is set aside in steps, filled with zeros: a sync of bytes that have their place on the disk already need not write what the file system knows of the file.
+/// Space is preallocated with zeros in steps of this size, so that a sync need not write file metadata.
 const STEP: u64 = 1024 * 1024;
 static ZEROS: [u8; STEP as usize] = [0; STEP as usize];
 
 /// Where the next batch goes.
 pub struct Writer {
     segment: Arc<Segment>,
-    /// As places name it.
+    /// The segment's number.
     number: u32,
     at: u64,
     set_aside: u64,
@@ -59,7 +59,7 @@ impl Writer {
         Ok(at)
     }
 
-    /// Where there is no room for more than the batch, that is enough.
+    /// Preallocates space. On a nearly full disk, space for the batch alone is enough.
     fn set_aside(&mut self, log: &Log, end: u64) -> Result<(), Fault> {
         if end > self.set_aside {
             match self.segment.write(&ZEROS[..log.step() as usize], end) {
@@ -115,7 +115,7 @@ impl Log {
         STEP.min(self.segment_bytes / 8)
     }
 
-    /// All that was committed is on the disk afterwards: so far.
+    /// Makes all commits durable, and returns how far the log reaches.
     pub(crate) fn sync(&self) -> Result<Reach, Fault> {
         let mut guard = lock(&self.writer);
         let Some(writer) = &mut *guard else { return Err(read_only()) };
@@ -127,7 +127,8 @@ impl Log {
         synced.map(|()| writer.reach())
     }
 
-    /// All of the batch or nothing. With `sync` it is on the disk afterwards, and all before it; without, the system has it.
+    /// Commits a batch atomically. With `sync`, it and all earlier batches are durable afterwards; without, the
+    /// operating system has it.
     pub fn commit(&self, mut batch: Batch, sync: bool) -> Result<(), Fault> {
         let mut guard = lock(&self.writer);
         let Some(writer) = &mut *guard else {

@@ -50,7 +50,7 @@ fn cut_off_anywhere_it_has_all_batches_before() {
     let name = only(&files);
     let end = states.last().unwrap().0;
     for length in 0..=end {
-        // What lies behind may be missing, or zeros, or what somebody else has left there.
+        // The rest may be missing, zeros or garbage.
         for tail in [vec![], vec![0; 100], vec![b'~'; 100]] {
             let bytes = [&files[&name][..length], &tail].concat();
             // A segment without a whole header holds nothing that was acknowledged, but only zeros say so.
@@ -97,7 +97,7 @@ fn a_changed_byte_costs_its_batch_and_is_told() {
             assert_eq!(directory.files(), files, "left as it is");
             continue;
         }
-        // The last batch is taken for one that was cut off: whoever was told that it is there has to know that himself.
+        // A damaged last batch looks like a torn write. The caller has to detect that loss itself.
         assert_eq!(examine(directory.path()).unwrap(), at < last, "{at}");
         assert_eq!(directory.files(), files, "examined only");
         let log = open(directory.path()).unwrap();

@@ -87,7 +87,7 @@ impl<'a> Clock<'a> {
         Clock { entries }
     }
 
-    /// The entries of those actors that `keep` says.
+    /// Keeps only the entries of actors for which `keep` is true.
     pub fn only(&self, keep: impl Fn(&Actor) -> bool) -> Clock<'a> {
         Clock { entries: self.entries.iter().filter(|entry| keep(entry.actor)).cloned().collect() }
     }

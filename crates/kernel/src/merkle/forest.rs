@@ -1,9 +1,9 @@
-//! Trees by number: what crosses the language border is a handle.
+//! A table of trees, so that only handles cross to JavaScript.
 
 use super::{Shape, Tree};
 use crate::fault::Fault;
 
-/// The most trees at one time: every partition of the largest ring, and room for some that are being built.
+/// The most trees at one time: one for each partition of the largest ring, plus some under construction.
 pub const MAX_TREES: usize = 1 << INDEX_BITS;
 
 const INDEX_BITS: u32 = 17;
@@ -11,12 +11,12 @@ const MAX_GENERATION: u32 = (1 << (32 - INDEX_BITS)) - 1;
 
 #[derive(Debug, Default)]
 struct Place {
-    /// How many trees have stood here before. A place that has had its last one stays empty.
+    /// How many trees have used this slot. The slot is retired when its generations run out.
     generation: u32,
     tree: Option<Tree>,
 }
 
-/// Trees by handle. A handle is good for one tree: after it is freed, no other tree ever answers to it.
+/// Trees by handle. Handles are never reused.
 #[derive(Debug, Default)]
 pub struct Forest {
     places: Vec<Place>,
@@ -24,13 +24,13 @@ pub struct Forest {
 }
 
 impl Forest {
-    /// Plants a tree without rows; its handle.
+    /// Creates an empty tree and returns its handle.
     pub fn create(&mut self, shape: Shape) -> Result<u32, Fault> {
         self.plant(Tree::new(shape)?)
     }
 
-    /// In the place of a tree those of the 2^`bits` partitions that its own is split into: number and handle of each that holds rows.
-    /// Fails, and changes nothing, where it cannot be split or there is no room.
+    /// Replaces a tree by those of its 2^`bits` child partitions. Returns number and handle of each non-empty one.
+    /// Fails without a change if it cannot be split or the table is full.
     pub fn split(&mut self, handle: u32, bits: u32) -> Result<Vec<(u32, u32)>, Fault> {
         let children = (0..).zip(self.tree(handle)?.split(bits)?);
         let children: Vec<(u32, Tree)> = children.filter(|(_, child)| child.held().rows > 0).collect();

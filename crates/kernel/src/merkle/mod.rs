@@ -99,7 +99,7 @@ impl Shape {
 /// Bits of hash that tell apart the smallest partitions that there can be.
 const RANGE_BITS: u32 = 16;
 
-/// How much of something there is.
+/// A count of rows and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Held {
     /// Rows.
@@ -132,16 +132,16 @@ pub struct Tree {
     shape: Shape,
     /// Of the segments: the last level.
     leaves: Places<u128>,
-    /// Nodes of level 0, then of level 1 …, as long as all leaves are kept. Few leaves are quickly summed up.
+    /// Nodes of level 0, then level 1 and so on. Kept only when the leaves are dense: sparse ones are summed on demand.
     above: Vec<u128>,
-    /// What each of the smallest partitions that this one can be split into holds, or each segment where these are fewer.
+    /// Row counts for each of the smallest possible child partitions, or for each segment if those are fewer.
     ranges: Places<Held>,
     held: Held,
 }
 
 impl PartialEq for Tree {
     fn eq(&self, other: &Self) -> bool {
-        // What stands above the leaves are their sums.
+        // Inner nodes follow from the leaves.
         self.shape == other.shape && self.leaves == other.leaves && self.ranges == other.ranges
     }
 }
@@ -162,7 +162,7 @@ impl Tree {
         self.shape
     }
 
-    /// What is in the tree.
+    /// The rows and bytes in the tree.
     pub fn held(&self) -> Held {
         self.held
     }
@@ -318,9 +318,9 @@ impl Tree {
 /// Bytes of a sibling that the trees look at: its dot, times and operation, and the beginning of its value.
 const SIBLING_HEAD_BYTES: usize = 64;
 
-/// What an object is in the trees: its clock, and the length, head and end of each sibling. A dot has one value, so this tells objects apart
-/// as well as all of their bytes would, and costs a put a tenth: a value is not read again from memory that has gone cold.
-/// Bytes that are no object count as a whole.
+/// An object's digest in the trees: its clock, and the length, head and expiry of each sibling. A dot has only one
+/// value, so this tells objects apart as well as all bytes would, at a tenth of the cost, because cold values are not
+/// read again. Malformed objects are hashed whole.
 pub fn tree_digest(object: &[u8]) -> Digest {
     let Ok(decoded) = Object::decode(object) else { return digest(object) };
     let mut bytes = SmallVec::<[u8; 256]>::from_slice(decoded.clock_bytes);

@@ -1,11 +1,11 @@
-//! A tree as bytes, to be kept over a restart: how much its ranges hold, and the leaves that are not zero. What stands above them is their sums.
+//! Serialises a tree for a restart: the row counts of its ranges, and its non-zero leaves. Inner nodes are recomputed.
 //!
 //! ```text
 //!   ranges u32 LE [range u16 LE][rows u64 LE][bytes u64 LE] …        those that hold rows and begin among the leaves asked for
 //!   [number u16 LE][node u128 BE] …                                  numbers from the first leaf asked for
 //! ```
 //!
-//! Both rise. Where there is neither, there are no bytes at all.
+//! Both lists are ascending. If both are empty, nothing is written.
 
 use super::{Held, NODE_BYTES, Tree};
 use crate::fault::Fault;
@@ -20,7 +20,7 @@ const HEAD_BYTES: usize = 4;
 /// A number has 16 bits.
 const MAX_LEAVES: usize = 1 << 16;
 
-/// Bytes that so many leaves take at most.
+/// The most bytes that `leaves` leaves take.
 pub const fn packed_bound(leaves: usize) -> usize {
     HEAD_BYTES + leaves * (LEAF_BYTES + HELD_BYTES)
 }
@@ -52,7 +52,7 @@ impl Tree {
         Ok(if length > HEAD_BYTES { length } else { 0 })
     }
 
-    /// Where so many leaves end.
+    /// The end of `first..first + count`, checked against the bounds.
     fn end(&self, first: usize, count: usize) -> Result<usize, Fault> {
         first.checked_add(count).filter(|end| *end <= self.leaves.len()).ok_or(Fault::BadTree)
     }
@@ -70,7 +70,7 @@ impl Tree {
         let rise = leaves.windows(2).all(|pair| number(&pair[0]) < number(&pair[1]));
         let ranges_rise = ranges.windows(2).all(|pair| number(&pair[0]) < number(&pair[1]));
         let inside = ranges.last().is_none_or(|last| number(last) < self.ranges.len());
-        // What holds nothing is left out: with it, one tree would have many spellings, and bytes without rows.
+        // Empty entries are refused: they would give one tree many encodings, and allow bytes without rows.
         let is_full = ranges.iter().all(|range| held(range).rows > 0)
             && leaves.iter().all(|leaf| leaf[2..] != [0; NODE_BYTES]);
         if !rise || !ranges_rise || !inside || !is_full {

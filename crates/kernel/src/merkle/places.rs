@@ -1,19 +1,20 @@
-//! A row of numbers, most of which are zero in a small partition. As long as that is so, only the others are kept: with 256 partitions, trees of a thousand rows would otherwise take 20 MiB.
+//! An array that is stored sparsely while most of it is zero. With 256 partitions, dense trees of a thousand rows would
+//! take 20 MiB.
 
-/// From so many numbers on that are not zero, one in this many, all are kept.
+/// The array becomes dense when one number in this many is non-zero.
 const FEW: usize = 16;
 
-/// Numbers by place.
+/// Numbers by index.
 #[derive(Clone, Debug)]
 pub struct Places<T> {
     length: usize,
-    /// Those that are not zero, by rising place; without use once there is `all`.
+    /// The non-zero numbers, by ascending index. Unused once the array is dense.
     few: Vec<(u32, T)>,
     all: Vec<T>,
 }
 
 impl<T: Copy + Default + PartialEq> Places<T> {
-    /// So many zeros.
+    /// An array of `length` zeros.
     pub fn new(length: usize) -> Self {
         Places { length, few: Vec::new(), all: Vec::new() }
     }
@@ -23,17 +24,17 @@ impl<T: Copy + Default + PartialEq> Places<T> {
         self.length
     }
 
-    /// Whether each is kept; else only those that are not zero.
+    /// Whether the array is dense.
     pub fn has_all(&self) -> bool {
         !self.all.is_empty()
     }
 
-    /// All of them, if they are kept.
+    /// All numbers, if the array is dense.
     pub fn all(&self) -> Option<&[T]> {
         self.has_all().then_some(&self.all)
     }
 
-    /// The number at a place that is there.
+    /// The number at an index, which must be in range.
     pub fn get(&self, place: usize) -> T {
         match self.all() {
             Some(all) => all[place],
@@ -41,7 +42,7 @@ impl<T: Copy + Default + PartialEq> Places<T> {
         }
     }
 
-    /// Puts a number at a place that is there.
+    /// Sets the number at an index, which must be in range.
     pub fn set(&mut self, place: usize, number: T) {
         if self.has_all() {
             self.all[place] = number;
@@ -60,7 +61,7 @@ impl<T: Copy + Default + PartialEq> Places<T> {
         }
     }
 
-    /// Those of `from..to` that are not zero, by rising place.
+    /// The non-zero numbers in `from..to`, by ascending index.
     pub fn within(&self, from: usize, to: usize) -> impl Iterator<Item = (usize, T)> {
         let first = self.few.partition_point(|(place, _)| (*place as usize) < from);
         let few = self.few[first..].iter().map(|(place, number)| (*place as usize, *number));

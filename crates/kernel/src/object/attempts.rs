@@ -1,11 +1,13 @@
-//! Attempts of one operation, and what goes when one of them was seen.
+//! Removes the duplicates that retried writes leave behind.
 //!
-//! A client that has no answer sends its put again, often through another node. That one may not know of the first attempt and mints a dot of its own, so there are
-//! two copies, A1 and B1. The client hears of B1 alone and writes on with its context: C1 replaces B1, and nobody's context ever names A1.
+//! A client that gets no answer retries its put, often through another node. That node may not know the first attempt
+//! and mints its own dot, so there are two copies, A1 and B1. The client only hears of B1 and goes on with its context:
+//! C1 replaces B1, and no context ever covers A1.
 //!
-//! So a version that a client named carries a *fingerprint* of its operation, the same for every attempt, and each version carries the fingerprints that its writer
-//! had *seen*: those of the versions that its context covers, and what these had seen. Where versions meet, a copy of what another one had seen goes; its dot stays in the clock,
-//! so it goes for good.
+//! So a version that a client named carries a *fingerprint* of its operation, the same for every attempt. Each version
+//! also carries the fingerprints that its writer had *seen*: those of the versions that its context covers, and those
+//! that they had seen. A merge drops a version whose fingerprint another version has seen. Its dot stays in the clock,
+//! so it cannot come back.
 //!
 //! ```text
 //!   here   A1 (w7)                      A1 is the first attempt of w7
@@ -13,8 +15,9 @@
 //!   joined C1                           with {A1 B1 C1} in the clock
 //! ```
 //!
-//! Nothing is lost by it. The fingerprint covers name, value and the *context* of the operation. So all copies of an operation were written by somebody who had seen the same, and who
-//! has seen one of them is later than all of them: "had seen a copy of" runs in no circle, and of versions that take each other out the latest stays.
+//! This loses no write. The fingerprint covers the operation's name, value and *context*, so all copies have the same
+//! past, and a writer that has seen one copy is later than all of them. "Has seen a copy of" therefore has no cycles,
+//! and the latest version survives.
 
 use super::{NewSibling, Sibling, extensions};
 use crate::bytes::Writer;
@@ -34,7 +37,7 @@ const SEEN: u64 = 2;
 /// Fingerprints one after another.
 pub type Fingerprints = SmallVec<[u8; 8 * FINGERPRINT_BYTES]>;
 
-/// What a coordinator knows to be *settled*: operations of which no owner holds a copy that has not been noticed. Versions need not carry them any more.
+/// Fingerprints that versions no longer need to carry, because no owner holds an unnoticed copy of their operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settled<'a> {
     /// All owners have had every version that was written before this wall time, in milliseconds. 0: nothing is known of any.
@@ -51,7 +54,7 @@ fn holds(fingerprints: &[u8], one: &[u8]) -> bool {
     each(fingerprints).any(|other| other == one)
 }
 
-/// Where in the table a fingerprint is, if it is there. Two that share a place push each other out: then one is carried longer than it need be.
+/// The table slot of a fingerprint. A collision evicts the other one, which is then carried longer than needed.
 fn place_of(fingerprint: &[u8], table_bytes: usize) -> Option<std::ops::Range<usize>> {
     let places = (table_bytes / FINGERPRINT_BYTES) as u64;
     let number = u64::from_be_bytes(fingerprint.try_into().ok()?);
@@ -66,13 +69,13 @@ impl Settled<'_> {
 }
 
 impl<'a> Sibling<'a> {
-    /// Of its operation, if a client named it; else empty.
+    /// The fingerprint of its operation if a client named it, else empty.
     pub fn fingerprint(&self) -> &'a [u8] {
         let own = extensions::find(self.extensions, OWN);
         if own.len() == FINGERPRINT_BYTES { own } else { &[] }
     }
 
-    /// Those that its writer had seen, newest first.
+    /// The fingerprints that its writer had seen, newest first.
     pub fn seen(&self) -> &'a [u8] {
         extensions::find(self.extensions, SEEN)
     }
@@ -105,7 +108,8 @@ pub(crate) fn encode(own: &[u8], seen: &[u8]) -> Fingerprints {
     bytes
 }
 
-/// What a version is to carry whose writer had seen all of these: `versions` themselves, then in turn what each of `before` had seen, newest first.
+/// Collects the seen fingerprints of a new version, newest first: those of `versions`, then in turn those in each list
+/// of `before`.
 pub(crate) fn gather(
     versions: &[&[u8]],
     before: &[&[u8]],
@@ -113,7 +117,7 @@ pub(crate) fn gather(
     most: usize,
 ) -> Fingerprints {
     let several = |lists: &[&[u8]]| lists.iter().filter(|list| !list.is_empty()).count() > 1;
-    // One version after another, as nearly always, names none twice.
+    // A plain chain of versions, the usual case, has no duplicates.
     let may_repeat = several(versions) || several(before);
     let mut gathered = Fingerprints::new();
     let mut add = |one: &[u8]| {
@@ -144,7 +148,8 @@ pub(crate) fn was_seen(fingerprint: &[u8], siblings: &[Sibling<'_>]) -> bool {
     !fingerprint.is_empty() && siblings.iter().any(|sibling| holds(sibling.seen(), fingerprint))
 }
 
-/// Takes out the copies of what the writers of `witnesses` had seen. These may have been replaced themselves: then what is there had seen them.
+/// Removes copies of operations that the writers of `witnesses` had seen. A replaced witness still counts, because its
+/// successor had seen it.
 pub(crate) fn take_copies<'w>(
     siblings: &mut SmallVec<[&Sibling<'_>; 4]>,
     witnesses: impl Iterator<Item = &'w [u8]>,
@@ -160,7 +165,7 @@ pub(crate) fn take_copies<'w>(
     siblings.retain(|sibling| seen.binary_search_by(|seen| (*seen).cmp(sibling.fingerprint())).is_err());
 }
 
-/// All owners have this object: what its siblings' writers had seen is settled. Notes it in the table.
+/// Records the siblings' seen fingerprints as prunable. Call it when all owners have the object.
 pub fn note_settled(siblings: &[Sibling<'_>], table: &mut [u8]) {
     for fingerprint in siblings.iter().flat_map(|sibling| each(sibling.seen())) {
         if let Some(at) = place_of(fingerprint, table.len()) {

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 pub const OBJECT_VERSION: u8 = 1;
 
 const EXTENSIONS: u8 = 1;
-/// What a skeleton begins with instead: nobody takes one for an object.
+/// The first byte of object metadata, so that it is never mistaken for an object.
 const SKELETON_VERSION: u8 = 0xa1;
 /// Flags that a reader must know; the two above them are optional: unknown ones are kept and ignored.
 const REQUIRED: u8 = 0x3f;
@@ -25,11 +25,11 @@ const MIN_SIBLING_BYTES: usize = 25;
 pub struct Object<'a> {
     /// Optional flags that this version does not know.
     pub(super) optional_flags: u8,
-    /// What has been seen.
+    /// All dots that have been seen.
     pub clock: Clock<'a>,
     /// The clock's encoding: a context.
     pub clock_bytes: &'a [u8],
-    /// What survives, sorted by dot; every dot is in the clock.
+    /// The surviving versions, sorted by dot; every dot is in the clock.
     pub siblings: SmallVec<[Sibling<'a>; 2]>,
     /// Extensions, empty if there are none.
     pub(super) extensions: &'a [u8],
@@ -41,7 +41,7 @@ impl<'a> Object<'a> {
         Object::read(bytes, OBJECT_VERSION).ok_or(Fault::BadObject)
     }
 
-    /// Reads a skeleton (see [`skeleton`]): clock, dots and ends are those of its object, and nothing else is.
+    /// Reads [`metadata`]. Only clock, dots and expiry times of the result are those of the original object.
     pub(super) fn decode_skeleton(bytes: &'a [u8]) -> Result<Self, Fault> {
         Object::read(bytes, SKELETON_VERSION).ok_or(Fault::BadObject)
     }
@@ -65,7 +65,7 @@ impl<'a> Object<'a> {
         sound.then_some(Object { optional_flags: flags & OPTIONAL, clock, clock_bytes, siblings, extensions })
     }
 
-    /// Optional flags and extensions: what a write carries along without knowing it.
+    /// Unknown optional flags and extensions, which a write must preserve.
     pub(crate) fn carried(&self) -> (u8, &'a [u8]) {
         (self.optional_flags, self.extensions)
     }
@@ -125,8 +125,8 @@ pub(crate) fn write_parts(parts: &Parts<'_, '_>, writer: &mut Writer<'_>) {
     }
 }
 
-/// Writes clock, surviving dots and their ends of an object, and none of its values, into `out`, which has room for the object; the number of bytes.
-/// Enough for comparing, useless for merging, and no object to anybody who takes it for one.
+/// Writes an object's clock, surviving dots and expiry times, but no values, into `out`, which must fit the object.
+/// Returns the length. The result can be compared, but not merged or decoded as an object.
 pub fn skeleton(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     let mut writer = Writer::new(out);

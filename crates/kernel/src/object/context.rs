@@ -1,8 +1,10 @@
-//! Contexts: what clients carry from an answer to their next write. A clock; where clients named versions that it covers, their fingerprints stand before it
-//! ([`attempts`]), for whoever takes the next write may never have held these versions:
+//! Contexts, which clients carry from an answer to their next write. A context is a clock, preceded by the fingerprints
+//! of the named versions that it covers ([`attempts`]), because the next coordinator may never have held those
+//! versions:
 //!
 //! ```text
-//! context = [clock]    or    [2][number of fingerprints][fingerprint 8] … [clock]        no bytes at all: the empty clock
+//! context = [clock]    or    [2][number of fingerprints][fingerprint 8] … [clock]        no bytes at all: the empty
+//! clock
 //! ```
 
 use super::attempts::{self, FINGERPRINT_BYTES, Settled};
@@ -13,13 +15,13 @@ use crate::clock::{Clock, Dot};
 use crate::fault::Fault;
 use smallvec::SmallVec;
 
-/// The most fingerprints in a context, which travels in headers. What is beyond them is found where the versions are.
+/// The most fingerprints in a context, which has to fit a header. The others are found in the stored versions.
 pub const MAX_NAMED: usize = 24;
 
-/// What a context with fingerprints begins with; a clock begins with 1.
+/// The first byte of a context with fingerprints; a clock begins with 1.
 const WITH_FINGERPRINTS: u8 = 2;
 
-/// A context taken apart. The clock is not looked into.
+/// The parts of a context. The clock is not decoded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Context<'a> {
     /// The clock's bytes.
@@ -51,7 +53,8 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Writes a context for somebody who has seen those of an object's siblings that `is_seen` says. Whatever any of them has replaced is covered as well, so it is named.
+/// Writes the context of a client that has seen the siblings chosen by `is_seen`. It also covers all replaced versions,
+/// so it lists their fingerprints too.
 fn write_context<'a>(
     object: &Object<'a>,
     is_seen: impl Fn(&Sibling<'a>) -> bool,
@@ -71,7 +74,7 @@ fn write_context<'a>(
     }
     let mut writer = Writer::new(out);
     let mut fingerprints = attempts::gather(&versions, &before, &Settled::default(), MAX_NAMED);
-    // What others have replaced takes the room that is left.
+    // Versions that other writers replaced get the remaining slots.
     if beside.iter().any(|seen| !seen.is_empty()) {
         let more = attempts::gather(&[], &beside, &Settled::default(), MAX_NAMED);
         attempts::add(&mut fingerprints, &more, MAX_NAMED);
@@ -85,15 +88,15 @@ fn write_context<'a>(
     writer.finish()
 }
 
-/// The context of somebody who has seen all of the object, into `out`, which has room for the object; the number of bytes.
+/// Writes the context that covers the whole object into `out`, which must fit the object. Returns the length.
 pub fn read_context(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     write_context(&object, |_| true, out, |writer| writer.put(object.clock_bytes))
 }
 
-/// The context that a write is answered with: the object's clock without the dots of the live siblings that its writer has
-/// not seen. So it covers the write, what its context covered, and versions already replaced; of live versions only those that are one with the
-/// write: the first attempt must not come back beside what its writer writes next. Into `out`; the number of bytes.
+/// Writes the context for the answer to a write into `out`, and returns the length. It is the object's clock without
+/// the live siblings that the writer has not seen, so it covers the write, its context, and replaced versions. It also
+/// covers live duplicates of the write: the first attempt must not reappear beside the client's next write.
 pub fn written_context(object: &[u8], written: Dot<'_>, out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     let own = object.live().find(|sibling| sibling.dot == written).map(Version::from);

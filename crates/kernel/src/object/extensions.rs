@@ -1,4 +1,4 @@
-//! Extensions: `[type][length][bytes]` one after another, types rising. What a version does not know it carries along.
+//! Extensions: a sequence of `[type][length][bytes]`, by ascending type. Unknown types are preserved.
 //!
 //! Two replicas may hold different extensions of one object. Their join takes every type, and of two values of one type
 //! the greater in byte order: commutative, associative, idempotent, whatever the bytes mean.

@@ -7,10 +7,11 @@
 //!
 //! A sibling goes only when the other side has seen it and holds it no more. This is a least upper bound, so it is
 //! commutative, associative and idempotent, and replicas that have heard the same are equal byte for byte. Should two
-//! siblings of one dot differ (after a touch, or by unknown extensions), the greater in byte order stays: the later end.
+//! siblings of one dot differ (after a touch, or by unknown extensions), the greater in byte order stays: the later
+//! end.
 //!
-//! Then copies go of operations that somebody had seen ([`attempts`]). Two who meet in another order may part with one earlier or later. But what has gone is in the clock and no
-//! sibling, which wins every later join: this only grows, so they end alike.
+//! Then duplicates of retried operations are dropped ([`attempts`]). The order of merges decides when a replica drops
+//! one. But a dropped dot stays in the clock and stays dropped in every later join, so replicas still converge.
 
 use super::{Object, Sibling, attempts, codec::Parts, codec::write_parts, extensions};
 use crate::bytes::Writer;

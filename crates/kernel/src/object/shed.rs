@@ -1,12 +1,13 @@
-//! Letting go of what a clock says about actors of whom no sibling is left.
+//! Version-vector pruning: removes the clock entries of actors that have no sibling left.
 //!
 //! ```text
 //!   shed(clock, siblings) = ({ d ∈ clock : some sibling's dot is of d's actor }, siblings)
 //! ```
 //!
-//! An actor is never used again once its node has taken a newer one, so a key that outlives a hundred restarts has seen a hundred. What their entries
-//! are for is to recognise an old sibling that comes back from somewhere. Whoever is certain that there is none left anywhere may shed them; anybody else
-//! would bring back what was replaced. An entry with a sibling left stays whole: the dots before it may be in other objects still.
+//! An actor is never used again once its node has taken a newer one, so a key that outlives a hundred restarts has a
+//! hundred entries. They serve to recognise an old sibling that comes back. Pruning is safe only when no such sibling
+//! is left anywhere; otherwise a replaced value reappears. An entry that has a sibling stays whole, because other
+//! objects may still hold its earlier dots.
 
 use super::Object;
 use super::codec::{Parts, write_parts};
@@ -23,7 +24,7 @@ fn is_held(siblings: &[Sibling<'_>], actor: &Actor) -> bool {
 }
 
 impl<'a> Object<'a> {
-    /// The clock's entries of actors of whom a sibling is left.
+    /// The clock entries of actors that still have a sibling.
     pub(crate) fn held_clock(&self) -> Clock<'a> {
         self.clock.only(|actor| is_held(&self.siblings, actor))
     }
@@ -36,7 +37,7 @@ impl<'a> Object<'a> {
     }
 }
 
-/// How many entries of the object's clock are spare: of actors of whom no sibling is left.
+/// Counts the clock entries whose actor has no sibling left.
 pub fn spare_entries(object: &[u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     Ok(object.clock.entries().iter().filter(|entry| !is_held(&object.siblings, entry.actor)).count())

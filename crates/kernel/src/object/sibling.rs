@@ -25,13 +25,13 @@ const MAX_WALL_MS: u64 = (1 << 48) - 1;
 pub struct Sibling<'a> {
     /// The sibling's encoding, without the length before it.
     pub bytes: &'a [u8],
-    /// The write that it is.
+    /// The id of its write.
     pub dot: Dot<'a>,
     /// Whether it marks a deletion.
     pub tombstone: bool,
     /// Whether the operation id was given by a client.
     pub operation_is_clients: bool,
-    /// The coordinator's wall time, for people; never for order.
+    /// The coordinator's wall time. It never decides causality.
     pub wall_ms: u64,
     /// The operation id, at most 64 bytes; empty if it has none.
     pub operation: &'a [u8],
@@ -87,7 +87,7 @@ impl<'a> Sibling<'a> {
 /// A sibling to be written.
 #[derive(Clone, Copy, Debug)]
 pub struct NewSibling<'a> {
-    /// The write that it is.
+    /// The id of its write.
     pub dot: Dot<'a>,
     /// A deletion; its value must be empty.
     pub tombstone: bool,

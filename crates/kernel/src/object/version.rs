@@ -1,26 +1,26 @@
-//! Which versions are one to readers. Everybody who shows, counts or covers versions asks here.
+//! Decides which versions are duplicates to readers. All code that shows, counts or covers versions uses this rule.
 //!
-//! Software on the way repeats a PUT whose answer it has lost, and nobody told it to (RFC 9110, section 9.2.2). Each attempt becomes a write with a dot of
-//! its own, and often through another coordinator. So of two versions:
+//! Proxies and HTTP libraries may repeat a PUT whose answer was lost (RFC 9110, section 9.2.2). Each attempt gets its
+//! own dot, often from another coordinator. So two versions with:
 //!
 //! ```text
 //!   the same operation                          one write, whatever each of them holds
 //!   the same value and attributes               one version, unless clients gave them different names
 //! ```
 //!
-//! Two who each counted from 1 to 2 are two, and give their writes a name ("operation") to say so. One without a name has nothing to say that an equal one
-//! does not say as well: that one *stands for* it. Each attempt works out an end of its own, so the later end stands for the earlier one.
-//! A version with an end and one without are never equal.
+//! Two clients that each count from 1 to 2 make distinct writes, and say so by naming them ("operation"). An unnamed
+//! version adds nothing to an equal one, which *stands for* it. Each attempt computes its own expiry time, so the later
+//! one stands for the earlier. A version that expires never equals one that does not.
 //!
-//! Merging knows nothing of this, or it would not be associative. Only a coordinator uses it, at the instant at which it mints
-//! a dot: a new version can take the place of those that it stands for, because whoever has heard of the new dot has heard of the value.
+//! Merging ignores this rule, or it would not be associative. Only a coordinator applies it, when it mints a dot: the
+//! new version can replace those that it stands for, because a replica that learns the new dot also learns the value.
 
 use super::{NewSibling, Object, Sibling};
 use crate::clock::Dot;
 use crate::fault::Fault;
 use std::cmp::Ordering;
 
-/// A live version, as far as it decides which others it is one with.
+/// The fields of a live version that decide whether it is a duplicate.
 #[derive(Clone, Copy, Debug)]
 pub struct Version<'a> {
     dot: Dot<'a>,
@@ -32,18 +32,18 @@ pub struct Version<'a> {
     value: &'a [u8],
 }
 
-/// What readers see of a version that is there.
+/// Whether readers see a stored version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Nothing, ever: another one of its operation is there.
+    /// Never shown: another attempt of its operation is stored.
     Again = 0,
-    /// Another one that stands for it, unless they ask for all.
+    /// Shown only to readers that ask for all versions: an equal one stands for it.
     Repeat = 1,
-    /// The version itself.
+    /// Always shown.
     Shown = 2,
 }
 
-/// Clients' names are visible ASCII. Nodes name what they pass on as well, and what they make up is not.
+/// Clients' names are visible ASCII. The ids that nodes generate for forwarded writes are not.
 pub(crate) fn is_name(operation: &[u8]) -> bool {
     !operation.is_empty() && operation.iter().all(u8::is_ascii_graphic)
 }
@@ -77,7 +77,7 @@ impl Version<'_> {
         lengths.then_with(|| (self.value, self.attributes).cmp(&(other.value, other.attributes)))
     }
 
-    /// Whether it says all that `other` does: whoever knows this one lacks nothing without that one.
+    /// Whether this version makes `other` redundant.
     pub fn stands_for(&self, other: &Version<'_>) -> bool {
         !other.is_named && self.expiry_ms >= other.expiry_ms && self.by_content(other) == Ordering::Equal
     }
@@ -87,14 +87,14 @@ impl Version<'_> {
         !self.operation.is_empty() && self.operation == other.operation
     }
 
-    /// Whether whoever goes on from this one goes on from `other`.
+    /// Whether a client that has seen this version has in effect seen `other`.
     pub fn includes(&self, other: &Version<'_>) -> bool {
         self.is_again(other) || self.stands_for(other)
     }
 }
 
-/// How each of the versions of a key stands, in their order. The same for the same versions, in whatever order they come: of an operation the smallest dot is
-/// shown; of equal versions all that clients named, or else the one that ends last, or was written last.
+/// The visibility of each version of a key; it does not depend on their order. Of one operation's attempts the smallest
+/// dot is shown. Of equal versions all named ones are shown, or else the one that expires last, or was written last.
 pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
     let mut standings = vec![Standing::Shown; versions.len()];
     if versions.len() < 2 {
@@ -121,7 +121,8 @@ pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
     standings
 }
 
-/// How each sibling of an object stands, into `out`: a byte for each, in their order. Live ones stand beside live ones, tombstones beside tombstones. How many there are.
+/// Writes one byte of visibility for each sibling into `out`, and returns their count. Values and tombstones are judged
+/// separately.
 pub fn sibling_standings(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let Object { siblings, .. } = Object::decode(object)?;
     let out = out.get_mut(..siblings.len()).ok_or(Fault::OutTooSmall)?;

@@ -1,8 +1,7 @@
 //! Recorded membership changes: what they say, their canonical order and their packed form.
 //!
-//! A change is an explicit act of a person, recorded by a member. It names what its author had seen: the latest changes before
-//! it (`after`), of which everything that they had seen follows. So a set of changes is a graph, as a repository of commits
-//! is, and which of them were made without knowledge of each other can be told.
+//! A change is an operator's action, recorded by a member. It lists the latest changes that its author had seen
+//! (`after`), as a commit lists its parents. So changes form a graph, which shows which of them were concurrent.
 
 use crate::bytes::{MAX_NUMBER, Reader};
 use crate::fault::Fault;
@@ -32,67 +31,67 @@ pub type Mark = (u64, Id);
 /// What happened. The order of the kinds is part of the canonical order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Act {
-    /// A member came.
+    /// A member joined.
     Join {
-        /// Who.
+        /// The new member.
         member: Id,
         /// Its share relative to others.
         weight: f64,
-        /// Where it stands.
+        /// Its zone.
         zone: Vec<u8>,
     },
     /// A member left of its own accord.
     Leave {
-        /// Who.
+        /// The member that left.
         member: Id,
     },
     /// Another member declared it gone.
     Remove {
-        /// Who is gone.
+        /// The removed member.
         member: Id,
         /// The highest stamp of the removed member's own changes that the author had seen.
         seen: u64,
     },
     /// A member's weight changed.
     Weight {
-        /// Whose.
+        /// The member.
         member: Id,
-        /// From now on.
+        /// Its new weight.
         weight: f64,
     },
     /// A member's zone changed.
     Zone {
-        /// Whose.
+        /// The member.
         member: Id,
-        /// From now on.
+        /// Its new zone.
         zone: Vec<u8>,
     },
-    /// A new member came, and takes what another owned, who is gone.
+    /// A new member replaced another and takes over its partitions.
     Replace {
-        /// Who came.
+        /// The new member.
         member: Id,
         /// Its share relative to others.
         weight: f64,
-        /// Where it stands.
+        /// Its zone.
         zone: Vec<u8>,
-        /// Who is gone.
+        /// The replaced member.
         replaced: Id,
         /// As for a removal.
         seen: u64,
     },
-    /// There are at least so many partitions, a power of two.
+    /// The number of partitions was raised.
     Split {
-        /// Partitions.
+        /// The new minimum, a power of two.
         partitions: usize,
     },
-    /// There are to be so many copies.
+    /// The replication factor changed.
     Copies {
         /// N.
         copies: usize,
     },
     /// A member is made of several processes from now on.
     Cores {
-        /// Whose.
+        /// The member.
         member: Id,
         /// Those besides the first one, which has the member's own id.
         cores: Vec<Id>,
@@ -106,7 +105,8 @@ pub struct Change {
     pub stamp: u64,
     /// Which member recorded it.
     pub author: Id,
-    /// The latest changes that its author had seen; none: it was recorded without, and follows all before it in canonical order.
+    /// The latest changes that its author had seen. `None` (older builds): it follows all earlier changes in canonical
+    /// order.
     pub after: Option<Vec<Mark>>,
     /// What happened.
     pub act: Act,
@@ -123,7 +123,7 @@ impl Change {
         self.mark().cmp(&other.mark()).then_with(|| self.packed().cmp(&other.packed()))
     }
 
-    /// Who is gone by this change against its will, and the highest stamp of its own that stands.
+    /// The member that this change removes or replaces, and the highest stamp of its changes that stays valid.
     pub(super) fn removal(&self) -> Option<(Id, u64)> {
         match self.act {
             Act::Remove { member, seen } | Act::Replace { replaced: member, seen, .. } => {

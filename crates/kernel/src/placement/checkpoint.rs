@@ -1,8 +1,8 @@
-//! What was computed once and need not be again: the tables of changes and of sets of them, each under its key.
+//! A cache of placement tables, by the key of a change or a set of changes.
 //!
-//! A change's table follows from the change and what its author had seen, whatever else is heard of later: a checkpoint is never wrong,
-//! only of use or not. It keeps the table of the set that it was made for, the tables of that set's latest changes, and some that the checkpoint
-//! before it kept, for a change that comes late was made on top of one of those.
+//! A change's table depends only on the change and its past, so a checkpoint is never stale. It keeps the table of its
+//! own set, those of the set's latest changes, and some from the previous checkpoint, because a late change builds on
+//! one of those.
 
 use super::changes::Change;
 use super::history::{History, Key};
@@ -24,7 +24,7 @@ pub(super) struct Stage {
     pub table: Table,
 }
 
-/// A placement, and what shortens the way to the next.
+/// A placement, with cached tables that speed up the next one.
 #[derive(Clone)]
 pub struct Checkpoint {
     birth: (usize, usize),
@@ -44,7 +44,7 @@ impl Checkpoint {
         if sound { Self::made(partitions, copies, &[], changes) } else { Err(Fault::BadChanges) }
     }
 
-    /// The placement after these changes: all of them, not only what is new.
+    /// The placement after these changes. Pass all of them, not only the new ones.
     pub fn after(&self, changes: &[Change]) -> Result<Self, Fault> {
         Self::made(self.birth.0, self.birth.1, &self.kept, changes)
     }
@@ -82,7 +82,7 @@ struct Replay<'h> {
     stages: BTreeMap<Key, Arc<Stage>>,
 }
 
-/// What a replay has to compute, and until when it needs what.
+/// The stages that a replay must compute, and how long it needs each.
 struct Wanted {
     changes: Vec<bool>,
     last_use: BTreeMap<Key, usize>,
@@ -173,7 +173,7 @@ impl<'h> Replay<'h> {
         Roster::of(self.partitions, self.copies, &self.history.changes_of(&past))
     }
 
-    /// What the next checkpoint may want: the latest stages of this replay, then the latest of those before it.
+    /// The stages to cache: the latest of this replay, then the latest of earlier ones.
     fn keep(mut self, before: &[(Key, Arc<Stage>)]) -> Vec<(Key, Arc<Stage>)> {
         let heads = &self.history.heads;
         let mut kept: Vec<(Key, Arc<Stage>)> = Vec::new();

@@ -1,4 +1,4 @@
-//! What each node holds, and between which bounds it should.
+//! The number of slots that each node holds, and its bounds.
 
 /// By number of node. Number 0 is the hole: it holds the slots without an owner, and should hold none.
 #[derive(Default)]
@@ -37,7 +37,7 @@ impl Counts {
         self.held[node] < self.hi[node]
     }
 
-    /// Whether everybody is within the bounds.
+    /// Whether every node is within its bounds.
     pub fn are_kept(&self) -> bool {
         (0..self.held.len()).all(|node| !self.is_short(node) && !self.is_over(node))
     }

@@ -21,7 +21,7 @@ pub struct Peer {
     pub weight: f64,
     /// Its zone.
     pub zone: Vec<u8>,
-    /// Where its choices by hash begin.
+    /// The seed of its rendezvous hash.
     pub seed: u64,
 }
 
@@ -34,12 +34,12 @@ pub struct ZoneBounds {
     pub hi: usize,
 }
 
-/// What each node may hold, by number; absent nodes nothing.
+/// The quota of each node, by number; zero for absent nodes.
 #[derive(Clone, Debug)]
 pub struct Quotas {
     /// Copies of a partition: as many as asked for, or as there are members.
     pub copies: usize,
-    /// What is due to each node.
+    /// Each node's fair number of copies.
     pub due: Vec<f64>,
     /// The zone of each node, as an index into `zones`.
     pub zone_of: Vec<usize>,
@@ -47,7 +47,7 @@ pub struct Quotas {
     pub zones: Vec<ZoneBounds>,
 }
 
-/// A due this close to a whole number is that number: the halving in [`solve`] ends a hair beside it.
+/// A due this close to an integer counts as that integer, since the bisection in [`solve`] is inexact.
 const ROUNDING: f64 = 1e-6;
 
 fn snapped(due: f64) -> f64 {
@@ -66,7 +66,7 @@ impl Quotas {
     }
 }
 
-/// The members of a roster by number, from 1 on in the order of their ids; number 0 is nobody.
+/// The members of a roster, numbered from 1 in the order of their ids. Number 0 means no owner.
 pub(super) fn peers(roster: &Roster) -> Vec<Peer> {
     let nobody = Peer { present: false, weight: 0.0, zone: Vec::new(), seed: 0 };
     let peer = |(id, standing): (&Id, &Standing)| Peer {

@@ -1,8 +1,9 @@
-//! Slots change hands at the least cost: shortest paths, and cycles that cost less than nothing.
+//! Reassigns slots by minimum-cost flow: shortest paths and negative cycles.
 //!
-//! One vertex for each node; an edge from b to a means that a may take a slot from b in some partition, and its weight what that costs there
-//! (1 if a comes new and b was an owner before; 0 if both do; -1 if a comes back). However many partitions there are, the graph has
-//! no more edges than pairs of nodes, each with the number of partitions behind it by cost, which is kept as slots change hands:
+//! One vertex for each node; an edge from b to a means that a may take a slot from b in some partition, and its weight
+//! what that costs there (1 if a comes new and b was an owner before; 0 if both do; -1 if a comes back). However many
+//! partitions there are, the graph has no more edges than pairs of nodes, each with the number of partitions behind it
+//! by cost, which is kept as slots change hands:
 //!
 //! ```text
 //!    b ──0──► a      a takes from b where b is as new as a itself: 17 partitions, and at the cost of 1 in 240 others
@@ -10,19 +11,20 @@
 //!    └─1── c ◄┘
 //! ```
 //!
-//! Whoever has too many (and the hole, that owns slots without an owner) is a source, whoever is short a drain; the room that bounds leave
-//! is a vertex more: it takes from whoever may hold one more and gives to whoever may hold one less. A table is as near as can be to those
-//! before it when this graph has no cycle that costs less than nothing (Klein, 1967), and stays so when paths from sources to drains are
-//! shortest ones (Busacker and Gowen, 1960; Ahuja, Magnanti, Orlin: Network Flows, 9.7). Of equally cheap paths one with fewest moves is
-//! taken: its moves do not disturb each other, for two of them in one partition could be joined into a shorter path.
+//! Nodes with too many slots are sources, as is the hole, which holds the unowned slots. Nodes with too few are sinks.
+//! One more vertex stands for the slack in the bounds: it takes from nodes that may hold one more and gives to nodes
+//! that may hold one less. A table is as close as possible to the previous ones when this graph has no negative cycle
+//! (Klein, 1967), and stays so when slots move along shortest paths (Busacker and Gowen, 1960; Ahuja, Magnanti, Orlin:
+//! Network Flows, 9.7). Among equally cheap paths the one with fewest moves is taken. Its moves cannot conflict,
+//! because two in one partition could be joined into a shorter path.
 
 use super::counts::Counts;
 use super::holdings::Holdings;
 use std::collections::BTreeSet;
 
-/// Who may take a slot from its owner, and what it costs them.
+/// Which nodes may take a slot from its owner, and at what cost.
 pub(super) enum Offer {
-    /// Everybody of a group may.
+    /// Every node of a group may.
     Group { owner: usize, group: usize, cost: i32 },
     /// One of the group may not, or not at the group's cost.
     Except { owner: usize, taker: usize, cost: i32 },
@@ -66,7 +68,7 @@ const COST: f64 = (1 << 20) as f64;
 /// No edge.
 const NONE: f64 = f64::INFINITY;
 
-/// How many cycles are taken back at most: bounds the time of a step.
+/// The most cycles to cancel, which bounds the time of a step.
 const MOST_CYCLES: usize = 1 << 12;
 
 struct Graph {
@@ -154,11 +156,11 @@ impl Graph {
     }
 }
 
-/// What a search came to.
+/// The result of a search.
 enum Found {
-    /// Vertices from a source to a drain.
+    /// Vertices from a source to a sink.
     Path(Vec<usize>),
-    /// Vertices of a cycle that costs less than nothing, the first one again at the end.
+    /// Vertices of a negative cycle, the first one again at the end.
     Cycle(Vec<usize>),
     Nothing,
 }
@@ -183,7 +185,7 @@ impl<'b, B: Board> Exchange<'b, B> {
         Exchange { board, counts, graph, holdings }
     }
 
-    /// Takes back what costs more than it has to, then moves slots until everybody is within the bounds, or no path is left.
+    /// Cancels negative cycles, then moves slots until every node is within its bounds or no path is left.
     pub fn settle(&mut self) {
         self.refine_until(|_| false);
         while !self.counts.are_kept() {
@@ -194,7 +196,7 @@ impl<'b, B: Board> Exchange<'b, B> {
         }
     }
 
-    /// Walks cycles that cost less than nothing, until it is enough.
+    /// Cancels negative cycles until `is_enough`.
     pub fn refine_until(&mut self, is_enough: impl Fn(&B) -> bool) {
         let everywhere: Vec<usize> = (0..=self.room()).collect();
         for _ in 0..MOST_CYCLES {
@@ -206,7 +208,7 @@ impl<'b, B: Board> Exchange<'b, B> {
         }
     }
 
-    /// The vertex for the room that the bounds leave.
+    /// The vertex for the slack in the bounds.
     fn room(&self) -> usize {
         self.graph.nodes
     }
@@ -224,7 +226,7 @@ impl<'b, B: Board> Exchange<'b, B> {
         }
     }
 
-    /// Bellman and Ford, from all sources at once: the shortest path to a drain if one is wanted, or a cycle that shortens itself.
+    /// Bellman-Ford from all sources at once. Finds a negative cycle or, if wanted, the shortest path to a sink.
     fn search(&self, sources: &[usize], wants_path: bool) -> Found {
         let vertices = self.graph.nodes + 1;
         let mut distance = vec![NONE; vertices];
@@ -296,7 +298,7 @@ impl<'b, B: Board> Exchange<'b, B> {
         }
     }
 
-    /// Where the owner's slot costs the taker no more than that: the nearest place.
+    /// The nearest slot of the owner that costs the taker at most `cost`.
     fn place(&self, owner: usize, taker: usize, cost: i32) -> Option<(usize, usize)> {
         let places = self.holdings.of(owner).filter_map(|partition| {
             let (slot, here) = self.board.exchange(partition, owner, taker)?;
@@ -317,12 +319,12 @@ impl<'b, B: Board> Exchange<'b, B> {
     }
 }
 
-/// Whether any edge of these lengths leads to a shorter way: most do not, and without a branch for each the answer comes quickly.
+/// Whether any of these edges shortens a path. Most do not, so this is checked first, without branches.
 fn is_shorter_anywhere(so_far: f64, lengths: &[f64], distance: &[f64]) -> bool {
     lengths.iter().zip(distance).fold(false, |any, (length, known)| any | (so_far + length < *known))
 }
 
-/// A circle among those that each came from another.
+/// Finds a cycle in the predecessor links.
 fn cycle_in(came_from: &[usize]) -> Option<Vec<usize>> {
     let mut walk_of = vec![usize::MAX; came_from.len()];
     for start in 0..came_from.len() {
@@ -346,7 +348,7 @@ fn cycle_in(came_from: &[usize]) -> Option<Vec<usize>> {
     None
 }
 
-/// The way on which a vertex was reached, from its beginning.
+/// The path from a source to this vertex.
 fn path_to(vertex: usize, came_from: &[usize]) -> Vec<usize> {
     let mut path = vec![vertex];
     let mut at = came_from[vertex];

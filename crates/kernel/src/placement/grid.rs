@@ -1,4 +1,4 @@
-//! Partitions and their owners while a step works on them, and who owned them on the sides that it begins with.
+//! The working table of a step, with the tables that it starts from (its *sides*).
 
 use super::changes::Id;
 use super::due::{Peer, Quotas};
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The number that stands in a slot without an owner.
 pub(super) const HOLE: u16 = 0;
 
-/// Where the choices by hash of a node begin.
+/// The seed of a node's rendezvous hash.
 pub(super) fn seed(id: &Id) -> u64 {
     xxhash_rust::xxh3::xxh3_64(id)
 }
@@ -25,8 +25,8 @@ fn choice(partition: usize, partitions: usize, seed: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// A hash as a number of exponential distribution, more or less (the logarithm between powers of two is a straight line): by these the
-/// nearest of several is each with a probability in proportion to what its number is divided by.
+/// Maps a hash to a roughly exponential distribution (the logarithm is linear between powers of two). Divided by
+/// weights, each of several such numbers is the smallest with a probability in proportion to its weight.
 fn exponential(hash: u64) -> f64 {
     let rest = !hash | 1;
     let zeros = rest.leading_zeros();
@@ -34,7 +34,7 @@ fn exponential(hash: u64) -> f64 {
     f64::from(zeros) + (2.0 - mantissa)
 }
 
-/// Somebody who owned a partition on some side.
+/// A node that owned a partition on some side.
 #[derive(Clone, Copy)]
 pub(super) struct Claim {
     pub node: u16,
@@ -45,9 +45,9 @@ pub(super) struct Claim {
 /// A table before the step.
 struct Side {
     copies: usize,
-    /// Who owned what; what somebody owned who is gone is a hole.
+    /// The owners; slots of departed members are holes.
     owners: Vec<u16>,
-    /// The same with those in place who took the place of somebody who is gone: where a partition begins.
+    /// The same with replacements in the slots of the members that they replaced. Partitions start from this.
     heirs: Vec<u16>,
 }
 
@@ -58,9 +58,9 @@ pub(super) struct Grid<'q> {
     slots: Vec<u16>,
     /// The tables before.
     sides: Vec<Side>,
-    /// What an owner costs who was none on that side.
+    /// For each side, the cost of an owner that is new to it.
     weights: Vec<i32>,
-    /// Where the choices of each node begin.
+    /// The hash seed of each node.
     seeds: Vec<u64>,
     quotas: &'q Quotas,
     pub zones: Zones<'q>,
@@ -68,7 +68,7 @@ pub(super) struct Grid<'q> {
     spread: Spread,
     /// For each node what it saves in the partition looked at, by having owned it before.
     savings: Vec<i32>,
-    /// Those who own that partition or did before.
+    /// The present and earlier owners of that partition.
     known: Vec<u16>,
 }
 
@@ -114,7 +114,7 @@ impl<'q> Grid<'q> {
         &self.slots
     }
 
-    /// Owners as they were at some time.
+    /// Restores an earlier state of the slots.
     pub fn restore(&mut self, slots: Vec<u16>) {
         self.slots = slots;
     }
@@ -131,7 +131,7 @@ impl<'q> Grid<'q> {
         self.sides.iter().map(move |side| &side.owners[partition * side.copies..][..side.copies])
     }
 
-    /// All who owned the partition on some side, or have taken the place of one who did; those of the first side first.
+    /// The partition's owners on any side, or their replacements, starting with the first side.
     pub fn claims(&self, partition: usize) -> Vec<Claim> {
         let mut claims: Vec<Claim> = Vec::new();
         let heirs = |side: &Side| partition * side.copies..(partition + 1) * side.copies;
@@ -152,9 +152,9 @@ impl<'q> Grid<'q> {
         owners.len() - claims.len()
     }
 
-    /// How far a node is from a partition: of all nodes the nearest would own it under weighted rendezvous hashing (Thaler and
-    /// Ravishankar, 1998), which is what single choices go by. So whoever comes new takes where the owner is far, and what others who come
-    /// at the same time take, without knowledge of it, overlaps with that as it would have if all had known.
+    /// A node's distance from a partition under weighted rendezvous hashing (Thaler and Ravishankar, 1998), which
+    /// decides single choices. A new node takes slots whose owner is far, so concurrent joins overlap as they would
+    /// have if they had known of each other.
     pub fn distance(&self, partition: usize, node: usize) -> f64 {
         exponential(choice(partition, self.partitions, self.seeds[node])) / self.quotas.due[node]
     }
@@ -164,12 +164,12 @@ impl<'q> Grid<'q> {
         self.weights.iter().sum()
     }
 
-    /// From now on an owner costs so much who was none on that side.
+    /// Sets, for each side, the cost of an owner that is new to it.
     pub fn weigh(&mut self, weights: Vec<i32>) {
         self.weights = weights;
     }
 
-    /// Owners that were none on that side.
+    /// Counts the owners that are new to that side.
     pub fn moves_of(&self, side: usize) -> usize {
         let Side { copies, owners, .. } = &self.sides[side];
         let moves = |partition: usize| {
@@ -190,7 +190,7 @@ impl<'q> Grid<'q> {
         if node == HOLE { 0 } else { weighed.map(cost).sum() }
     }
 
-    /// Whether a node may stand in a slot in place of whoever does: not twice in a partition, zones within their bounds.
+    /// Whether a node may take a slot: it must not own the partition twice, and zones must stay within their bounds.
     pub fn may_take(&self, partition: usize, slot: usize, node: usize) -> bool {
         let owners = self.owners(partition);
         !owners.contains(&(node as u16))
@@ -208,7 +208,7 @@ impl<'q> Grid<'q> {
     }
 }
 
-/// Makes holes of all but the first mention of each: who takes another's place may have been an owner already.
+/// Turns duplicate owners into holes: a replacement may have been an owner already.
 fn once_each(owners: &mut [u16]) {
     for slot in 1..owners.len() {
         let (earlier, rest) = owners.split_at_mut(slot);

@@ -1,4 +1,4 @@
-//! Changes as the graph that they are: which of them each author had seen.
+//! The causal graph of membership changes.
 //!
 //! ```text
 //!   join a ◄── join b ◄── join c ◄─┬─ weight a ◄─┬─ split       one change has no arrow to it: one head, "split".
@@ -6,8 +6,8 @@
 //!                                                               "weight a" and "join d" not each other.
 //! ```
 //!
-//! A change's *key* is a digest of it and of the keys of those that it follows: equal keys, equal pasts. What follows from a
-//! change and its past alone (its table) may therefore be kept under the key for ever, whatever else is heard of later.
+//! A change's *key* is a digest of the change and its parents' keys, so equal keys mean equal pasts. A table depends
+//! only on a change and its past, so it can be cached under that key for ever.
 
 use super::changes::{Change, Mark};
 use crate::digest::digest;
@@ -58,7 +58,7 @@ pub(super) struct History<'c> {
     pub changes: Vec<&'c Change>,
     /// Those that each follows directly: none of them in another's past.
     pub parents: Vec<Vec<usize>>,
-    /// Those that nobody follows.
+    /// The changes that no other change follows.
     pub heads: Vec<usize>,
     pasts: Vec<Past>,
     keys: Vec<Key>,
@@ -66,8 +66,8 @@ pub(super) struct History<'c> {
 }
 
 impl<'c> History<'c> {
-    /// The graph of these changes (in any order, doubles allowed) of a cluster born with such partitions and copies. What a
-    /// change says that it follows and is not there, or has no lower stamp, is passed over.
+    /// Builds the graph of these changes (in any order, duplicates allowed) for a cluster created with these partitions
+    /// and copies. Ignores parents that are missing or have no lower stamp.
     pub fn new(partitions: usize, copies: usize, changes: &'c [Change]) -> Self {
         let mut packed: Vec<(Mark, Vec<u8>, &Change)> =
             changes.iter().map(|change| (change.mark(), change.packed(), change)).collect();

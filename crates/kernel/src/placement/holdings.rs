@@ -1,4 +1,4 @@
-//! Which partitions each node has a slot in: of whoever must give one, few have to be looked at.
+//! An index from node to partitions, so that finding a slot to give away needs no full scan.
 
 /// Partitions by number of node, in no order; one is named once for each of the node's slots there (the hole can have several).
 pub(super) struct Holdings {
@@ -6,7 +6,7 @@ pub(super) struct Holdings {
 }
 
 impl Holdings {
-    /// What these nodes have, told as pairs of partition and node.
+    /// Builds the index from pairs of partition and node.
     pub fn new(nodes: usize, slots: impl Iterator<Item = (usize, usize)>) -> Self {
         let mut partitions = vec![Vec::new(); nodes];
         slots.for_each(|(partition, node)| partitions[node].push(partition as u32));

@@ -65,7 +65,7 @@ pub struct Member {
     pub id: Id,
     /// Its share relative to others.
     pub weight: f64,
-    /// Where it stands; equal bytes are one zone.
+    /// Its zone; names are compared as bytes.
     pub zone: Vec<u8>,
     /// Copies of partitions that it should hold.
     pub due: f64,
@@ -86,7 +86,7 @@ pub struct Placement {
     pub members: Vec<Member>,
     /// Members that left or were removed or replaced, and processes that a member has no more; they never return. Sorted.
     pub gone: Vec<Id>,
-    /// The latest changes: what one recorded now follows.
+    /// The latest changes: the parents of the next one.
     pub heads: Vec<Mark>,
     /// The changes that are void.
     pub voided: Vec<Mark>,

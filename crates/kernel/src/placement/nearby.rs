@@ -1,5 +1,4 @@
-//! Who is near to a partition and may take a slot there. Where a partition has several holes its nodes are asked for several times:
-//! what was found out for one hole serves the next.
+//! Finds the nearest node that may take a slot of a partition. Results are cached for the partition's next hole.
 
 use super::counts::Counts;
 use super::grid::{Grid, HOLE};
@@ -18,7 +17,7 @@ type Found = (f64, u16);
 /// There is no such node.
 const NOBODY: Found = (f64::INFINITY, HOLE);
 
-/// Nobody has looked yet.
+/// Not computed yet.
 const UNKNOWN: Found = (f64::NAN, HOLE);
 
 /// Nodes as seen from one partition.
@@ -41,7 +40,7 @@ impl Nearby {
         }
     }
 
-    /// Looks from a partition, and forgets what was known.
+    /// Moves to a partition and clears the cache.
     pub fn look_from(&mut self, partition: usize, grid: &Grid<'_>) {
         self.partition = partition;
         self.distances.fill(f64::NAN);
@@ -49,7 +48,8 @@ impl Nearby {
         self.nearest.iter_mut().for_each(|nearest| nearest.fill(UNKNOWN));
     }
 
-    /// The nearest node that has the need and may take the slot; of what nodes hold nothing has changed since `look_from`, except by `took`.
+    /// The nearest node that has the need and may take the slot. Since `look_from`, counts may only have changed
+    /// through `took`.
     pub fn nearest(&mut self, grid: &Grid<'_>, counts: &Counts, slot: usize, need: Need) -> Option<usize> {
         let owners = grid.owners(self.partition);
         grid.zones.look_at(owners, &mut self.spread);

@@ -3,7 +3,7 @@
 use super::changes::{Id, Mark};
 use super::{Placement, Plan};
 
-/// The id that stands for nobody.
+/// The id that means no member.
 const NOBODY: Id = [0; 16];
 
 impl Placement {
@@ -31,7 +31,7 @@ impl Placement {
 }
 
 impl Plan {
-    /// `[partitions u32][moves u32]([from 16][to 16][count u32][partition u16 …]) …`; an id of zeroes is nobody.
+    /// `[partitions u32][moves u32]([from 16][to 16][count u32][partition u16 …]) …`; a zero id means no member.
     pub fn pack(&self) -> Vec<u8> {
         let mut out = Vec::new();
         push_u32(&mut out, self.partitions);

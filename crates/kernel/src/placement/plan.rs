@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Partitions of which one member becomes an owner in place of another.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Move {
-    /// Who is an owner no longer; nobody: there are more copies than before.
+    /// The old owner; `None` if the number of copies grows.
     pub from: Option<Id>,
-    /// Who is an owner now; nobody: there are fewer copies.
+    /// The new owner; `None` if the number of copies shrinks.
     pub to: Option<Id>,
     /// Which partitions, of those after the change.
     pub partitions: Vec<u16>,

@@ -1,4 +1,4 @@
-//! Who belongs to the cluster and what it asks for, as the changes in force say: without any table.
+//! The members and settings of the cluster according to the valid changes, without a table.
 
 use super::changes::{Act, Change, Id};
 use super::voids::{Removal, in_force, voids};
@@ -16,7 +16,7 @@ pub(super) struct Standing {
 pub(super) struct Machines(BTreeMap<Id, Id>);
 
 impl Machines {
-    /// As all of these say, void ones too.
+    /// Built from all changes, void ones too.
     pub fn in_all(ordered: &[&Change]) -> Self {
         let mut machines = Machines::default();
         ordered.iter().for_each(|change| machines.learn(change));
@@ -31,13 +31,13 @@ impl Machines {
         }
     }
 
-    /// Itself, where it is no further process of another.
+    /// The member of a process. An id that is not a further process maps to itself.
     pub fn of(&self, id: Id) -> Id {
         self.0.get(&id).copied().unwrap_or(id)
     }
 }
 
-/// What the changes in force come to.
+/// The result of the valid changes.
 #[derive(Clone, Debug)]
 pub(super) struct Roster {
     /// Q.
@@ -45,13 +45,13 @@ pub(super) struct Roster {
     /// N as asked for, whatever the number of members.
     pub copies: usize,
     pub members: BTreeMap<Id, Standing>,
-    /// Who left, was removed or replaced; they never return.
+    /// Members that left, were removed or were replaced; they never return.
     pub gone: BTreeSet<Id>,
     /// The processes of present members that have several, besides the first.
     pub cores: BTreeMap<Id, Vec<Id>>,
-    /// Whose a process is or was: what it records is its member's word.
+    /// The member that each process belongs or belonged to. Its changes count as that member's.
     pub machines: Machines,
-    /// Who took the place of whom.
+    /// The replacement of each replaced member.
     pub successors: BTreeMap<Id, Id>,
     removals: Vec<Removal>,
     /// The highest stamp of each author's changes, void ones included.
@@ -59,7 +59,7 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Nobody yet.
+    /// An empty roster.
     pub fn new(partitions: usize, copies: usize) -> Self {
         Roster {
             partitions,
@@ -85,7 +85,7 @@ impl Roster {
         roster
     }
 
-    /// After one more change, whose author had seen all of these; nothing if it takes any of them back.
+    /// The roster after a change whose author had seen all earlier ones; `None` if it voids any of them.
     pub fn followed_by(&self, change: &Change) -> Option<Self> {
         if self.knows_otherwise(change) {
             return None;
@@ -106,7 +106,7 @@ impl Roster {
         Some(next)
     }
 
-    /// Whether what was somebody's own word until now becomes that of a member.
+    /// Whether the change makes an earlier author a process of a member.
     fn knows_otherwise(&self, change: &Change) -> bool {
         let Act::Cores { cores, .. } = &change.act else { return false };
         cores.iter().any(|core| self.highest.contains_key(core))

@@ -1,7 +1,7 @@
-//! No side moves more than it must for the sake of another.
+//! Shares moves fairly between the sides of a merge.
 //!
-//! A table that is near to several sides has the fewest moves over all of them, but one side may bear what another could: then
-//! slots go round in such circles as cost others little and relieve that side, until its share is fair, or no such circle is left.
+//! The merged table has the fewest moves in total, but one side may bear most of them. Slots then move in cycles that
+//! relieve that side and cost the others little, until its share is fair or no such cycle is left.
 
 use super::counts::Counts;
 use super::graph::Exchange;

@@ -1,10 +1,10 @@
-//! One step: from the table before a change to one that keeps all bounds after it, with as few moves as can be; and from the tables of
-//! several sides, made without knowledge of each other, to one that is near to all of them.
+//! One step of placement: turns the table before a change into one that keeps all bounds, with as few moves as
+//! possible. It also merges the tables of concurrent changes (*sides*) into one that is close to all of them.
 //!
-//! The cost of an owner in a partition is the number of tables before the step in which it was none there. A partition begins with
-//! all owners that it had in any of them, and gives up those that it cannot keep: there are too many, or zones spread differently
-//! now. What is missing are holes. Then slots change hands, the cheap way first: holes to whoever is short; from whoever has too many to
-//! whoever has too few, in one move, chosen by hash; and what is left along shortest paths ([`super::graph`]).
+//! The cost of an owner is the number of earlier tables in which it did not own the partition. A partition starts with
+//! all its earlier owners, and drops those that exceed its copies or its zone bounds. Slots without an owner are
+//! *holes*. Then slots move, cheapest way first: holes to nodes below quota; directly from nodes above quota to nodes
+//! below, chosen by hash; and the rest along shortest paths ([`super::graph`]).
 
 use super::counts::Counts;
 use super::due::{self, Peer, Quotas};
@@ -17,7 +17,7 @@ use super::sides;
 use super::table::Table;
 use std::cmp::Reverse;
 
-/// Tables that one step can be near to: of more sides, so many are brought together first.
+/// The most tables that one step merges. More sides are merged in groups of this size first.
 const MOST_SIDES: usize = 6;
 
 /// The table of a roster that is near to these tables; there is at least one.
@@ -84,7 +84,7 @@ impl<'g, 'q> Step<'g, 'q> {
         self.counts.held[node] as f64 - self.quotas.due[node]
     }
 
-    /// Lays out each partition: whoever claims it, but for those that it cannot keep, and holes.
+    /// Fills each partition with the earlier owners that it can keep, and with holes.
     fn evict(&mut self) {
         for partition in 0..self.grid.partitions() {
             let mut claims = self.grid.claims(partition);
@@ -108,7 +108,7 @@ impl<'g, 'q> Step<'g, 'q> {
         }
     }
 
-    /// Gives each hole to the nearest of those who are short of their quota.
+    /// Gives each hole to the nearest node that is below its quota.
     fn fill_holes(&mut self) {
         for partition in 0..self.grid.partitions() {
             if self.counts.held[HOLE as usize] == 0 {
@@ -155,7 +155,7 @@ impl<'g, 'q> Step<'g, 'q> {
         }
     }
 
-    /// The farthest of those that give their slots, and whose the node may take: how far, and the slot.
+    /// Distance and slot of the farthest giving owner whose slot the node may take.
     fn farthest(&self, partition: usize, node: usize, gives: impl Fn(usize) -> bool) -> Option<(f64, usize)> {
         let owners = self.grid.owners(partition);
         let zone = self.quotas.zone_of[node];
@@ -175,7 +175,7 @@ impl<'g, 'q> Step<'g, 'q> {
         best
     }
 
-    /// Nodes that still hold too much give to those that have room, where they are far.
+    /// Nodes still above quota give their farthest slots to nodes with spare capacity.
     fn give_directly(&mut self) {
         for node in 1..self.peers.len() {
             if !self.counts.is_over(node) {
@@ -202,7 +202,7 @@ impl<'g, 'q> Step<'g, 'q> {
     }
 }
 
-/// Moves that bounds alone demand of a side: whoever is short must take, and nobody keeps more than it may.
+/// The moves that quotas alone force on a side: nodes below quota must take, and those above must give.
 fn unavoidable(grid: &Grid<'_>, quotas: &Quotas, side: usize) -> usize {
     let mut held = vec![0; quotas.due.len()];
     grid.owners_on(side).for_each(|owner| held[owner] += 1);
@@ -212,7 +212,7 @@ fn unavoidable(grid: &Grid<'_>, quotas: &Quotas, side: usize) -> usize {
     short.max((grid.partitions() * grid.copies()).saturating_sub(kept))
 }
 
-/// In order: as a rule a few are enough for whoever looks for so many, and the others need not be sorted.
+/// Sorts lazily: a caller that needs `wanted` items usually reads only the first few.
 fn in_order(mut numbers: Vec<(f64, usize)>, wanted: usize) -> impl Iterator<Item = (f64, usize)> {
     let order = |a: &(f64, usize), b: &(f64, usize)| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1));
     let likely = (4 * wanted + 64).min(numbers.len());

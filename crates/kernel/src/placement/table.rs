@@ -1,4 +1,4 @@
-//! A table that stays as it is: partition → owners in order.
+//! An immutable table: partition → owners in order.
 
 use super::changes::Id;
 
@@ -21,7 +21,7 @@ impl Table {
         &self.slots[partition * self.copies..][..self.copies]
     }
 
-    /// The same with so many partitions, no fewer: children own what their parents did.
+    /// The table split to `partitions`, which is at least its own number. Children inherit their parent's owners.
     pub fn split_to(&self, partitions: usize) -> Table {
         let children = partitions / self.partitions;
         let owners = |partition: usize| std::iter::repeat_n(self.owners(partition), children).flatten();

@@ -1,18 +1,17 @@
-//! Which changes are in force.
+//! Decides which changes are valid and which are void.
 //!
-//! A removal says that a member is gone against its will, and it voids what that member had recorded and the remover had
-//! not seen: the word of a node that was already out. Each removal (and each replacement) carries the highest stamp of the
-//! removed member's own changes that its author had seen (gossip delivers an author's changes in order, so one number
-//! says it all). Removals may void removals, in a circle too (a removes b while b removes a): who is attacked by nobody
-//! undecided is decided first, and where everybody left is attacked, the first in canonical order stands.
+//! A forced removal voids the changes that the removed member had recorded and the remover had not seen, since that
+//! member was already out. Each removal or replacement carries the highest stamp of the removed member's changes that
+//! its author had seen. Gossip spreads an author's changes in order, so one number is enough. Removals can void
+//! removals, even in a cycle (a removes b while b removes a). A removal that no undecided removal would void is decided
+//! first; if there is none, the first in canonical order wins.
 //!
-//! A split is never void: "at least so many partitions" harms nobody, and a number that only grows is one that trees,
-//! cursors and clients can rely on.
+//! A split is never void: more partitions do no harm, and trees, cursors and clients rely on a number that only grows.
 
 use super::changes::{Act, Change, Id};
 use super::roster::Machines;
 
-/// A removal: of whom, and the highest stamp of theirs that stands.
+/// The removed member, and the highest stamp of its changes that stays valid.
 pub(super) type Removal = (Id, u64);
 
 /// Whether this removal voids that change, if it is in force.

@@ -1,4 +1,5 @@
-//! Where another may take a slot, as far as zones go: within the bounds of each, and with room left for what zones still lack.
+//! Zone constraints on taking a slot: each zone stays within its bounds, and enough holes remain for zones below their
+//! minimum.
 
 use super::due::{Quotas, ZoneBounds};
 use super::grid::{Claim, HOLE};
@@ -13,7 +14,7 @@ pub(super) struct Zones<'q> {
     members: Vec<Vec<u16>>,
 }
 
-/// How the copies of one partition are spread: for whoever asks more than once.
+/// The spread of one partition's copies over zones, cached for repeated queries.
 #[derive(Default)]
 pub(super) struct Spread {
     held: Vec<usize>,
@@ -63,12 +64,12 @@ impl<'q> Zones<'q> {
         spread.has_free_hole = self.has_free_hole(owners, |zone| spread.held[zone]);
     }
 
-    /// Whether somebody of that zone may stand in the slot of that owner.
+    /// Whether a node of that zone may take that owner's slot.
     pub fn may_take(&self, spread: &Spread, owner: u16, zone: usize) -> bool {
         self.admits(owner, zone, |zone| spread.held[zone], || spread.has_free_hole)
     }
 
-    /// The same for whoever asks once.
+    /// Like `may_take`, without a cached spread.
     pub fn may_take_among(&self, owners: &[u16], owner: u16, zone: usize) -> bool {
         let held = |zone| self.count(owners, zone);
         self.admits(owner, zone, held, || self.has_free_hole(owners, held))
@@ -90,7 +91,7 @@ impl<'q> Zones<'q> {
         from == zone || (held(zone) < hi && held(from) > self.bounds[from].lo)
     }
 
-    /// Where claims on a partition must be given up: in which zones, or nowhere.
+    /// The zones in which a partition must drop an earlier owner; `None` if all can stay.
     pub fn crowded(&self, claims: &[Claim], copies: usize) -> Option<impl Fn(usize) -> bool + use<'q>> {
         let bounds = self.bounds;
         let mut held = vec![0; bounds.len()];

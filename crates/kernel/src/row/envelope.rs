@@ -25,10 +25,10 @@ const CRC_AT: usize = 4;
 const COMMIT_AT: usize = 8;
 const HEAD_BYTES: usize = 16;
 
-/// A row, borrowed from its bytes. No bytes at all are the row of a key that is not here.
+/// A row, borrowed from its bytes. Empty bytes mean a missing key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Row<'a> {
-    /// Under which this replica mints dots for the key, if it has coordinated it.
+    /// The actor with which this replica mints dots for the key, if it has coordinated a write.
     pub actor: Option<&'a Actor>,
     /// Whether it was written over a row that could not be read.
     pub incomplete: bool,

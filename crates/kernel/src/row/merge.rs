@@ -6,7 +6,8 @@ use crate::bytes::Writer;
 use crate::fault::Fault;
 use crate::object::{Object, merge::Joined};
 
-/// What a merged row may be longer than row and object together: an envelope's head and the remembered operations.
+/// The most bytes by which a merged row exceeds row and object together: an envelope's head and the remembered
+/// operations.
 pub const MERGE_EXTRA_BYTES: usize = 192;
 
 /// Joins `object` into `row` (empty where the key is not here), and writes the new row into `out`, which has room for

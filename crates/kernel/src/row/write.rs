@@ -1,17 +1,18 @@
-//! A client's write at its coordinator: one new dot, one new sibling, and gone is what the client has seen.
+//! A client's write at its coordinator: adds one dot and one sibling, and drops the siblings that the client has seen.
 //!
 //! ```text
 //!   clock    = clock ∪ context ∪ {new}
 //!   siblings = { s : s.dot ∉ context } ∪ {new}
 //! ```
 //!
-//! The dot's counter is one more than any that clock or context name for the actor. The context may name dots that
-//! this replica has never held (A2 without A1): they are recorded as they are, gaps and all.
+//! The dot's counter is one more than any that clock or context name for the actor. The context may name dots that this
+//! replica has never held (A2 without A1): they are recorded as they are, gaps and all.
 //!
-//! A blind value takes the place of the versions here that it stands for ([`version`](crate::object::version)), as if its context had named them: a PUT that is sent
-//! again and again, because its answers are lost, is one sibling and not a hundred. Nothing is lost with them, since the value is the same; and no two versions
-//! can take each other's place, since the new one is minted after the other was heard of. With a context a value was worked out from something, and two who worked out
-//! the same are both kept, as long as there is room; where there is none, what readers are not shown goes.
+//! A blind put replaces the local versions that it stands for ([`version`](crate::object::version)), as if its context
+//! covered them, so a PUT that is repeated a hundred times leaves one sibling. Nothing is lost, since the value is the
+//! same. Two versions cannot replace each other, since the new one is minted after the other is known. A put with a
+//! context was computed from a read, so equal results are both kept. Only at the sibling limits are hidden duplicates
+//! dropped.
 
 use super::envelope::{MAX_OPERATIONS, OPERATION_HASH_BYTES, Row};
 use crate::bytes::{MAX_NUMBER, Writer};
@@ -25,8 +26,8 @@ use crate::object::{NewSibling, Object, Parts, Sibling, write_parts};
 use smallvec::SmallVec;
 use std::borrow::Cow;
 
-/// What a written row may be longer than row, context, operation, attributes and value together: an envelope, the
-/// remembered operations, a clock entry and the head of a sibling with its fingerprint.
+/// The most bytes by which a written row exceeds row, context, operation, attributes and value together: an envelope,
+/// the remembered operations, a clock entry and the head of a sibling with its fingerprint.
 pub const WRITE_EXTRA_BYTES: usize = 352;
 
 /// Siblings that stay, sorted by dot.
@@ -51,7 +52,7 @@ pub struct Write<'a> {
     pub attributes: &'a [u8],
     /// The value.
     pub value: &'a [u8],
-    /// What need not be carried of what its writer had seen. `None`: no fingerprints are written at all, for some members know of none.
+    /// The fingerprints that may be left out. `None`: write no fingerprints, because some member does not support them.
     pub settled: Option<Settled<'a>>,
 }
 
@@ -109,7 +110,7 @@ pub fn apply_write(
         if !limits.hold(held(&value, &surviving)) {
             take_place(&value, &mut surviving);
             keep_shown(&mut surviving);
-            // Whoever merges is let through: fewer versions than before are never refused.
+            // A write that reduces the number of versions is never refused.
             let after = held(&value, &surviving);
             if !limits.hold(after) && after.0 >= shown(siblings) {
                 return Err(Fault::TooManySiblings);
@@ -121,7 +122,8 @@ pub fn apply_write(
             let is_whole = base.is_some_and(|clock| clock.covers(&seen));
             let named = if is_whole { &[] } else { context.fingerprints };
             let gone = siblings.iter().filter(|sibling| !stays(&surviving, sibling));
-            // A late attempt is older than what it meets: what it replaces unseen tells nothing of what its writer had seen.
+            // A late attempt is older than the versions here. Those that it replaces unseen say nothing about its
+            // writer's past.
             let gone = gone.filter(|sibling| fingerprint.is_empty() || seen.contains(sibling.dot));
             let had_seen = seen_before(gone, &seen, named, settled);
             attempts::take_copies(&mut surviving, std::iter::once(&had_seen[..]));
@@ -148,7 +150,7 @@ pub fn apply_write(
     writer.finish()
 }
 
-/// One that neither the row nor the writer has seen.
+/// A dot that neither the row nor the writer has seen.
 fn next_dot<'a>(actor: &'a Actor, base: Option<&Clock<'_>>, seen: &Clock<'_>) -> Result<Dot<'a>, Fault> {
     let counter = 1 + seen.highest(actor).max(base.map_or(0, |clock| clock.highest(actor)));
     if counter > MAX_NUMBER { Err(Fault::Exhausted) } else { Ok(Dot { actor, counter }) }
@@ -168,15 +170,16 @@ fn new_sibling<'a>(write: &Write<'a>, dot: Dot<'a>) -> NewSibling<'a> {
     }
 }
 
-/// Of the operation, if a client named it; else nothing. Tombstones take each other's place unseen, so they have none, and copies of them are shown to nobody.
+/// The operation's fingerprint if a client named it, else empty. Tombstones have none: they replace each other unseen,
+/// and their duplicates are never shown.
 fn fingerprint(write: &Write<'_>, new: &NewSibling<'_>, context: &[u8]) -> Fingerprints {
     let is_client = write.operation_is_clients && !write.tombstone;
     let is_named = write.settled.is_some() && is_client && is_name(write.operation);
     if is_named { attempts::fingerprint(new, context)[..].into() } else { Fingerprints::new() }
 }
 
-/// The fingerprints of what the writer of a new version had seen: of the versions that go because its context covers them, and what all that go had seen themselves. `named`: what the
-/// context says of versions that were never here.
+/// The seen fingerprints of a new version: those of the versions that its context replaces, and those that all replaced
+/// versions had seen. `named` comes from the context and covers versions that were never here.
 fn seen_before<'x, 'a: 'x>(
     gone: impl Iterator<Item = &'x Sibling<'a>>,
     seen: &Clock<'_>,
@@ -233,8 +236,7 @@ fn take_place(value: &Version<'_>, surviving: &mut Siblings<'_, '_>) {
     surviving.retain(|s| s.tombstone || !value.stands_for(&Version::from(*s)));
 }
 
-/// Takes out the live ones that readers are not shown. Which ones these are follows from an order that all replicas have in common, so whatever another one takes
-/// out, the first of equal versions stays.
+/// Drops hidden live versions. All replicas order versions alike, so the first of equal versions survives everywhere.
 fn keep_shown(surviving: &mut Siblings<'_, '_>) {
     let live: SmallVec<[Version<'_>; 4]> =
         surviving.iter().filter(|s| !s.tombstone).map(|s| Version::from(*s)).collect();
@@ -249,7 +251,7 @@ fn shown(siblings: &[Sibling<'_>]) -> u64 {
     siblings.len() as u64
 }
 
-/// The remembered operations after some siblings have gone: theirs first, as far as clients named them.
+/// Puts the named operations of replaced siblings in front of the remembered ones.
 pub(super) fn remember_replaced<'x, 'a: 'x>(
     replaced: impl Iterator<Item = &'x Sibling<'a>>,
     known: &[u8],

@@ -1,4 +1,4 @@
-//! What every table must keep, told from the words of the design and not from the code.
+//! The invariants of every table, derived from the design and not from the code.
 
 #![allow(dead_code)]
 
@@ -26,9 +26,9 @@ fn dealt(sizes: &[usize], copies: usize) -> Vec<usize> {
     dealt
 }
 
-/// The dues follow the weights, as far as partitions and zones let them: all copies are due to somebody, to nobody more than there are
-/// partitions; within a zone whoever is not at that limit is due the same for its weight, and whoever is would be due more; and so between
-/// zones, where the limits are the fewest and most copies that a zone of that size can have.
+/// Checks that dues follow weights as far as partitions and zones allow. They add up to all copies, and none exceeds
+/// the number of partitions. Within a zone, nodes below that limit get the same per weight, and nodes at it would get
+/// more. The same holds between zones, whose limits are the fewest and most copies for their size.
 pub fn check_dues(placement: &Placement) {
     const CLOSE: f64 = 1e-3;
     let partitions = placement.partitions as f64;
@@ -44,7 +44,7 @@ pub fn check_dues(placement: &Placement) {
         let most = if full(level) < placement.copies { level + 1 } else { level };
         (size.min(level) as f64 * partitions, size.min(most) as f64 * partitions)
     };
-    // For each zone: what is due to it, its limits, and the greatest due for a weight among those not at their limit.
+    // For each zone: its due, its limits, and the greatest due per weight among nodes below their limit.
     let mut levels = Vec::new();
     for (&zone, &size) in &sizes {
         let members: Vec<_> = placement.members.iter().filter(|member| member.zone == zone).collect();
@@ -63,7 +63,7 @@ pub fn check_dues(placement: &Placement) {
             levels.push((level, due - lo > CLOSE, hi - due > CLOSE));
         }
     }
-    // Whoever could give is due no more for its weight than whoever could take.
+    // A zone that could give gets no more per weight than one that could take.
     for giver in levels.iter().filter(|zone| zone.1) {
         let mut takers = levels.iter().filter(|zone| zone.2);
         assert!(takers.all(|taker| giver.0 < taker.0 * (1.0 + CLOSE)), "zones: {levels:?}");

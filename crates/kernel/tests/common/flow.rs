@@ -16,7 +16,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// A network of so many places.
+    /// A network with `places` vertices.
     pub fn new(places: usize) -> Self {
         Network { heads: vec![], room: vec![], cost: vec![], out_of: vec![vec![]; places] }
     }

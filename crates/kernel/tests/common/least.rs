@@ -9,7 +9,7 @@ use rotunda_kernel::placement::Placement;
 use rotunda_kernel::placement::changes::Id;
 use std::collections::BTreeMap;
 
-/// Zones with so many members, and the fewest and most copies of a partition that each may have.
+/// The fewest and most copies of a partition that each zone may have.
 fn zones(placement: &Placement) -> BTreeMap<&[u8], (usize, usize)> {
     let mut sizes: BTreeMap<&[u8], usize> = BTreeMap::new();
     placement.members.iter().for_each(|member| *sizes.entry(&member.zone[..]).or_default() += 1);
@@ -67,7 +67,7 @@ pub fn is_cheapest(placement: &Placement, sides: &[(i64, &Sets)]) -> bool {
     let zones = zones(placement);
     let members = &placement.members;
     let after = owners(placement);
-    // The last vertex is the room that bounds leave.
+    // The last vertex is the slack in the bounds.
     let room = members.len();
     let mut cost = vec![vec![i64::MAX; room + 1]; room + 1];
     for (node, member) in members.iter().enumerate() {

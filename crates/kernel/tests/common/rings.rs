@@ -1,4 +1,4 @@
-//! Rings that tests of placement share: members by number, histories by chance on one side or on several, what moved.
+//! Helpers for placement tests: numbered members, random histories on one or several sides, counts of moves.
 #![allow(dead_code)]
 
 use crate::common::Chance;
@@ -34,7 +34,7 @@ pub fn held(sets: &Sets) -> BTreeMap<Id, usize> {
     held
 }
 
-/// The same owners of so many partitions, no fewer.
+/// The same owners after a split to `partitions`.
 pub fn split_to(sets: &Sets, partitions: usize) -> Sets {
     (0..partitions).map(|partition| sets[partition * sets.len() / partitions].clone()).collect()
 }
@@ -44,7 +44,7 @@ pub fn moved(before: &Sets, after: &Sets) -> usize {
     after.iter().zip(before).map(|(after, before)| after.difference(before).count()).sum()
 }
 
-/// Who must take, and what nobody may keep: no step can do with fewer moves than that.
+/// A lower bound on moves, from the slots that nodes must take or give up.
 pub fn least_by_counting(placement: &Placement, before: &Sets) -> usize {
     let held = held(before);
     let members = || {
@@ -89,7 +89,7 @@ impl Log {
         Log { checkpoint: self.checkpoint.after(&changes).expect("valid"), changes }
     }
 
-    /// So many members, joining one after another, dealt out over zones.
+    /// A cluster whose members joined one after another, spread over the zones.
     pub fn grown(partitions: usize, copies: usize, members: u64, zones: u64, weights: &[f64]) -> Log {
         let empty = Log::new(partitions, copies);
         let join = |number: u64| Change {
@@ -106,7 +106,7 @@ impl Log {
     }
 }
 
-/// What acts by chance may be.
+/// The range of random changes.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub members: usize,
@@ -116,7 +116,7 @@ pub struct Plan {
     pub most_partitions: usize,
 }
 
-/// An act by chance on a ring, on the member of that number if somebody comes.
+/// A random change. A joining member gets the given number.
 pub fn act(chance: &mut Chance, placement: &Placement, plan: &Plan, number: u64) -> Act {
     let weight = plan.weights[chance.below(plan.weights.len())];
     let zone = vec![chance.below(plan.zones) as u8];

@@ -36,7 +36,7 @@ fn worst<'b, 't>(burdens: &'b [Burden<'t>]) -> &'b Burden<'t> {
     moving.max_by(|a, b| ratio(a).total_cmp(&ratio(b))).unwrap_or(&burdens[0])
 }
 
-/// Weights of so many sides, smaller ones first, none of them a multiple of others.
+/// Weightings of the sides, smallest first, none a multiple of another.
 fn weights(sides: usize, most: i64) -> Vec<Vec<i64>> {
     let divides = |all: &[i64], by: i64| all.iter().all(|weight| weight % by == 0);
     let mut all: Vec<Vec<i64>> = vec![vec![]];

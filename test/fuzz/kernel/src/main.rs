@@ -1,5 +1,5 @@
-//! The core's decoders under libFuzzer, which changes inputs by the code that they reach. Which one is named by `ROTUNDA_FUZZ_TARGET`. Whatever is given, it is refused with a
-//! fault or taken; what is taken is written again as it was; and no more memory is asked for at once than a multiple of the input.
+//! Runs the decoder named by `ROTUNDA_FUZZ_TARGET` under libFuzzer. Any input must give a fault or a value, accepted
+//! input must encode to the same bytes, and no allocation may exceed a multiple of the input.
 #![no_main]
 
 mod memory;

@@ -1,4 +1,4 @@
-//! Counts what is asked for at once.
+//! Tracks the largest allocation.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -1,4 +1,4 @@
-//! What is fuzzed, by name. Where a function takes two things, the first two bytes of the input say where the second one begins.
+//! The fuzz targets, by name. For a function of two inputs, the first two bytes say where the second begins.
 
 use rotunda_kernel::clock::Clock;
 use rotunda_kernel::merkle::{Shape, Tree};
