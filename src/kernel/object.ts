@@ -144,7 +144,7 @@ export function compareObjects(a: Uint8Array, b: Uint8Array): number {
  * object to anybody else. Its length, or CODES.BAD_OBJECT.
  */
 export function objectSkeleton(object: Uint8Array, out: Uint8Array): number {
-  return outcome(binding.objectSkeleton(object, out))
+  return outcome(binding.objectMetadata(object, out))
 }
 
 /** The same in bytes of its own; no bytes where there is no object, or none that can be read. */
@@ -157,7 +157,7 @@ export function skeletonOf(object: Uint8Array | undefined): Uint8Array {
 
 /** As compareObjects, with the skeleton of the second object in its place. */
 export function compareSkeleton(object: Uint8Array, skeleton: Uint8Array): number {
-  return outcome(binding.compareSkeleton(object, skeleton))
+  return outcome(binding.compareMetadata(object, skeleton))
 }
 
 /** What a context begins with where fingerprints stand before its clock. */
@@ -181,7 +181,7 @@ export function fingerprintBytes(context: Uint8Array): number {
 
 /** All owners have this object: notes in the table what versions need not carry any more. */
 export function noteSettled(object: Uint8Array, table: Uint8Array): void {
-  outcome(binding.noteSettled(object, table))
+  outcome(binding.notePrunable(object, table))
 }
 
 /** Whether a sibling has extensions; looks at nothing else of them. */
@@ -239,7 +239,7 @@ export const STANDING = {
  * nobody else). How many there are, or CODES.BAD_OBJECT.
  */
 export function siblingStandings(object: Uint8Array, out: Uint8Array): number {
-  return outcome(binding.siblingStandings(object, out))
+  return outcome(binding.siblingVisibilities(object, out))
 }
 
 /**
@@ -247,12 +247,12 @@ export function siblingStandings(object: Uint8Array, out: Uint8Array): number {
  * back; or CODES.BAD_OBJECT.
  */
 export function spareEntries(object: Uint8Array): number {
-  return outcome(binding.spareEntries(object))
+  return outcome(binding.unusedEntries(object))
 }
 
 /** The object without its spare entries, into `out`, which has room for the object. Its length, or CODES.BAD_OBJECT. */
 export function shedObject(object: Uint8Array, out: Uint8Array): number {
-  return outcome(binding.shedObject(object, out))
+  return outcome(binding.pruneObject(object, out))
 }
 
 /** 0 for the one encoding of an object, else CODES.BAD_OBJECT. */

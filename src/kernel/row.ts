@@ -173,7 +173,7 @@ export function mergeBound(row: Uint8Array, object: Uint8Array): number {
  * CODES.BAD_ROW. An actor of the envelope goes with its entry, so that it never counts anew.
  */
 export function shedRow(row: Uint8Array, out: Uint8Array): number {
-  return outcome(binding.shedRow(row, out))
+  return outcome(binding.pruneRow(row, out))
 }
 
 /** 0 if the row is whole and belongs to this row key, else CODES.BAD_ROW. Any bytes will do. */

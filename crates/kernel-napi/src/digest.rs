@@ -15,8 +15,8 @@ pub fn seal_row_key(mut row_key: BufferSlice) -> f64 {
 pub fn key_hash(bucket: &[u8], key: &[u8], mut out: BufferSlice) -> i32 {
     let Some(hash) = key::key_hash(bucket, key) else { return Fault::BadWrite.code() };
     match out.first_chunk_mut() {
-        Some(room) => {
-            *room = hash.to_be_bytes();
+        Some(target) => {
+            *target = hash.to_be_bytes();
             0
         }
         None => Fault::OutTooSmall.code(),
@@ -31,8 +31,8 @@ pub fn crc32c(bytes: &[u8], seed: u32) -> u32 {
 
 fn put_digest(out: &mut [u8], digest: &digest::Digest) -> i32 {
     match out.get_mut(..digest::DIGEST_BYTES) {
-        Some(room) => {
-            room.copy_from_slice(digest);
+        Some(target) => {
+            target.copy_from_slice(digest);
             0
         }
         None => Fault::OutTooSmall.code(),

@@ -4,11 +4,11 @@
 //! costs some 50 ns and allocates nothing. A panic becomes a JavaScript error (`catch_unwind`), never an abort.
 //! Numbers are checked by the TypeScript face (`src/kernel`), the only caller.
 
-mod borders;
+mod boundary;
 mod deadline;
 mod digest;
 mod disk;
-mod hold;
+mod lock;
 mod log;
 mod merkle;
 mod object;

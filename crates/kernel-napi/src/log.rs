@@ -23,7 +23,7 @@ struct Logs {
 
 static LOGS: LazyLock<Mutex<Logs>> = LazyLock::new(Mutex::default);
 
-const CALLS: Calls = Calls { sync, room, read_now, ..Calls::DEFAULT };
+const CALLS: Calls = Calls { sync, disk_space, read_now, ..Calls::DEFAULT };
 
 fn with_logs<T>(call: impl FnOnce(&mut Logs) -> T) -> T {
     call(&mut LOGS.lock().unwrap_or_else(PoisonError::into_inner))
@@ -231,7 +231,7 @@ fn read_now(_: &File, _: &mut [u8], _: u64) -> bool {
 
 #[cfg(unix)]
 #[allow(clippy::unnecessary_cast, clippy::useless_conversion)]
-fn room(path: &Path) -> Option<(u64, u64)> {
+fn disk_space(path: &Path) -> Option<(u64, u64)> {
     let path = std::ffi::CString::new(path.as_os_str().as_encoded_bytes()).ok()?;
     let mut found = std::mem::MaybeUninit::<libc::statvfs>::uninit();
     // SAFETY: the path is NUL-terminated, and a successful call initialises the whole structure.
@@ -242,6 +242,6 @@ fn room(path: &Path) -> Option<(u64, u64)> {
 }
 
 #[cfg(not(unix))]
-fn room(_: &Path) -> Option<(u64, u64)> {
+fn disk_space(_: &Path) -> Option<(u64, u64)> {
     None
 }

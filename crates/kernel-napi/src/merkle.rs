@@ -1,6 +1,6 @@
 //! Hash trees by handle. They belong to the thread that made them.
 
-use crate::borders::{code, length_or_code};
+use crate::boundary::{code, length_or_code};
 use napi::bindgen_prelude::BufferSlice;
 use napi_derive::napi;
 use rotunda_kernel::Fault;
@@ -84,8 +84,8 @@ pub fn merkle_bytes(handle: u32) -> f64 {
 pub fn merkle_split(handle: u32, bits: u32, mut out: BufferSlice) -> i32 {
     length_or_code(FOREST.with_borrow_mut(|forest| {
         let children = forest.split(handle, bits)?;
-        let room = out.get_mut(..children.len() * 8).ok_or(Fault::OutTooSmall)?;
-        for (place, (number, child)) in room.chunks_exact_mut(8).zip(&children) {
+        let target = out.get_mut(..children.len() * 8).ok_or(Fault::OutTooSmall)?;
+        for (place, (number, child)) in target.chunks_exact_mut(8).zip(&children) {
             place[..4].copy_from_slice(&number.to_le_bytes());
             place[4..].copy_from_slice(&child.to_le_bytes());
         }
@@ -113,8 +113,9 @@ pub fn merkle_differ(handle: u32, level: u32, first: u32, theirs: &[u8], mut out
     let mut numbers = vec![0; theirs.len() / rotunda_kernel::merkle::NODE_BYTES];
     let found = with_tree(handle, |tree| tree.differing(level, first as usize, theirs, &mut numbers));
     length_or_code(found.and_then(|found| {
-        let room = out.get_mut(..found * 4).ok_or(Fault::OutTooSmall)?;
-        room.chunks_exact_mut(4)
+        let target = out.get_mut(..found * 4).ok_or(Fault::OutTooSmall)?;
+        target
+            .chunks_exact_mut(4)
             .zip(&numbers)
             .for_each(|(place, number)| place.copy_from_slice(&number.to_le_bytes()));
         Ok(found)

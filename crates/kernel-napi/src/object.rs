@@ -1,12 +1,12 @@
 //! Objects and contexts.
 
-use crate::borders::{code, length_or_code, overlaps};
+use crate::boundary::{code, length_or_code, overlaps};
 use napi::bindgen_prelude::BufferSlice;
 use napi_derive::napi;
 use rotunda_kernel::Fault;
 use rotunda_kernel::clock::Dot;
 use rotunda_kernel::object::context::{self, Context};
-use rotunda_kernel::object::{self, Object, attempts, compare, expiry, merge, skeleton, version};
+use rotunda_kernel::object::{self, Object, attempts, compare, expiry, merge, metadata, version};
 
 /// Joins two objects into `out`.
 #[napi(catch_unwind)]
@@ -25,17 +25,17 @@ pub fn compare_objects(a: &[u8], b: &[u8]) -> i32 {
 
 /// Clock and surviving dots of an object, into `out`.
 #[napi(catch_unwind)]
-pub fn object_skeleton(object: &[u8], mut out: BufferSlice) -> i32 {
+pub fn object_metadata(object: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(skeleton(object, &mut out))
+    length_or_code(metadata(object, &mut out))
 }
 
 /// Like `compare_objects`, but takes only the metadata of the second object.
 #[napi(catch_unwind)]
-pub fn compare_skeleton(object: &[u8], skeleton: &[u8]) -> i32 {
-    compare::compare_skeleton(object, skeleton).map_or_else(Fault::code, |relation| relation as i32)
+pub fn compare_metadata(object: &[u8], metadata: &[u8]) -> i32 {
+    compare::compare_metadata(object, metadata).map_or_else(Fault::code, |relation| relation as i32)
 }
 
 /// Writes the context that covers the whole object into `out`.
@@ -49,11 +49,11 @@ pub fn read_context(object: &[u8], mut out: BufferSlice) -> i32 {
 
 /// Records in the table which fingerprints are prunable, given that all owners have this object.
 #[napi(catch_unwind)]
-pub fn note_settled(object: &[u8], mut table: BufferSlice) -> i32 {
+pub fn note_prunable(object: &[u8], mut table: BufferSlice) -> i32 {
     if overlaps(&table, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    code(Object::decode(object).map(|object| attempts::note_settled(&object.siblings, &mut table)))
+    code(Object::decode(object).map(|object| attempts::note_prunable(&object.siblings, &mut table)))
 }
 
 /// The context that a write is answered with, into `out`.
@@ -80,26 +80,26 @@ pub fn live_covered(object: &[u8], context: &[u8]) -> i32 {
 
 /// Writes each sibling's visibility into `out`: 0 a hidden retry, 1 a repeat of an equal version, 2 shown.
 #[napi(catch_unwind)]
-pub fn sibling_standings(object: &[u8], mut out: BufferSlice) -> i32 {
+pub fn sibling_visibilities(object: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(version::sibling_standings(object, &mut out))
+    length_or_code(version::sibling_visibilities(object, &mut out))
 }
 
-/// The object without the spare entries of its clock, into `out`.
+/// The object without the unused entries of its clock, into `out`.
 #[napi(catch_unwind)]
-pub fn shed_object(object: &[u8], mut out: BufferSlice) -> i32 {
+pub fn prune_object(object: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(object::shed(object, &mut out))
+    length_or_code(object::prune(object, &mut out))
 }
 
 /// Counts the clock entries whose actor has no sibling left.
 #[napi(catch_unwind)]
-pub fn spare_entries(object: &[u8]) -> i32 {
-    length_or_code(object::spare_entries(object))
+pub fn unused_entries(object: &[u8]) -> i32 {
+    length_or_code(object::unused_entries(object))
 }
 
 /// The object as readers see it at this time, into `out`.

@@ -1,10 +1,10 @@
 //! Stored rows: a client's write, a merge, checksums.
 
-use crate::borders::{code, length_or_code, overlaps};
+use crate::boundary::{code, length_or_code, overlaps};
 use napi::bindgen_prelude::BufferSlice;
 use napi_derive::napi;
 use rotunda_kernel::Fault;
-use rotunda_kernel::object::attempts::Settled;
+use rotunda_kernel::object::attempts::Prunable;
 use rotunda_kernel::row::{self, Limits, Write};
 
 /// Bits of the `flags` of [`apply_write`].
@@ -29,12 +29,12 @@ pub fn apply_write(
     value: &[u8],
     max_siblings: f64,
     max_bytes: f64,
-    settled_before_ms: f64,
-    settled_table: &[u8],
+    prunable_before_ms: f64,
+    prunable_table: &[u8],
     mut out: BufferSlice,
 ) -> i32 {
     let Ok(actor) = fresh_actor.try_into() else { return Fault::BadWrite.code() };
-    if overlaps(&out, &[row, fresh_actor, context, operation, attributes, value, settled_table]) {
+    if overlaps(&out, &[row, fresh_actor, context, operation, attributes, value, prunable_table]) {
         return Fault::OutTooSmall.code();
     }
     let write = Write {
@@ -46,8 +46,8 @@ pub fn apply_write(
         operation,
         attributes,
         value,
-        settled: (flags & FINGERPRINTS != 0)
-            .then_some(Settled { before_ms: settled_before_ms as u64, table: settled_table }),
+        prunable: (flags & FINGERPRINTS != 0)
+            .then_some(Prunable { before_ms: prunable_before_ms as u64, table: prunable_table }),
     };
     let limits = Limits { max_siblings: max_siblings as u64, max_bytes: max_bytes as u64 };
     length_or_code(row::apply_write(row, actor, context, &write, &limits, &mut out))
@@ -62,13 +62,13 @@ pub fn merge_row(row: &[u8], object: &[u8], incomplete: bool, mut out: BufferSli
     length_or_code(row::merge_row(row, object, incomplete, &mut out))
 }
 
-/// The row without the spare entries of its clock, into `out`.
+/// The row without the unused entries of its clock, into `out`.
 #[napi(catch_unwind)]
-pub fn shed_row(row: &[u8], mut out: BufferSlice) -> i32 {
+pub fn prune_row(row: &[u8], mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[row]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(row::shed_row(row, &mut out))
+    length_or_code(row::prune_row(row, &mut out))
 }
 
 /// 0 if the row is whole and belongs to the row key.

@@ -1,6 +1,6 @@
 //! Sealed tokens.
 
-use crate::borders::length_or_code;
+use crate::boundary::length_or_code;
 use napi::bindgen_prelude::BufferSlice;
 use napi_derive::napi;
 use rotunda_kernel::{Fault, token};

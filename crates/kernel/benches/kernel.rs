@@ -1,4 +1,4 @@
-//! The hot path without the language border, value by value. `cargo bench -p rotunda-kernel`.
+//! The hot path without the language boundary, value by value. `cargo bench -p rotunda-kernel`.
 
 use divan::{Bencher, black_box};
 use rotunda_kernel::clock::{Actor, Clock, Dot};
@@ -31,7 +31,7 @@ fn write(value: &[u8]) -> Write<'_> {
         operation: b"sixteen bytes id",
         attributes: b"\x01\x0atext/plain\x00",
         value,
-        settled: None,
+        prunable: None,
     }
 }
 
@@ -136,7 +136,7 @@ fn checking_a_clock_of_actors(bencher: Bencher<'_, '_>, actors: u8) {
     let mut clock = Clock::default();
     names.iter().for_each(|actor| clock.insert(Dot { actor, counter: 9 }));
     let mut bytes = vec![0; 8192];
-    let length = clock.encode_context(&mut bytes).expect("room");
+    let length = clock.encode_context(&mut bytes).expect("it fits");
     bencher.bench_local(|| Clock::decode_context(black_box(&bytes[..length])).is_ok());
 }
 

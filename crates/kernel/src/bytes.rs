@@ -112,8 +112,8 @@ impl<'a> Writer<'a> {
     #[inline]
     pub fn put(&mut self, bytes: &[u8]) {
         match self.out.get_mut(self.at..self.at + bytes.len()) {
-            Some(room) => {
-                room.copy_from_slice(bytes);
+            Some(target) => {
+                target.copy_from_slice(bytes);
                 self.at += bytes.len();
             }
             None => self.overrun = true,
@@ -124,8 +124,8 @@ impl<'a> Writer<'a> {
     #[inline]
     pub fn byte(&mut self, byte: u8) {
         match self.out.get_mut(self.at) {
-            Some(room) => {
-                *room = byte;
+            Some(target) => {
+                *target = byte;
                 self.at += 1;
             }
             None => self.overrun = true,

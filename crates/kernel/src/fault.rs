@@ -1,4 +1,4 @@
-//! Everything that can be wrong with an input, each with the code that crosses the language border.
+//! Everything that can be wrong with an input, each with the code that crosses the language boundary.
 
 use std::fmt;
 

@@ -46,8 +46,8 @@ pub fn seal(keys: &[u8], buffer: &mut [u8], start: usize, end: usize) -> Option<
     let text_at = end.checked_add(DIGEST_BYTES)?;
     let mac = digest::mac(key.try_into().ok()?, buffer.get(..end)?);
     buffer.get_mut(end..text_at)?.copy_from_slice(&mac);
-    let (bytes, room) = buffer.split_at_mut(text_at);
-    encode(&bytes[start..], room)
+    let (bytes, target) = buffer.split_at_mut(text_at);
+    encode(&bytes[start..], target)
 }
 
 /// Decodes the text in `buffer[start..start + text_bytes]` in place. Returns the offset of its mac, or `None` if the
@@ -118,7 +118,7 @@ mod tests {
 
     fn text_of(bytes: &[u8]) -> Vec<u8> {
         let mut out = vec![0; bytes.len() * 2];
-        let length = encode(bytes, &mut out).expect("room enough");
+        let length = encode(bytes, &mut out).expect("it fits");
         out.truncate(length);
         out
     }
@@ -158,7 +158,7 @@ mod tests {
     fn sealed(keys: &[u8], bound: &[u8]) -> Vec<u8> {
         let mut buffer = [bound, &[9, 0, 0, 0, 0, 7, 7], &[0; 100]].concat();
         let end = bound.len() + 7;
-        let length = seal(keys, &mut buffer, bound.len(), end).expect("room enough");
+        let length = seal(keys, &mut buffer, bound.len(), end).expect("it fits");
         buffer[end + DIGEST_BYTES..][..length].to_vec()
     }
 

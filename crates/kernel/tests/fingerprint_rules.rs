@@ -4,13 +4,13 @@ mod common;
 
 use common::{ACTORS, Chance, encoded};
 use rotunda_kernel::clock::{Actor, Dot};
-use rotunda_kernel::object::attempts::{FINGERPRINT_BYTES, MAX_SEEN, Settled, note_settled};
+use rotunda_kernel::object::attempts::{FINGERPRINT_BYTES, MAX_SEEN, Prunable, note_prunable};
 use rotunda_kernel::object::context::{Context, MAX_NAMED, read_context, written_context};
 use rotunda_kernel::object::{Object, merge};
 use rotunda_kernel::row::{Limits, Row, WRITE_EXTRA_BYTES, Write, apply_write};
 
 const LIMITS: Limits = Limits { max_siblings: 8, max_bytes: 1000 };
-const NOTHING: Settled<'_> = Settled { before_ms: 0, table: &[] };
+const NOTHING: Prunable<'_> = Prunable { before_ms: 0, table: &[] };
 
 fn object(row: &[u8]) -> Object<'_> {
     Object::decode(Row::decode(row).expect("a row").object).expect("an object")
@@ -25,7 +25,7 @@ fn seen(row: &[u8]) -> usize {
 }
 
 /// The `number`th of a chain of writes, at as many milliseconds.
-fn named(row: &[u8], actor: &Actor, context: &[u8], number: u64, settled: Settled<'_>) -> Vec<u8> {
+fn named(row: &[u8], actor: &Actor, context: &[u8], number: u64, prunable: Prunable<'_>) -> Vec<u8> {
     let name = format!("w{number}");
     let write = Write {
         tombstone: false,
@@ -36,7 +36,7 @@ fn named(row: &[u8], actor: &Actor, context: &[u8], number: u64, settled: Settle
         operation: name.as_bytes(),
         attributes: b"text/plain",
         value: name.as_bytes(),
-        settled: Some(settled),
+        prunable: Some(prunable),
     };
     // Just the bound that callers allocate by.
     let parts = row.len() + context.len() + 2 * name.len() + write.attributes.len();
@@ -46,10 +46,10 @@ fn named(row: &[u8], actor: &Actor, context: &[u8], number: u64, settled: Settle
     out
 }
 
-fn chain(length: u64, settled: Settled<'_>) -> Vec<u8> {
+fn chain(length: u64, prunable: Prunable<'_>) -> Vec<u8> {
     (1..=length).fold(Vec::new(), |row, number| {
         let context = if row.is_empty() { Vec::new() } else { read(&row) };
-        named(&row, &ACTORS[number as usize % 4], &context, number, settled)
+        named(&row, &ACTORS[number as usize % 4], &context, number, prunable)
     })
 }
 
@@ -105,22 +105,22 @@ fn the_writes_of_a_client_are_named_first() {
 #[test]
 fn what_all_owners_have_had_for_long_is_left_out() {
     let row = chain(40, NOTHING);
-    let before = |before_ms| Settled { before_ms, table: &[] };
-    let next = |settled| seen(&named(&row, &ACTORS[0], &read(&row), 41, settled));
+    let before = |before_ms| Prunable { before_ms, table: &[] };
+    let next = |prunable| seen(&named(&row, &ACTORS[0], &read(&row), 41, prunable));
     assert_eq!(next(before(40)), 40);
     assert_eq!(next(before(41)), 1, "the version before alone");
 }
 
 #[test]
-fn what_is_noted_as_settled_is_left_out() {
+fn what_is_noted_as_prunable_is_left_out() {
     let mut table = vec![0; 1024 * FINGERPRINT_BYTES];
     let mut row = chain(40, NOTHING);
-    note_settled(&object(&row).siblings, &mut table);
+    note_prunable(&object(&row).siblings, &mut table);
     for number in 41..=43 {
-        row = named(&row, &ACTORS[0], &read(&row), number, Settled { before_ms: 0, table: &table });
+        row = named(&row, &ACTORS[0], &read(&row), number, Prunable { before_ms: 0, table: &table });
     }
     assert_eq!(seen(&row), 3, "only those since");
-    assert_eq!(seen(&chain(9, Settled { before_ms: 0, table: &[1, 2, 3] })), 8, "no table at all");
+    assert_eq!(seen(&chain(9, Prunable { before_ms: 0, table: &[1, 2, 3] })), 8, "no table at all");
 }
 
 /// Each version has seen copies of earlier ones. Replicas converge in any merge order, and the latest version survives.

@@ -5,8 +5,8 @@ use rotunda_kernel::Fault;
 use rotunda_kernel::clock::{Actor, Clock, Dot};
 use rotunda_kernel::digest::{crc32c, digest, mac};
 use rotunda_kernel::key::{key_hash, partition_of, seal_row_key};
-use rotunda_kernel::object::attempts::Settled;
-use rotunda_kernel::object::{Object, compare, context, merge, skeleton};
+use rotunda_kernel::object::attempts::Prunable;
+use rotunda_kernel::object::{Object, compare, context, merge, metadata};
 use rotunda_kernel::placement::changes::{self, Act, Change, Id, Mark};
 use rotunda_kernel::placement::replay;
 use rotunda_kernel::row::{
@@ -111,16 +111,16 @@ fn objects() {
 }
 
 #[test]
-fn skeletons() {
+fn object_metadata() {
     let with_ends = golden("skeletons-2.json");
     for case in list(&golden("skeletons.json"), "cases") {
         let case = list(&with_ends, "cases").iter().find(|newer| name(newer) == name(case)).unwrap_or(case);
         let (object, expected) = (bytes(&case["object"]), bytes(&case["skeleton"]));
         let mut out = vec![0; object.len()];
-        let length = skeleton(&object, &mut out).expect("an object has room for its skeleton");
+        let length = metadata(&object, &mut out).expect("an object has space for its metadata");
         assert_eq!(out[..length], expected, "{}", name(case));
         assert_eq!(
-            compare::compare_skeleton(&object, &expected),
+            compare::compare_metadata(&object, &expected),
             Ok(compare::Relation::Equal),
             "{}",
             name(case)
@@ -178,7 +178,7 @@ fn writes() {
 #[test]
 fn fingerprints() {
     let golden = golden("fingerprints.json");
-    check_writes(list(&golden, "writes"), Some(Settled::default()));
+    check_writes(list(&golden, "writes"), Some(Prunable::default()));
     for case in list(&golden, "contexts") {
         let object = bytes(&case["object"]);
         let mut out = vec![0; object.len()];
@@ -195,7 +195,7 @@ fn fingerprints() {
     }
 }
 
-fn check_writes(cases: &[Value], settled: Option<Settled<'_>>) {
+fn check_writes(cases: &[Value], prunable: Option<Prunable<'_>>) {
     for case in cases {
         let described = &case["write"];
         let (operation, attributes) = (bytes(&described["operation"]), bytes(&described["attributes"]));
@@ -210,7 +210,7 @@ fn check_writes(cases: &[Value], settled: Option<Settled<'_>>) {
             operation: &operation,
             attributes: &attributes,
             value: &value,
-            settled,
+            prunable,
         };
         let limits = Limits {
             max_siblings: number(&case["limits"]["maxSiblings"]),

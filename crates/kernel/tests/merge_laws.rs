@@ -11,9 +11,9 @@ mod common;
 
 use common::{ACTORS, Dots, ModelDot, encoded, object_of, sets_of};
 use proptest::prelude::*;
-use rotunda_kernel::object::compare::{Relation, compare, compare_skeleton, version_digest};
+use rotunda_kernel::object::compare::{Relation, compare, compare_metadata, version_digest};
 use rotunda_kernel::object::merge::merge;
-use rotunda_kernel::object::{Object, skeleton};
+use rotunda_kernel::object::{Object, metadata};
 
 fn merged(a: &[u8], b: &[u8]) -> Vec<u8> {
     let mut out = vec![0; a.len() + b.len()];
@@ -53,10 +53,10 @@ fn check_pair(a: &[u8], b: &[u8]) {
     };
     assert_eq!(compare(a, b), Ok(expected));
     assert_eq!(version_digest(a) == version_digest(b), a == b);
-    let mut bones = vec![0; b.len()];
-    let length = skeleton(b, &mut bones).expect("an object has room for its skeleton");
-    assert_eq!(compare_skeleton(a, &bones[..length]), Ok(expected));
-    assert!(Object::decode(&bones[..length]).is_err() && compare_skeleton(a, b).is_err());
+    let mut stripped = vec![0; b.len()];
+    let length = metadata(b, &mut stripped).expect("an object has space for its metadata");
+    assert_eq!(compare_metadata(a, &stripped[..length]), Ok(expected));
+    assert!(Object::decode(&stripped[..length]).is_err() && compare_metadata(a, b).is_err());
 }
 
 #[test]
@@ -104,9 +104,9 @@ proptest! {
     }
 
     #[test]
-    fn a_buffer_too_small_is_an_error_and_nothing_else(a in object(), b in object(), room in 0..200usize) {
+    fn a_buffer_too_small_is_an_error_and_nothing_else(a in object(), b in object(), capacity in 0..200usize) {
         let full = merged(&a, &b);
-        let mut out = vec![0xee; room.min(full.len().saturating_sub(1))];
+        let mut out = vec![0xee; capacity.min(full.len().saturating_sub(1))];
         prop_assert_eq!(merge(&a, &b, &mut out), Err(rotunda_kernel::Fault::OutTooSmall));
         let mut exact = encoded(|out| merge(&a, &b, out));
         prop_assert_eq!(merge(&a, &b, &mut exact.clone()), Ok(exact.len()));

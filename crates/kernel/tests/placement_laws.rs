@@ -176,7 +176,7 @@ fn the_largest_ring() {
 }
 
 #[test]
-fn a_machine_of_the_same_weight_and_zone_takes_exactly_what_the_dead_one_had() {
+fn a_host_of_the_same_weight_and_zone_takes_exactly_what_the_dead_one_had() {
     let log = Log::grown(256, 3, 9, 3, &[1.0, 2.0]);
     let (replaced, member) = (id(4), id(100));
     let Act::Join { weight, zone, .. } = log.changes[3].act.clone() else { panic!("a join") };

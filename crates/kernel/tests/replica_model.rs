@@ -106,7 +106,7 @@ impl World {
             operation: operation.as_bytes(),
             attributes: b"a",
             value: value.as_bytes(),
-            settled: None,
+            prunable: None,
         };
         let parts = replica.row.len() + seen.context.len() + operation.len() + value.len() + 1;
         let mut out = vec![0; parts + WRITE_EXTRA_BYTES];
@@ -327,7 +327,7 @@ fn a_counter_at_its_end_is_refused() {
         operation: &[],
         attributes: &[],
         value: &[],
-        settled: None,
+        prunable: None,
     };
     let mut out = vec![0; 4096];
     let outcome = apply_write(&world.replicas[0].row, &actor, &context, &write, &UNLIMITED, &mut out);

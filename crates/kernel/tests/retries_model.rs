@@ -12,7 +12,7 @@ mod common;
 use common::Chance;
 use rotunda_kernel::Fault;
 use rotunda_kernel::clock::{Actor, Clock, Dot};
-use rotunda_kernel::object::attempts::{Settled, note_settled};
+use rotunda_kernel::object::attempts::{Prunable, note_prunable};
 use rotunda_kernel::object::context::{read_context, written_context};
 use rotunda_kernel::object::{Object, merge};
 use rotunda_kernel::row::{Limits, MERGE_EXTRA_BYTES, Row, WRITE_EXTRA_BYTES, Write, apply_write, merge_row};
@@ -24,7 +24,7 @@ const QUORUM: usize = 2;
 const UNLIMITED: Limits = Limits { max_siblings: u64::MAX, max_bytes: u64::MAX };
 
 /// Steps after which all reachable nodes have exchanged their rows.
-const SETTLES: u64 = 30;
+const CONVERGENCE_STEPS: u64 = 30;
 
 type Known = BTreeSet<usize>;
 
@@ -41,7 +41,7 @@ struct Node {
     incarnation: u64,
     actors: u64,
     is_away: bool,
-    settled: Vec<u8>,
+    prunable: Vec<u8>,
 }
 
 struct Operation {
@@ -91,7 +91,7 @@ fn object_of(row: &[u8]) -> &[u8] {
 
 impl World {
     fn new(seed: u64, remembers: bool, looks_again: bool) -> Self {
-        let node = |number| Node { incarnation: number, settled: vec![0; 64 * 8], ..Node::default() };
+        let node = |number| Node { incarnation: number, prunable: vec![0; 64 * 8], ..Node::default() };
         let mut chance = Chance(seed);
         let clients = (0..1 + chance.below(3)).map(|_| Client::default()).collect();
         let nodes = (0..NODES as u64).map(node).collect();
@@ -110,12 +110,12 @@ impl World {
     }
 
     fn is_whole(&self) -> bool {
-        self.nodes.iter().all(|node| !node.is_away) && self.whole_since + SETTLES < self.now
+        self.nodes.iter().all(|node| !node.is_away) && self.whole_since + CONVERGENCE_STEPS < self.now
     }
 
     /// Mints a version; false where the node knows the operation.
     fn apply(&mut self, at: usize, id: usize) -> bool {
-        let before_ms = if self.is_whole() { self.now - SETTLES } else { 0 };
+        let before_ms = if self.is_whole() { self.now - CONVERGENCE_STEPS } else { 0 };
         let node = &mut self.nodes[at];
         node.actors += 1;
         let mut fresh: Actor = [0; 14];
@@ -132,7 +132,7 @@ impl World {
             operation: name.as_bytes(),
             attributes: b"",
             value: if operation.is_delete { b"" } else { value.as_bytes() },
-            settled: self.remembers.then_some(Settled { before_ms, table: &node.settled }),
+            prunable: self.remembers.then_some(Prunable { before_ms, table: &node.prunable }),
         };
         let mut out = vec![0; node.row.len() + operation.context.len() + 100 + WRITE_EXTRA_BYTES];
         match apply_write(&node.row, &fresh, &operation.context, &write, &UNLIMITED, &mut out) {
@@ -200,7 +200,7 @@ impl World {
             self.operations[id].was_everywhere = true;
             if self.is_whole() {
                 let siblings = Object::decode(&object).expect("an object").siblings;
-                note_settled(&siblings, &mut self.nodes[at].settled);
+                note_prunable(&siblings, &mut self.nodes[at].prunable);
             }
         }
         if holders < QUORUM {
@@ -344,7 +344,7 @@ impl World {
         }
         if self.nodes.iter().any(|node| node.is_away) {
             self.whole_since = self.now;
-        } else if self.now == self.whole_since + SETTLES {
+        } else if self.now == self.whole_since + CONVERGENCE_STEPS {
             // By then all have compared, and what was kept for others has been given to them.
             self.meet();
         }
@@ -354,7 +354,7 @@ impl World {
         match late {
             Late::Object(to, object) if !self.nodes[to].is_away => self.merge(to, &object),
             Late::Attempt(id, since) => {
-                if self.now < since + SETTLES
+                if self.now < since + CONVERGENCE_STEPS
                     && let Some(at) = self.coordinator()
                 {
                     let _ = self.attempt(at, id, false);

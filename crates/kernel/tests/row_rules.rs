@@ -8,7 +8,7 @@ use rotunda_kernel::clock::Actor;
 use rotunda_kernel::object::{Object, context};
 use rotunda_kernel::row::{
     Limits, MAX_OPERATIONS, MERGE_EXTRA_BYTES, Row, WRITE_EXTRA_BYTES, Write, apply_write, check_row,
-    merge_row, seal_row, shed_row,
+    merge_row, prune_row, seal_row,
 };
 
 const LIMITS: Limits = Limits { max_siblings: 3, max_bytes: 100 };
@@ -25,7 +25,7 @@ fn value(bytes: &[u8]) -> Write<'_> {
         operation: &[],
         attributes: b"text/plain",
         value: bytes,
-        settled: None,
+        prunable: None,
     }
 }
 
@@ -270,7 +270,8 @@ fn a_sealed_row_is_whole_and_any_damage_is_seen() {
     let mut row = written(NO_ROW, &ACTORS[0], BLIND, &named(b"some value", b"op")).expect("written");
     seal_row(b"row key", &mut row, (1 << 53) - 1).expect("a row");
     assert_eq!(check_row(b"row key", &row), Ok(()));
-    let first_context = encoded(|out| Ok::<_, Fault>(object(&row).clock.encode_context(out).expect("room")));
+    let first_context =
+        encoded(|out| Ok::<_, Fault>(object(&row).clock.encode_context(out).expect("it fits")));
     assert_eq!(first_context, context(&row));
     for bit in 0..row.len() * 8 {
         let mut damaged = row.clone();
@@ -279,9 +280,9 @@ fn a_sealed_row_is_whole_and_any_damage_is_seen() {
     }
 }
 
-/// A replica that sheds the entry of its own actor begins again under a fresh one: it would count from one, and mint dots that were others before.
+/// A replica that prunes the entry of its own actor begins again under a fresh one: it would count from one, and mint dots that were others before.
 #[test]
-fn an_actor_whose_entry_was_shed_is_never_used_again() {
+fn an_actor_whose_entry_was_pruned_is_never_used_again() {
     let mine = written(NO_ROW, &ACTORS[0], BLIND, &value(b"old")).expect("written");
     let theirs = written(&mine, &ACTORS[1], &context(&mine), &value(b"new")).expect("written");
     let mut newer = ACTORS[1];
@@ -289,7 +290,7 @@ fn an_actor_whose_entry_was_shed_is_never_used_again() {
     let replaced = written(&theirs, &newer, &context(&theirs), &value(b"newest")).expect("written");
     let merged_here = merged(&mine, Row::decode(&replaced).expect("a row").object, false).expect("newer");
     let mut less = vec![0; merged_here.len()];
-    let length = shed_row(&merged_here, &mut less).expect("room enough");
+    let length = prune_row(&merged_here, &mut less).expect("it fits");
     less.truncate(length);
     assert_eq!(Row::decode(&merged_here).expect("a row").actor, Some(&ACTORS[0]));
     assert_eq!(Row::decode(&less).expect("a row").actor, None);
@@ -301,6 +302,6 @@ fn an_actor_whose_entry_was_shed_is_never_used_again() {
     assert_eq!(Row::decode(&next).expect("a row").actor, Some(&fresh));
     // One whose sibling is left stays.
     let mut still = vec![0; mine.len()];
-    let length = shed_row(&mine, &mut still).expect("room enough");
+    let length = prune_row(&mine, &mut still).expect("it fits");
     assert_eq!(Row::decode(&still[..length]).expect("a row").actor, Some(&ACTORS[0]));
 }

@@ -4,8 +4,8 @@ mod common;
 
 use common::{ACTORS, Chance, clock_bytes, object_of};
 use rotunda_kernel::clock::Clock;
-use rotunda_kernel::object::attempts::Settled;
-use rotunda_kernel::object::{Object, build, compare, context, merge, skeleton};
+use rotunda_kernel::object::attempts::Prunable;
+use rotunda_kernel::object::{Object, build, compare, context, merge, metadata};
 use rotunda_kernel::placement::{changes, replay};
 use rotunda_kernel::row::{Limits, Row, Write, apply_write, check_row, merge_row, seal_row};
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -35,7 +35,7 @@ static ALLOCATOR: Counting = Counting;
 
 const LIMITS: Limits = Limits { max_siblings: 10, max_bytes: 1000 };
 
-/// An object of nothing, to hold skeletons against.
+/// An object of nothing, to hold metadata against.
 const ONE_OBJECT: &[u8] = &[1, 0, 1, 0, 0];
 
 /// Everything that takes bytes from outside.
@@ -50,7 +50,7 @@ fn feed(bytes: &[u8], out: &mut [u8]) {
         operation: b"op",
         attributes: b"a",
         value: b"v",
-        settled: Some(Settled { before_ms: 1, table: bytes }),
+        prunable: Some(Prunable { before_ms: 1, table: bytes }),
     };
     let _ = Clock::decode_context(bytes);
     let _ = Object::decode(bytes);
@@ -59,8 +59,8 @@ fn feed(bytes: &[u8], out: &mut [u8]) {
     let _ = merge::merge(bytes, bytes, out);
     let _ = compare::compare(bytes, bytes);
     let _ = compare::version_digest(bytes);
-    let _ = compare::compare_skeleton(ONE_OBJECT, bytes);
-    let _ = skeleton(bytes, out);
+    let _ = compare::compare_metadata(ONE_OBJECT, bytes);
+    let _ = metadata(bytes, out);
     let _ = context::covers_context(bytes, bytes);
     let _ = context::live_covered(bytes, bytes);
     let _ = context::read_context(bytes, out);
@@ -75,7 +75,7 @@ fn samples() -> Vec<Vec<u8>> {
     let dots = |list: &[(usize, u64)]| list.iter().copied().collect();
     let object = object_of(&dots(&[(0, 1), (0, 2), (1, 5), (2, 1)]), &dots(&[(0, 2), (1, 5)]));
     let mut row = vec![0; 500];
-    let length = merge_row(&[], &object, false, &mut row).expect("room");
+    let length = merge_row(&[], &object, false, &mut row).expect("it fits");
     row.truncate(length);
     let written = {
         let mut out = vec![0; 1000];
@@ -88,9 +88,9 @@ fn samples() -> Vec<Vec<u8>> {
             operation: b"operation",
             attributes: b"",
             value: b"",
-            settled: None,
+            prunable: None,
         };
-        let length = apply_write(&row, &ACTORS[3], &[], &write, &LIMITS, &mut out).expect("room");
+        let length = apply_write(&row, &ACTORS[3], &[], &write, &LIMITS, &mut out).expect("it fits");
         out.truncate(length);
         seal_row(b"key", &mut out, 3).expect("a row");
         out
@@ -103,12 +103,12 @@ fn samples() -> Vec<Vec<u8>> {
         packed.extend([2, b'z', b'1', 8]);
     }
     assert!(changes::decode(&packed).is_ok());
-    let mut bones = vec![0; object.len()];
-    let length = skeleton(&object, &mut bones).expect("an object has room for its skeleton");
-    bones.truncate(length);
-    assert_eq!(compare::compare_skeleton(&object, &bones), Ok(compare::Relation::Equal));
+    let mut stripped = vec![0; object.len()];
+    let length = metadata(&object, &mut stripped).expect("an object has space for its metadata");
+    stripped.truncate(length);
+    assert_eq!(compare::compare_metadata(&object, &stripped), Ok(compare::Relation::Equal));
     let (named, seen) = named_twice();
-    vec![clock_bytes(&dots(&[(0, 1), (0, 7), (3, 900)])), object, row, written, packed, bones, named, seen]
+    vec![clock_bytes(&dots(&[(0, 1), (0, 7), (3, 900)])), object, row, written, packed, stripped, named, seen]
 }
 
 /// A row whose version carries fingerprints, and a context that holds them.
@@ -124,15 +124,15 @@ fn named_twice() -> (Vec<u8>, Vec<u8>) {
             operation,
             attributes: b"",
             value: operation,
-            settled: Some(Settled::default()),
+            prunable: Some(Prunable::default()),
         };
         let mut out = vec![0; 1000];
-        let length = apply_write(&row, &ACTORS[0], &seen, &write, &LIMITS, &mut out).expect("room");
+        let length = apply_write(&row, &ACTORS[0], &seen, &write, &LIMITS, &mut out).expect("it fits");
         out.truncate(length);
         row = out;
         let object = Row::decode(&row).expect("a row").object;
         seen = vec![0; object.len()];
-        let length = context::read_context(object, &mut seen).expect("room");
+        let length = context::read_context(object, &mut seen).expect("it fits");
         seen.truncate(length);
     }
     seal_row(b"key", &mut row, 3).expect("a row");

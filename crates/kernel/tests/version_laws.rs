@@ -13,7 +13,7 @@ use common::{ACTORS, Chance, encoded};
 use proptest::prelude::*;
 use rotunda_kernel::Fault;
 use rotunda_kernel::clock::Dot;
-use rotunda_kernel::object::version::{Standing, Version, standings};
+use rotunda_kernel::object::version::{Version, Visibility, visibilities};
 use rotunda_kernel::object::{NewSibling, Object};
 use rotunda_kernel::row::{Limits, MERGE_EXTRA_BYTES, Row, WRITE_EXTRA_BYTES, Write, apply_write, merge_row};
 use std::collections::BTreeSet;
@@ -60,8 +60,8 @@ fn sibling(at: usize, wrote: &Wrote) -> NewSibling<'static> {
 
 fn shown<'a>(siblings: &[NewSibling<'a>]) -> Vec<NewSibling<'a>> {
     let versions: Vec<Version<'_>> = siblings.iter().map(Version::from).collect();
-    let standings = standings(&versions);
-    siblings.iter().zip(standings).filter(|(_, s)| *s == Standing::Shown).map(|(s, _)| *s).collect()
+    let visibilities = visibilities(&versions);
+    siblings.iter().zip(visibilities).filter(|(_, s)| *s == Visibility::Shown).map(|(s, _)| *s).collect()
 }
 
 fn dots<'a>(siblings: &[NewSibling<'a>]) -> BTreeSet<Dot<'a>> {
@@ -82,8 +82,8 @@ proptest! {
         prop_assert_eq!(dots(&shown(&seen)), dots(&seen));
         for sibling in &siblings {
             // Of an operation the first one speaks for all.
-            let is_again = |other: &&NewSibling<'_>| !sibling.operation.is_empty() && other.operation == sibling.operation;
-            let first = siblings.iter().filter(is_again).min_by_key(|other| other.dot).unwrap_or(sibling);
+            let is_retry = |other: &&NewSibling<'_>| !sibling.operation.is_empty() && other.operation == sibling.operation;
+            let first = siblings.iter().filter(is_retry).min_by_key(|other| other.dot).unwrap_or(sibling);
             let includes = |other: &NewSibling<'_>| Version::from(other).includes(&Version::from(first));
             prop_assert!(seen.iter().any(|other| other.dot == first.dot || includes(other)));
         }
@@ -102,7 +102,7 @@ proptest! {
     }
 }
 
-const ROOMY: Limits = Limits { max_siblings: 1_000, max_bytes: 1_000_000 };
+const GENEROUS: Limits = Limits { max_siblings: 1_000, max_bytes: 1_000_000 };
 
 fn put<'a>(value: &'a [u8], operation: &'a [u8]) -> Write<'a> {
     Write {
@@ -114,7 +114,7 @@ fn put<'a>(value: &'a [u8], operation: &'a [u8]) -> Write<'a> {
         operation,
         attributes: b"text/plain",
         value,
-        settled: None,
+        prunable: None,
     }
 }
 
@@ -152,14 +152,15 @@ fn values(row: &[u8]) -> (Vec<&[u8]>, Vec<&[u8]>) {
     let object = object(row);
     let versions: Vec<Version<'_>> = object.live().map(Version::from).collect();
     let all: Vec<&[u8]> = object.live().map(|sibling| sibling.value).collect();
-    let standings = standings(&versions);
-    let shown = all.iter().zip(standings).filter(|(_, s)| *s == Standing::Shown).map(|(value, _)| *value);
+    let visibilities = visibilities(&versions);
+    let shown =
+        all.iter().zip(visibilities).filter(|(_, s)| *s == Visibility::Shown).map(|(value, _)| *value);
     (all.clone(), shown.collect())
 }
 
 /// A row that has seen one put, through each of the actors, each of them blind and without a name.
 fn everywhere(value: &[u8], actors: usize) -> Vec<u8> {
-    let one = |actor| written(&[], actor, BLIND, &put(value, b""), &ROOMY).expect("written");
+    let one = |actor| written(&[], actor, BLIND, &put(value, b""), &GENEROUS).expect("written");
     (1..actors).fold(one(0), |row, actor| merged(&row, &one(actor)))
 }
 
@@ -167,14 +168,14 @@ fn everywhere(value: &[u8], actors: usize) -> Vec<u8> {
 fn a_blind_put_takes_the_place_of_all_that_it_stands_for() {
     let row = everywhere(b"x", 3);
     assert_eq!(values(&row), (vec![&b"x"[..]; 3], vec![&b"x"[..]]));
-    let again = written(&row, 3, BLIND, &put(b"x", b""), &ROOMY).expect("written");
+    let again = written(&row, 3, BLIND, &put(b"x", b""), &GENEROUS).expect("written");
     assert_eq!(values(&again).0, [b"x"]);
     assert!(object(&again).clock.covers(&object(&row).clock), "whoever hears of it lets go of the others");
-    let named = written(&row, 3, BLIND, &put(b"x", b"one"), &ROOMY).expect("written");
+    let named = written(&row, 3, BLIND, &put(b"x", b"one"), &GENEROUS).expect("written");
     assert_eq!(values(&named).0, [b"x"]);
-    let other = written(&named, 3, BLIND, &put(b"x", b"two"), &ROOMY).expect("written");
+    let other = written(&named, 3, BLIND, &put(b"x", b"two"), &GENEROUS).expect("written");
     assert_eq!(values(&other), (vec![&b"x"[..]; 2], vec![&b"x"[..]; 2]), "two who each counted to x");
-    let unnamed = written(&other, 3, BLIND, &put(b"x", b""), &ROOMY).expect("written");
+    let unnamed = written(&other, 3, BLIND, &put(b"x", b""), &GENEROUS).expect("written");
     assert_eq!(values(&unnamed), (vec![&b"x"[..]; 3], vec![&b"x"[..]; 2]), "a name stays");
 }
 
@@ -183,13 +184,13 @@ fn type_meta_and_expiry_count() {
     let row = everywhere(b"x", 1);
     let json = Write { attributes: b"application/json", ..put(b"x", b"") };
     let short = Write { expiry_ms: Some(9), ..put(b"x", b"") };
-    let both = written(&row, 0, BLIND, &json, &ROOMY).expect("written");
-    let all = written(&both, 0, BLIND, &short, &ROOMY).expect("written");
+    let both = written(&row, 0, BLIND, &json, &GENEROUS).expect("written");
+    let all = written(&both, 0, BLIND, &short, &GENEROUS).expect("written");
     assert_eq!(values(&all).1.len(), 3);
 }
 
 #[test]
-fn a_hundred_repeats_leave_room() {
+fn a_hundred_repeats_leave_capacity() {
     let tight = Limits { max_siblings: 2, max_bytes: 10 };
     let mut row = written(&[], 0, BLIND, &put(b"other", b""), &tight).expect("written");
     for attempt in 0..100 {
@@ -199,7 +200,7 @@ fn a_hundred_repeats_leave_room() {
     assert_eq!(written(&row, 0, BLIND, &put(b"y", b""), &tight), Err(Fault::TooManySiblings));
 }
 
-/// Repeats of a put with a context are kept beside it, and go where there is no room: what readers are shown is what counts.
+/// Repeats of a put with a context are kept beside it, and go where there is no space: what readers are shown is what counts.
 #[test]
 fn the_limit_counts_what_readers_are_shown() {
     let tight = Limits { max_siblings: 3, max_bytes: 100 };
@@ -222,12 +223,12 @@ fn the_limit_counts_what_readers_are_shown() {
 fn the_answer_to_a_repeat_covers_the_first_attempt() {
     let first = everywhere(b"old", 1);
     let seen = context(&first);
-    let once = written(&first, 0, &seen, &put(b"x", b""), &ROOMY).expect("written");
-    let somebody = written(&once, 0, BLIND, &put(b"theirs", b""), &ROOMY).expect("written");
-    let twice = written(&somebody, 1, &seen, &put(b"x", b""), &ROOMY).expect("written");
+    let once = written(&first, 0, &seen, &put(b"x", b""), &GENEROUS).expect("written");
+    let somebody = written(&once, 0, BLIND, &put(b"theirs", b""), &GENEROUS).expect("written");
+    let twice = written(&somebody, 1, &seen, &put(b"x", b""), &GENEROUS).expect("written");
     let bytes = Row::decode(&twice).expect("a row").object;
     let dot = Dot { actor: &ACTORS[1], counter: 1 };
     let answer = encoded(|out| rotunda_kernel::object::context::written_context(bytes, dot, out));
-    let next = written(&twice, 0, &answer, &put(b"next", b""), &ROOMY).expect("written");
+    let next = written(&twice, 0, &answer, &put(b"next", b""), &GENEROUS).expect("written");
     assert_eq!(values(&next).0, [&b"theirs"[..], b"next"]);
 }

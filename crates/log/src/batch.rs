@@ -21,8 +21,8 @@ pub struct Batch {
 
 impl Batch {
     /// An empty batch. `capacity` estimates the bytes of its keys and values.
-    pub fn new(operations: usize, room: usize) -> Batch {
-        let mut bytes = Vec::with_capacity(BATCH_HEAD + operations * RECORD_HEAD + room);
+    pub fn new(operations: usize, capacity: usize) -> Batch {
+        let mut bytes = Vec::with_capacity(BATCH_HEAD + operations * RECORD_HEAD + capacity);
         bytes.resize(BATCH_HEAD, 0);
         Batch { bytes, records: 0 }
     }

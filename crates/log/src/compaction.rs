@@ -5,12 +5,12 @@
 
 use crate::Log;
 use crate::batch::{Batch, DELETED, RECORD_HEAD, Record, size_of};
-use crate::choosing::Run;
+use crate::compaction_picker::Run;
 use crate::fault::{Fault, Kind};
 use crate::index::{MANY, Place};
 use crate::keys::Keys;
-use crate::opening::finish;
 use crate::reading::read_record;
+use crate::recovery::finish;
 use crate::segment::{HEADER, Reach, Segment, Span, used_up};
 use crate::state::{Part, State};
 use std::{collections::BTreeMap, fs, sync::Arc, thread, time::Instant};
@@ -245,7 +245,7 @@ impl Log {
             run.numbers.iter().filter_map(|number| state.parts.remove(number)).collect()
         };
         // Files are deleted outside the lock.
-        replaced.iter().for_each(|part| part.segment.doom());
+        replaced.iter().for_each(|part| part.segment.mark_obsolete());
     }
 }
 

@@ -16,14 +16,14 @@
 #![forbid(unsafe_code)]
 
 pub mod batch;
-mod choosing;
 mod compaction;
+mod compaction_picker;
 pub mod fault;
 pub mod index;
 pub mod keys;
 mod merging;
-mod opening;
 mod reading;
+mod recovery;
 pub mod segment;
 pub mod state;
 mod worker;
@@ -31,8 +31,8 @@ mod writing;
 
 pub use batch::Batch;
 pub use fault::{Fault, Kind};
-pub use opening::examine;
 pub use reading::{Page, Row};
+pub use recovery::examine;
 
 use segment::Span;
 use state::State;
@@ -54,7 +54,7 @@ pub struct Calls {
     /// Makes new names in a directory durable.
     pub sync_names: fn(&Path) -> io::Result<()>,
     /// The available and total bytes of the disk under a path; `None` if unknown.
-    pub room: fn(&Path) -> Option<(u64, u64)>,
+    pub disk_space: fn(&Path) -> Option<(u64, u64)>,
     /// Fills the bytes with what begins at this offset, if that is in memory; false where it would have to wait for the disk.
     pub read_now: fn(&File, &mut [u8], u64) -> bool,
 }
@@ -64,7 +64,7 @@ impl Calls {
     pub const DEFAULT: Calls = Calls {
         sync: File::sync_data,
         sync_names: segment::sync_names,
-        room: |_| None,
+        disk_space: |_| None,
         read_now: |_, _, _| false,
     };
 }
@@ -86,13 +86,13 @@ pub struct Log {
 /// Largest size of a segment, unless one batch is larger.
 const SEGMENT_BYTES: u64 = 32 * 1024 * 1024;
 const SMALLEST_SEGMENT_BYTES: u64 = 1024 * 1024;
-/// A small disk has smaller segments: compaction needs room for one.
+/// A small disk has smaller segments: compaction needs space for one.
 const SEGMENTS_OF_DISK: u64 = 32;
 
 impl Log {
     /// Opens the directory, which must exist.
     pub fn open(directory: &Path, calls: Calls) -> Result<Arc<Log>, Fault> {
-        let (_, all) = (calls.room)(directory).unwrap_or((u64::MAX, u64::MAX));
+        let (_, all) = (calls.disk_space)(directory).unwrap_or((u64::MAX, u64::MAX));
         let segment_bytes = (all / SEGMENTS_OF_DISK).clamp(SMALLEST_SEGMENT_BYTES, SEGMENT_BYTES);
         let log = Log::open_with(directory, calls, segment_bytes)?;
         log.start_worker()?;
@@ -101,7 +101,7 @@ impl Log {
 
     /// The same with segments of this size, and without a thread that compacts: `compact` does it.
     pub fn open_with(directory: &Path, calls: Calls, segment_bytes: u64) -> Result<Arc<Log>, Fault> {
-        let (state, end) = opening::load(directory, &calls, true)?;
+        let (state, end) = recovery::load(directory, &calls, true)?;
         let log = Log::with(directory, calls, segment_bytes, state);
         let writer = Writer::begin(&log, Span::behind(end.reach.position, end.known)?, end.reach)?;
         *lock(&log.writer) = Some(writer);
@@ -110,7 +110,7 @@ impl Log {
 
     /// Opens it without writing a byte.
     pub fn open_read_only(directory: &Path, calls: Calls) -> Result<Arc<Log>, Fault> {
-        let (state, _) = opening::load(directory, &calls, false)?;
+        let (state, _) = recovery::load(directory, &calls, false)?;
         Ok(Arc::new(Log::with(directory, calls, SEGMENT_BYTES, state)))
     }
 

@@ -139,7 +139,7 @@ impl Segment {
     }
 
     /// Marks it as replaced: its files are deleted after the last reader.
-    pub fn doom(&self) {
+    pub fn mark_obsolete(&self) {
         self.doomed.store(true, Ordering::Relaxed);
     }
 

@@ -4,7 +4,7 @@ use crate::batch::Batch;
 use crate::fault::{Fault, Kind};
 use crate::index::Place;
 use crate::keys::remove;
-use crate::opening::finish;
+use crate::recovery::finish;
 use crate::segment::{HEADER, Reach, Segment, Span};
 use crate::{Log, lock};
 use std::{fs, io, sync::Arc};
@@ -19,7 +19,7 @@ pub struct Writer {
     /// The segment's number.
     number: u32,
     at: u64,
-    set_aside: u64,
+    preallocate: u64,
     synced: bool,
     /// Why nothing is written any more. Set while a batch is written, too: it may end in a panic.
     broken: Option<Fault>,
@@ -29,13 +29,13 @@ impl Writer {
     /// A new segment, with what lies before it on the disk.
     pub fn begin(log: &Log, span: Span, reach: Reach) -> Result<Writer, Fault> {
         let segment = Arc::new(Segment::create(&log.directory, span, reach, "log")?);
-        let set_aside = HEADER as u64 + log.step();
+        let preallocate = HEADER as u64 + log.step();
         segment.write(&ZEROS[..log.step() as usize], HEADER as u64)?;
         (log.calls.sync)(segment.file())?;
         (log.calls.sync_names)(&log.directory)?;
         let at = HEADER as u64;
         let number = log.change().add(segment.clone(), at, false);
-        Ok(Writer { segment, number, at, set_aside, synced: true, broken: None })
+        Ok(Writer { segment, number, at, preallocate, synced: true, broken: None })
     }
 
     fn append(&mut self, log: &Log, batch: &mut Batch, sync: bool) -> Result<u64, Fault> {
@@ -48,7 +48,7 @@ impl Writer {
         }
         let at = self.at;
         if !batch.is_empty() {
-            self.set_aside(log, at + length)?;
+            self.preallocate(log, at + length)?;
             self.segment.write(batch.seal(self.segment.nonce, at), at)?;
             self.at += length;
             self.synced = false;
@@ -60,14 +60,14 @@ impl Writer {
     }
 
     /// Preallocates space. On a nearly full disk, space for the batch alone is enough.
-    fn set_aside(&mut self, log: &Log, end: u64) -> Result<(), Fault> {
-        if end > self.set_aside {
+    fn preallocate(&mut self, log: &Log, end: u64) -> Result<(), Fault> {
+        if end > self.preallocate {
             match self.segment.write(&ZEROS[..log.step() as usize], end) {
-                Ok(()) => self.set_aside = end + log.step(),
+                Ok(()) => self.preallocate = end + log.step(),
                 Err(error)
                     if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) =>
                 {
-                    self.set_aside = end
+                    self.preallocate = end
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -71,7 +71,7 @@ fn bytes(directory: &Directory) -> usize {
 }
 
 #[test]
-fn rows_that_were_replaced_or_deleted_cost_no_room() {
+fn rows_that_were_replaced_or_deleted_cost_no_space() {
     let directory = Directory::new();
     let log = open(&directory);
     let mut model = Model::new();
@@ -123,9 +123,9 @@ fn values_larger_than_a_step_are_copied() {
 
 #[test]
 fn it_says_why_it_fails_until_it_does_not() {
-    static HAS_ROOM: AtomicBool = AtomicBool::new(true);
+    static HAS_SPACE: AtomicBool = AtomicBool::new(true);
     fn sync_names(_: &std::path::Path) -> io::Result<()> {
-        if HAS_ROOM.load(Ordering::Relaxed) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+        if HAS_SPACE.load(Ordering::Relaxed) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
     let directory = Directory::new();
     let log = Log::open_with(directory.path(), Calls { sync_names, ..UNSYNCED }, 4096).unwrap();
@@ -133,11 +133,11 @@ fn it_says_why_it_fails_until_it_does_not() {
     for at in 0..100u8 {
         commit(&log, &mut model, vec![(vec![at % 3], Some(vec![at; 400]))], false);
     }
-    HAS_ROOM.store(false, Ordering::Relaxed);
+    HAS_SPACE.store(false, Ordering::Relaxed);
     log.compact_all();
     assert_eq!(log.trouble().map(|fault| fault.kind), Some(Kind::Full));
     assert_eq!(all(&log), model);
-    HAS_ROOM.store(true, Ordering::Relaxed);
+    HAS_SPACE.store(true, Ordering::Relaxed);
     log.compact_all();
     assert_eq!(log.trouble(), None);
     assert_eq!(all(&log), model);

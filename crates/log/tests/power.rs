@@ -36,7 +36,7 @@ struct Moment {
 }
 
 #[derive(Default)]
-struct Story {
+struct Timeline {
     disk: Disk,
     directory: PathBuf,
     batches: usize,
@@ -45,7 +45,7 @@ struct Story {
 }
 
 thread_local! {
-    static STORY: RefCell<Story> = RefCell::default();
+    static TIMELINE: RefCell<Timeline> = RefCell::default();
 }
 
 const RECORDED: Calls = Calls { sync, sync_names, ..Calls::DEFAULT };
@@ -55,10 +55,10 @@ fn number(path: &Path) -> u64 {
 }
 
 fn change(change: impl FnOnce(&mut Disk)) -> io::Result<()> {
-    STORY.with_borrow_mut(|story| {
-        change(&mut story.disk);
-        let (disk, names) = (story.disk.clone(), names(&story.directory));
-        story.moments.push(Moment { disk, names, batches: story.batches, synced: story.synced });
+    TIMELINE.with_borrow_mut(|timeline| {
+        change(&mut timeline.disk);
+        let (disk, names) = (timeline.disk.clone(), names(&timeline.directory));
+        timeline.moments.push(Moment { disk, names, batches: timeline.batches, synced: timeline.synced });
     });
     Ok(())
 }
@@ -84,12 +84,12 @@ fn begin(directory: &Directory) {
     let names = names(path);
     let contents = names.iter().map(|(name, number)| (*number, fs::read(path.join(name)).unwrap())).collect();
     let disk = Disk { contents, names };
-    STORY.set(Story { disk, directory: path.to_owned(), ..Story::default() });
+    TIMELINE.set(Timeline { disk, directory: path.to_owned(), ..Timeline::default() });
 }
 
 /// Leaves what the next start finds. `eager`: which names the file system had written by itself, also those of files whose contents it had not. Gives the batches that have to be there, and those that may.
 fn cut(directory: &Directory, at: &Index, eager: u32) -> std::ops::RangeInclusive<usize> {
-    let mut moments = STORY.take().moments;
+    let mut moments = TIMELINE.take().moments;
     let Moment { disk, names: mut known, batches, synced } = moments.swap_remove(at.index(moments.len()));
     let mut names = disk.names;
     let all: BTreeSet<String> = names.keys().chain(known.keys()).cloned().collect();
@@ -133,9 +133,9 @@ proptest! {
                 written = written.wrapping_add(1);
                 commit(&log, &mut model, vec![(vec![key], length.map(|length| vec![written; length]))], sync);
                 models.push(model.clone());
-                STORY.with_borrow_mut(|story| {
-                    story.batches += 1;
-                    story.synced = if sync { story.batches } else { story.synced };
+                TIMELINE.with_borrow_mut(|timeline| {
+                    timeline.batches += 1;
+                    timeline.synced = if sync { timeline.batches } else { timeline.synced };
                 });
                 if compacts && written.is_multiple_of(16) {
                     log.compact().unwrap();

@@ -56,7 +56,7 @@ impl<'a> Clock<'a> {
         }
     }
 
-    /// Writes the clock as a context into `out`; the number of bytes.
+    /// Writes the clock as a context into `out`. Returns the length.
     pub fn encode_context(&self, out: &mut [u8]) -> Result<usize, Fault> {
         let mut writer = Writer::new(out);
         self.write(&mut writer);
@@ -105,7 +105,7 @@ mod tests {
 
     fn bytes_of(clock: &Clock<'_>) -> Vec<u8> {
         let mut out = vec![0; 200];
-        let length = clock.encode_context(&mut out).expect("room enough");
+        let length = clock.encode_context(&mut out).expect("it fits");
         out.truncate(length);
         out
     }

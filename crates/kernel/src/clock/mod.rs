@@ -13,7 +13,7 @@
 //! holds, for each actor, the *spans* of counters that it contains: `A: 1..=4, 7, 9..=12`. For nearly every clock that
 //! is one span from 1, which costs as much as a version vector. (The causal context of delta-CRDTs: Almeida, Shoker,
 //! Baquero, 2018; dotted version vectors: Preguiça et al., 2010.) Spans and not single dots beyond the gap: a client
-//! that goes on writing with the contexts of its own puts beside somebody's untouched sibling A1 holds A: 2..=n.
+//! that goes on writing with the contexts of its own puts beside another client's untouched sibling A1 holds A: 2..=n.
 //!
 //! The failure to fear is a clock that claims too much: what it covers and does not hold as a sibling is deleted
 //! everywhere. Nothing here ever adds a dot that was in neither input.

@@ -34,14 +34,14 @@ impl Forest {
     pub fn split(&mut self, handle: u32, bits: u32) -> Result<Vec<(u32, u32)>, Fault> {
         let children = (0..).zip(self.tree(handle)?.split(bits)?);
         let children: Vec<(u32, Tree)> = children.filter(|(_, child)| child.held().rows > 0).collect();
-        if self.room() < children.len() {
+        if self.free_slots() < children.len() {
             return Err(Fault::BadTree);
         }
         self.free(handle)?;
         children.into_iter().map(|(number, child)| Ok((number, self.plant(child)?))).collect()
     }
 
-    fn room(&self) -> usize {
+    fn free_slots(&self) -> usize {
         self.free.len() + MAX_TREES - self.places.len()
     }
 
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn a_freed_handle_is_never_valid_again() {
         let mut forest = Forest::default();
-        let first = forest.create(SHAPE).expect("room");
+        let first = forest.create(SHAPE).expect("it fits");
         forest.free(first).expect("valid");
-        let second = forest.create(SHAPE).expect("room");
+        let second = forest.create(SHAPE).expect("it fits");
         assert_ne!(first, second);
         assert_eq!(forest.tree(first).err(), Some(Fault::BadTree));
         assert_eq!(forest.free(first), Err(Fault::BadTree));
@@ -106,7 +106,7 @@ mod tests {
         let mut forest = Forest::default();
         let mut handles = std::collections::HashSet::new();
         for _ in 0..2 * MAX_GENERATION {
-            let handle = forest.create(SHAPE).expect("room");
+            let handle = forest.create(SHAPE).expect("it fits");
             assert!(handles.insert(handle));
             forest.free(handle).expect("valid");
         }

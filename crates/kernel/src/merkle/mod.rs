@@ -14,12 +14,12 @@
 //! A node is a sum (modulo 2^128) of one number for each row below it, made from row key and object digest. So an update
 //! subtracts the old number and adds the new one on the way to the root; nothing is read again and no order matters.
 //! (A hash of child hashes would say no more: a sum differs unless 128 bits agree by chance. It is no defence against
-//! somebody who chooses rows to collide; peers are trusted, and a client does not choose its dots.) The number of segment bits
+//! an attacker who chooses rows to collide; peers are trusted, and a client does not choose its dots.) The number of segment bits
 //! belongs to the ring: with a bit more of partition and a bit less of segment the same leaves make the two smaller trees.
 
 mod forest;
 mod pack;
-mod places;
+mod sparse;
 mod split;
 
 pub use forest::{Forest, MAX_TREES};
@@ -30,8 +30,8 @@ use crate::fault::Fault;
 use crate::key::placed_hash;
 use crate::object::Object;
 use crate::row::Row;
-use places::Places;
 use smallvec::SmallVec;
+use sparse::SparseArray;
 use std::borrow::Cow;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
@@ -131,11 +131,11 @@ pub struct Entry {
 pub struct Tree {
     shape: Shape,
     /// Of the segments: the last level.
-    leaves: Places<u128>,
+    leaves: SparseArray<u128>,
     /// Nodes of level 0, then level 1 and so on. Kept only when the leaves are dense: sparse ones are summed on demand.
     above: Vec<u128>,
     /// Row counts for each of the smallest possible child partitions, or for each segment if those are fewer.
-    ranges: Places<Held>,
+    ranges: SparseArray<Held>,
     held: Held,
 }
 
@@ -152,8 +152,8 @@ impl Tree {
     /// A tree without rows.
     pub fn new(shape: Shape) -> Result<Self, Fault> {
         shape.check()?;
-        let leaves = Places::new(1 << shape.segment_bits);
-        let ranges = Places::new(1 << shape.range_bits());
+        let leaves = SparseArray::new(1 << shape.segment_bits);
+        let ranges = SparseArray::new(1 << shape.range_bits());
         Ok(Tree { shape, leaves, above: Vec::new(), ranges, held: Held::default() })
     }
 
@@ -249,7 +249,7 @@ impl Tree {
         Ok(Cow::Owned(nodes))
     }
 
-    /// Writes `count` nodes of a level into `out`, 16 bytes each, big endian; the number of bytes.
+    /// Writes `count` nodes of a level into `out`, 16 bytes each, big endian. Returns the length.
     pub fn write_level(
         &self,
         level: u32,
@@ -258,11 +258,11 @@ impl Tree {
         out: &mut [u8],
     ) -> Result<usize, Fault> {
         let nodes = self.level(level, first, count)?;
-        let room = out.get_mut(..nodes.len() * NODE_BYTES).ok_or(Fault::OutTooSmall)?;
-        for (place, node) in room.chunks_exact_mut(NODE_BYTES).zip(nodes.iter()) {
+        let target = out.get_mut(..nodes.len() * NODE_BYTES).ok_or(Fault::OutTooSmall)?;
+        for (place, node) in target.chunks_exact_mut(NODE_BYTES).zip(nodes.iter()) {
             place.copy_from_slice(&node.to_be_bytes());
         }
-        Ok(room.len())
+        Ok(target.len())
     }
 
     /// Compares nodes of a level with those that a peer wrote, and collects the numbers of those that differ.
@@ -308,9 +308,9 @@ impl Tree {
 
     /// Takes all rows out.
     pub fn clear(&mut self) {
-        self.leaves = Places::new(self.leaves.len());
+        self.leaves = SparseArray::new(self.leaves.len());
         self.above = Vec::new();
-        self.ranges = Places::new(self.ranges.len());
+        self.ranges = SparseArray::new(self.ranges.len());
         self.held = Held::default();
     }
 }

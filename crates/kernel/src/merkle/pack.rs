@@ -26,13 +26,13 @@ pub const fn packed_bound(leaves: usize) -> usize {
 }
 
 impl Tree {
-    /// Writes the leaves of `first..first + count` that are not zero, and the ranges that begin among them; the number of bytes.
+    /// Writes the leaves of `first..first + count` that are not zero, and the ranges that begin among them. Returns the length.
     pub fn pack(&self, first: usize, count: usize, out: &mut [u8]) -> Result<usize, Fault> {
         if count > MAX_LEAVES {
             return Err(Fault::BadTree);
         }
         let last = self.end(first, count)?;
-        let room = out.len();
+        let capacity = out.len();
         let (head, mut rest) = out.split_first_chunk_mut::<HEAD_BYTES>().ok_or(Fault::OutTooSmall)?;
         let mut ranges = 0_u32;
         for (number, held) in self.ranges.within(self.ranges_from(first), self.ranges_from(last)) {
@@ -47,7 +47,7 @@ impl Tree {
             place[..2].copy_from_slice(&((segment - first) as u16).to_le_bytes());
             place[2..].copy_from_slice(&leaf.to_be_bytes());
         }
-        let length = room - rest.len();
+        let length = capacity - rest.len();
         *head = ranges.to_le_bytes();
         Ok(if length > HEAD_BYTES { length } else { 0 })
     }

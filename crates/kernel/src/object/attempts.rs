@@ -39,10 +39,10 @@ pub type Fingerprints = SmallVec<[u8; 8 * FINGERPRINT_BYTES]>;
 
 /// Fingerprints that versions no longer need to carry, because no owner holds an unnoticed copy of their operation.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Settled<'a> {
+pub struct Prunable<'a> {
     /// All owners have had every version that was written before this wall time, in milliseconds. 0: nothing is known of any.
     pub before_ms: u64,
-    /// Single operations, as [`note_settled`] has noted them.
+    /// Single operations, as [`note_prunable`] has noted them.
     pub table: &'a [u8],
 }
 
@@ -62,7 +62,7 @@ fn place_of(fingerprint: &[u8], table_bytes: usize) -> Option<std::ops::Range<us
     Some(at..at + FINGERPRINT_BYTES)
 }
 
-impl Settled<'_> {
+impl Prunable<'_> {
     fn holds(&self, fingerprint: &[u8]) -> bool {
         place_of(fingerprint, self.table.len()).is_some_and(|at| &self.table[at] == fingerprint)
     }
@@ -113,7 +113,7 @@ pub(crate) fn encode(own: &[u8], seen: &[u8]) -> Fingerprints {
 pub(crate) fn gather(
     versions: &[&[u8]],
     before: &[&[u8]],
-    settled: &Settled<'_>,
+    prunable: &Prunable<'_>,
     most: usize,
 ) -> Fingerprints {
     let several = |lists: &[&[u8]]| lists.iter().filter(|list| !list.is_empty()).count() > 1;
@@ -129,7 +129,7 @@ pub(crate) fn gather(
     let longest = before.iter().map(|seen| seen.len()).max().unwrap_or(0);
     for at in (0..longest).step_by(FINGERPRINT_BYTES) {
         let next = before.iter().filter_map(|seen| seen.get(at..at + FINGERPRINT_BYTES));
-        next.filter(|one| !settled.holds(one)).for_each(&mut add);
+        next.filter(|one| !prunable.holds(one)).for_each(&mut add);
     }
     gathered
 }
@@ -166,7 +166,7 @@ pub(crate) fn take_copies<'w>(
 }
 
 /// Records the siblings' seen fingerprints as prunable. Call it when all owners have the object.
-pub fn note_settled(siblings: &[Sibling<'_>], table: &mut [u8]) {
+pub fn note_prunable(siblings: &[Sibling<'_>], table: &mut [u8]) {
     for fingerprint in siblings.iter().flat_map(|sibling| each(sibling.seen())) {
         if let Some(at) = place_of(fingerprint, table.len()) {
             table[at].copy_from_slice(fingerprint);

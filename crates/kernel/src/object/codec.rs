@@ -12,7 +12,7 @@ pub const OBJECT_VERSION: u8 = 1;
 
 const EXTENSIONS: u8 = 1;
 /// The first byte of object metadata, so that it is never mistaken for an object.
-const SKELETON_VERSION: u8 = 0xa1;
+const METADATA_VERSION: u8 = 0xa1;
 /// Flags that a reader must know; the two above them are optional: unknown ones are kept and ignored.
 const REQUIRED: u8 = 0x3f;
 const OPTIONAL: u8 = !REQUIRED;
@@ -42,8 +42,8 @@ impl<'a> Object<'a> {
     }
 
     /// Reads [`metadata`]. Only clock, dots and expiry times of the result are those of the original object.
-    pub(super) fn decode_skeleton(bytes: &'a [u8]) -> Result<Self, Fault> {
-        Object::read(bytes, SKELETON_VERSION).ok_or(Fault::BadObject)
+    pub(super) fn decode_metadata(bytes: &'a [u8]) -> Result<Self, Fault> {
+        Object::read(bytes, METADATA_VERSION).ok_or(Fault::BadObject)
     }
 
     fn read(bytes: &'a [u8], version: u8) -> Option<Self> {
@@ -127,10 +127,10 @@ pub(crate) fn write_parts(parts: &Parts<'_, '_>, writer: &mut Writer<'_>) {
 
 /// Writes an object's clock, surviving dots and expiry times, but no values, into `out`, which must fit the object.
 /// Returns the length. The result can be compared, but not merged or decoded as an object.
-pub fn skeleton(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
+pub fn metadata(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     let mut writer = Writer::new(out);
-    writer.byte(SKELETON_VERSION);
+    writer.byte(METADATA_VERSION);
     writer.byte(0);
     writer.put(object.clock_bytes);
     writer.varint(object.siblings.len() as u64);
@@ -151,7 +151,7 @@ pub fn skeleton(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     writer.finish()
 }
 
-/// Builds an object into `out` from its parts, siblings sorted by dot; the number of bytes. For tests, tools and fixtures: replicas only
+/// Builds an object into `out` from its parts, siblings sorted by dot. Returns the length. For tests, tools and fixtures: replicas only
 /// ever write and merge.
 pub fn build(clock: &Clock<'_>, siblings: &[NewSibling<'_>], out: &mut [u8]) -> Result<usize, Fault> {
     let mut writer = Writer::new(out);

@@ -1,4 +1,4 @@
-//! Which of two objects is the newer one, by clock, surviving dots and their ends.
+//! Which of two objects is the newer one, by clock, surviving dots and their expiry times.
 
 use super::{Object, Sibling};
 use crate::digest::{Digest, digest};
@@ -26,7 +26,7 @@ fn includes(a: &Object<'_>, b: &Object<'_>) -> bool {
     a.clock.covers(&b.clock) && !a.siblings.iter().any(is_behind)
 }
 
-/// Compares two encoded objects by clock, surviving dots and their ends (values of one dot are taken to be equal).
+/// Compares two encoded objects by clock, surviving dots and their expiry times (values of one dot are taken to be equal).
 pub fn compare(a: &[u8], b: &[u8]) -> Result<Relation, Fault> {
     let left = Object::decode(a)?;
     if a == b {
@@ -35,9 +35,9 @@ pub fn compare(a: &[u8], b: &[u8]) -> Result<Relation, Fault> {
     Ok(relation(&left, &Object::decode(b)?))
 }
 
-/// Compares an encoded object with the [`skeleton`](super::skeleton) of another.
-pub fn compare_skeleton(object: &[u8], skeleton: &[u8]) -> Result<Relation, Fault> {
-    Ok(relation(&Object::decode(object)?, &Object::decode_skeleton(skeleton)?))
+/// Compares an encoded object with the [`metadata`](super::metadata) of another.
+pub fn compare_metadata(object: &[u8], metadata: &[u8]) -> Result<Relation, Fault> {
+    Ok(relation(&Object::decode(object)?, &Object::decode_metadata(metadata)?))
 }
 
 fn relation(a: &Object<'_>, b: &Object<'_>) -> Relation {

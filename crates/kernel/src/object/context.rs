@@ -7,7 +7,7 @@
 //! clock
 //! ```
 
-use super::attempts::{self, FINGERPRINT_BYTES, Settled};
+use super::attempts::{self, FINGERPRINT_BYTES, Prunable};
 use super::version::Version;
 use super::{Object, Sibling};
 use crate::bytes::{Reader, Writer};
@@ -73,10 +73,10 @@ fn write_context<'a>(
         }
     }
     let mut writer = Writer::new(out);
-    let mut fingerprints = attempts::gather(&versions, &before, &Settled::default(), MAX_NAMED);
+    let mut fingerprints = attempts::gather(&versions, &before, &Prunable::default(), MAX_NAMED);
     // Versions that other writers replaced get the remaining slots.
     if beside.iter().any(|seen| !seen.is_empty()) {
-        let more = attempts::gather(&[], &beside, &Settled::default(), MAX_NAMED);
+        let more = attempts::gather(&[], &beside, &Prunable::default(), MAX_NAMED);
         attempts::add(&mut fingerprints, &more, MAX_NAMED);
     }
     if !fingerprints.is_empty() {

@@ -1,4 +1,4 @@
-//! Versions that have an end. Nothing here reads a clock: callers pass the time.
+//! Versions with an expiry time (their *end*). Nothing here reads a clock: callers pass the time.
 //!
 //! Both changes move an object up in the lattice of [`merge`](fn@super::merge::merge), so they spread like any write:
 //!
@@ -38,7 +38,7 @@ impl<'a> Object<'a> {
     }
 }
 
-/// Writes the object as readers see it at `now_ms` into `out`, which has room for the object. Returns the number of bytes.
+/// Writes the object as readers see it at `now_ms` into `out`, which must fit the object. Returns the number of bytes.
 /// With `newest` the value written last is chosen first, and only then asked whether it has ended.
 pub fn visible(object: &[u8], now_ms: u64, newest: bool, out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;

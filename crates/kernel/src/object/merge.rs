@@ -81,7 +81,7 @@ fn join_siblings<'x, 'a>(a: &'x Object<'a>, b: &'x Object<'a>) -> SmallVec<[&'x 
     }
 }
 
-/// Joins two encoded objects into `out`, which has room for both together. The number of bytes.
+/// Joins two encoded objects into `out`, which must fit both together. Returns the length.
 pub fn merge(a: &[u8], b: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let (left, right) = (Object::decode(a)?, Object::decode(b)?);
     let mut writer = Writer::new(out);

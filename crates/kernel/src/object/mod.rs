@@ -21,11 +21,11 @@ pub mod context;
 pub mod expiry;
 pub mod extensions;
 pub mod merge;
-mod shed;
+mod prune;
 mod sibling;
 pub mod version;
 
-pub use codec::{OBJECT_VERSION, Object, build, skeleton};
+pub use codec::{OBJECT_VERSION, Object, build, metadata};
 pub(crate) use codec::{Parts, write_parts};
-pub use shed::{shed, spare_entries};
+pub use prune::{prune, unused_entries};
 pub use sibling::{NewSibling, Sibling};

@@ -34,9 +34,9 @@ pub struct Version<'a> {
 
 /// Whether readers see a stored version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum Visibility {
     /// Never shown: another attempt of its operation is stored.
-    Again = 0,
+    Retry = 0,
     /// Shown only to readers that ask for all versions: an equal one stands for it.
     Repeat = 1,
     /// Always shown.
@@ -83,31 +83,31 @@ impl Version<'_> {
     }
 
     /// Whether both are attempts of one operation.
-    fn is_again(&self, other: &Version<'_>) -> bool {
+    fn is_retry(&self, other: &Version<'_>) -> bool {
         !self.operation.is_empty() && self.operation == other.operation
     }
 
     /// Whether a client that has seen this version has in effect seen `other`.
     pub fn includes(&self, other: &Version<'_>) -> bool {
-        self.is_again(other) || self.stands_for(other)
+        self.is_retry(other) || self.stands_for(other)
     }
 }
 
 /// The visibility of each version of a key; it does not depend on their order. Of one operation's attempts the smallest
 /// dot is shown. Of equal versions all named ones are shown, or else the one that expires last, or was written last.
-pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
-    let mut standings = vec![Standing::Shown; versions.len()];
+pub fn visibilities(versions: &[Version<'_>]) -> Vec<Visibility> {
+    let mut visibilities = vec![Visibility::Shown; versions.len()];
     if versions.len() < 2 {
-        return standings;
+        return visibilities;
     }
     let mut order: Vec<usize> = (0..versions.len()).collect();
     order.sort_unstable_by_key(|&at| (versions[at].operation, versions[at].dot));
     for pair in order.windows(2) {
-        if versions[pair[0]].is_again(&versions[pair[1]]) {
-            standings[pair[1]] = Standing::Again;
+        if versions[pair[0]].is_retry(&versions[pair[1]]) {
+            visibilities[pair[1]] = Visibility::Retry;
         }
     }
-    order.retain(|&at| standings[at] == Standing::Shown);
+    order.retain(|&at| visibilities[at] == Visibility::Shown);
     order.sort_unstable_by(|&a, &b| {
         let (a, b) = (&versions[a], &versions[b]);
         let latest = (b.expiry_ms, b.is_named, b.wall_ms).cmp(&(a.expiry_ms, a.is_named, a.wall_ms));
@@ -115,22 +115,22 @@ pub fn standings(versions: &[Version<'_>]) -> Vec<Standing> {
     });
     for equal in order.chunk_by(|&a, &b| versions[a].by_content(&versions[b]) == Ordering::Equal) {
         for &at in equal[1..].iter().filter(|&&at| !versions[at].is_named) {
-            standings[at] = Standing::Repeat;
+            visibilities[at] = Visibility::Repeat;
         }
     }
-    standings
+    visibilities
 }
 
 /// Writes one byte of visibility for each sibling into `out`, and returns their count. Values and tombstones are judged
 /// separately.
-pub fn sibling_standings(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
+pub fn sibling_visibilities(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let Object { siblings, .. } = Object::decode(object)?;
     let out = out.get_mut(..siblings.len()).ok_or(Fault::OutTooSmall)?;
     for tombstones in [false, true] {
         let of_kind = || siblings.iter().enumerate().filter(|(_, sibling)| sibling.tombstone == tombstones);
         let versions: Vec<Version<'_>> = of_kind().map(|(_, sibling)| Version::from(sibling)).collect();
-        for ((at, _), standing) in of_kind().zip(standings(&versions)) {
-            out[at] = standing as u8;
+        for ((at, _), visibility) in of_kind().zip(visibilities(&versions)) {
+            out[at] = visibility as u8;
         }
     }
     Ok(siblings.len())

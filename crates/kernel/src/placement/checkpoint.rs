@@ -35,7 +35,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// The placement after these changes (in any order, doubles allowed), in a cluster born with `partitions` (a power of two)
+    /// The placement after these changes (in any order, duplicates allowed), in a cluster created with `partitions` (a power of two)
     /// and at most `copies` owners of each.
     pub fn of(partitions: usize, copies: usize, changes: &[Change]) -> Result<Self, Fault> {
         let sound = partitions.is_power_of_two()
@@ -149,7 +149,7 @@ impl<'h> Replay<'h> {
             |side: &Arc<Stage>| side.roster.places_alike(&roster) && side.table.agrees_with(&sides[0].table);
         let table = match sides.iter().all(alike) {
             true => sides[0].table.split_to(roster.partitions),
-            false => step::settled(&sides.iter().map(|side| &side.table).collect::<Vec<_>>(), &roster),
+            false => step::next_table(&sides.iter().map(|side| &side.table).collect::<Vec<_>>(), &roster),
         };
         let stage = Arc::new(Stage { roster, table });
         self.stages.insert(key, stage.clone());
@@ -163,7 +163,7 @@ impl<'h> Replay<'h> {
         let roster = followed.unwrap_or_else(|| self.roster_of(&[number]));
         let table = match roster.places_alike(&before.roster) {
             true => before.table.split_to(roster.partitions),
-            false => step::settled(&[&before.table], &roster),
+            false => step::next_table(&[&before.table], &roster),
         };
         Arc::new(Stage { roster, table })
     }

@@ -6,10 +6,10 @@
 //! `min(λ · weight, Q)`, a zone that this would bring over its bounds gets a level of its own. Weights 1, 1, 2, 4, 8 and
 //! three copies give Q/4, Q/4, Q/2, Q, Q: the two heavy nodes hold everything once, the rest share the third copy.
 //!
-//! Only `+ - * / min max` are used: every machine gets the same bits.
+//! Only `+ - * / min max` are used: every host gets the same bits.
 
 use super::changes::Id;
-use super::roster::{Roster, Standing};
+use super::roster::{Roster, Visibility};
 use std::collections::BTreeMap;
 
 /// A node as far as placement is concerned.
@@ -69,10 +69,10 @@ impl Quotas {
 /// The members of a roster, numbered from 1 in the order of their ids. Number 0 means no owner.
 pub(super) fn peers(roster: &Roster) -> Vec<Peer> {
     let nobody = Peer { present: false, weight: 0.0, zone: Vec::new(), seed: 0 };
-    let peer = |(id, standing): (&Id, &Standing)| Peer {
+    let peer = |(id, visibility): (&Id, &Visibility)| Peer {
         present: true,
-        weight: standing.weight,
-        zone: standing.zone.clone(),
+        weight: visibility.weight,
+        zone: visibility.zone.clone(),
         seed: super::grid::seed(id),
     };
     std::iter::once(nobody).chain(roster.members.iter().map(peer)).collect()

@@ -186,7 +186,7 @@ impl<'b, B: Board> Exchange<'b, B> {
     }
 
     /// Cancels negative cycles, then moves slots until every node is within its bounds or no path is left.
-    pub fn settle(&mut self) {
+    pub fn balance(&mut self) {
         self.refine_until(|_| false);
         while !self.counts.are_kept() {
             match self.search(&self.sources(), true) {
@@ -198,7 +198,7 @@ impl<'b, B: Board> Exchange<'b, B> {
 
     /// Cancels negative cycles until `is_enough`.
     pub fn refine_until(&mut self, is_enough: impl Fn(&B) -> bool) {
-        let everywhere: Vec<usize> = (0..=self.room()).collect();
+        let everywhere: Vec<usize> = (0..=self.slack()).collect();
         for _ in 0..MOST_CYCLES {
             if is_enough(self.board) {
                 return;
@@ -209,18 +209,18 @@ impl<'b, B: Board> Exchange<'b, B> {
     }
 
     /// The vertex for the slack in the bounds.
-    fn room(&self) -> usize {
+    fn slack(&self) -> usize {
         self.graph.nodes
     }
 
     fn sources(&self) -> Vec<usize> {
         let over = (0..self.graph.nodes).filter(|&node| self.counts.is_over(node));
-        let room = (self.counts.promised_too_much() > 0).then_some(self.room());
-        over.chain(room).collect()
+        let slack = (self.counts.promised_too_much() > 0).then_some(self.slack());
+        over.chain(slack).collect()
     }
 
-    fn is_drain(&self, vertex: usize) -> bool {
-        match vertex == self.room() {
+    fn is_sink(&self, vertex: usize) -> bool {
+        match vertex == self.slack() {
             true => self.counts.promised_too_much() < 0,
             false => self.counts.is_short(vertex),
         }
@@ -247,15 +247,15 @@ impl<'b, B: Board> Exchange<'b, B> {
             active = next;
         }
         let drains =
-            (0..vertices).filter(|&vertex| wants_path && distance[vertex] < NONE && self.is_drain(vertex));
+            (0..vertices).filter(|&vertex| wants_path && distance[vertex] < NONE && self.is_sink(vertex));
         match drains.min_by(|&a, &b| distance[a].total_cmp(&distance[b])) {
-            Some(drain) => Found::Path(path_to(drain, &came_from)),
+            Some(sink) => Found::Path(path_to(sink, &came_from)),
             None => Found::Nothing,
         }
     }
 
     fn relax(&self, from: usize, distance: &mut [f64], came_from: &mut [usize], next: &mut [bool]) {
-        let (room, so_far) = (self.room(), distance[from]);
+        let (slack, so_far) = (self.slack(), distance[from]);
         let mut reach = |to: usize, through: f64, known: &mut f64| {
             if through < *known {
                 *known = through;
@@ -263,13 +263,13 @@ impl<'b, B: Board> Exchange<'b, B> {
                 next[to] = true;
             }
         };
-        if from == room {
-            let takers = (1..room).filter(|&to| self.counts.can_give(to));
+        if from == slack {
+            let takers = (1..slack).filter(|&to| self.counts.can_give(to));
             takers.for_each(|to| reach(to, so_far, &mut distance[to]));
             return;
         }
         if from != 0 && self.counts.can_take(from) {
-            reach(room, so_far, &mut distance[room]);
+            reach(slack, so_far, &mut distance[slack]);
         }
         let lengths = self.graph.lengths_from(from);
         if is_shorter_anywhere(so_far, lengths, distance) {
@@ -280,8 +280,8 @@ impl<'b, B: Board> Exchange<'b, B> {
 
     /// Moves one slot along each edge; none, if they turn out to be in each other's way.
     fn walk(&mut self, vertices: &[usize]) {
-        let room = self.room();
-        let edges = vertices.windows(2).filter(|ends| ends[0] != room && ends[1] != room);
+        let slack = self.slack();
+        let edges = vertices.windows(2).filter(|ends| ends[0] != slack && ends[1] != slack);
         let edges: Vec<(usize, usize, i32)> =
             edges.map(|ends| (ends[0], ends[1], self.graph.cost(ends[0], ends[1]))).collect();
         let mut done = Vec::new();

@@ -31,15 +31,15 @@ impl Past {
     fn add(&mut self, other: &Past) {
         self.prefix = self.prefix.max(other.prefix);
         self.others.extend_from_slice(&other.others);
-        self.settle();
+        self.normalize();
     }
 
     fn push(&mut self, number: usize) {
         self.others.push(number);
-        self.settle();
+        self.normalize();
     }
 
-    fn settle(&mut self) {
+    fn normalize(&mut self) {
         self.others.sort_unstable();
         self.others.dedup();
         let met = self.others.partition_point(|&number| number < self.prefix);

@@ -1,14 +1,14 @@
 //! Which nodes own which partition: the table as a function of the recorded membership changes alone.
 //!
 //! Every node that has heard the same set of changes computes the same table: no leader, nothing to agree on (Dynamo,
-//! section 6.2, strategy 3: Q equal partitions, whoever owns them). One function cannot both balance and move little if it
+//! section 6.2, strategy 3: Q equal partitions, independent of their owners). One function cannot both balance and move little if it
 //! looks at the present members only: balance means exact quotas, and quotas without a memory move everything. So the
 //! memory is the history: each change has a table, made from the table of what its author had seen by a step of least movement ([`step`]).
 //! Changes recorded without knowledge of each other have tables that differ; a set that ends in several has one that is near to
 //! all of theirs, made by the same step with more than one table to start from:
 //!
 //! ```text
-//!   join a ─► join b ─► join c ─┬─► join d ──┬─►  what whoever has heard of both computes: near to the table
+//!   join a ─► join b ─► join c ─┬─► join d ──┬─►  what a node that knows both computes: near to the table
 //!   aaaaaa    aaaaaa    aaaaaa  └─► leave b ─┘    after "join d" and to the one after "leave b"
 //!             bbbbbb    bbbbbb
 //!                       cccccc       each arrow: quotas from weights and zones ([`due`]), then slots change hands until every
@@ -16,7 +16,7 @@
 //! ```
 //!
 //! So a change's table follows from it and its past alone and never changes again, whatever is heard of later ([`history`],
-//! [`checkpoint`]); void changes (of members that were removed, [`voids`]) keep theirs too, for somebody may hold rows by it, but count no
+//! [`checkpoint`]); void changes (of members that were removed, [`voids`]) keep theirs too, since a node may hold rows by it, but count no
 //! longer in who is a member ([`roster`]).
 //!
 //! What can be had at once is a flow problem: give partition p the fraction due/Q of node i, and all bounds hold
@@ -94,7 +94,7 @@ pub struct Placement {
     pub table: Vec<u16>,
 }
 
-/// The placement after these changes (in any order, doubles allowed) in a cluster born with `partitions` (a power of two) and at most
+/// The placement after these changes (in any order, duplicates allowed) in a cluster created with `partitions` (a power of two) and at most
 /// `copies` owners of each.
 pub fn replay(partitions: usize, copies: usize, changes: &[Change]) -> Result<Placement, Fault> {
     Ok(Checkpoint::of(partitions, copies, changes)?.placement().clone())
@@ -105,14 +105,14 @@ impl Placement {
         let Stage { roster, table } = stage;
         let peers = due::peers(roster);
         let quotas = due::quotas(&peers, roster.partitions, roster.copies);
-        let member = |((id, standing), due): ((&Id, &roster::Standing), &f64)| Member {
+        let member = |((id, visibility), due): ((&Id, &roster::Visibility), &f64)| Member {
             id: *id,
-            weight: standing.weight,
-            zone: standing.zone.clone(),
+            weight: visibility.weight,
+            zone: visibility.zone.clone(),
             due: *due,
             cores: roster.cores.get(id).cloned().unwrap_or_default(),
         };
-        let (in_force, _) = voids::in_force(&history.changes, &roster.machines);
+        let (in_force, _) = voids::in_force(&history.changes, &roster.process_members);
         let mut stands = in_force.into_iter().peekable();
         let is_void = |change: &&&Change| stands.next_if(|other| std::ptr::eq(*other, **change)).is_none();
         Ok(Placement {

@@ -15,7 +15,7 @@ pub(super) enum Need {
 type Found = (f64, u16);
 
 /// There is no such node.
-const NOBODY: Found = (f64::INFINITY, HOLE);
+const NO_NODE: Found = (f64::INFINITY, HOLE);
 
 /// Not computed yet.
 const UNKNOWN: Found = (f64::NAN, HOLE);
@@ -53,14 +53,14 @@ impl Nearby {
     pub fn nearest(&mut self, grid: &Grid<'_>, counts: &Counts, slot: usize, need: Need) -> Option<usize> {
         let owners = grid.owners(self.partition);
         grid.zones.look_at(owners, &mut self.spread);
-        let mut best = NOBODY;
+        let mut best = NO_NODE;
         for zone in 0..grid.zones.len() {
             if grid.zones.may_take(&self.spread, owners[slot], zone) {
                 let found = self.nearest_of(grid, counts, zone, need);
                 best = if found < best { found } else { best };
             }
         }
-        (best != NOBODY).then_some(best.1 as usize)
+        (best != NO_NODE).then_some(best.1 as usize)
     }
 
     /// That node of that zone has become an owner.
@@ -83,7 +83,7 @@ impl Nearby {
     }
 
     fn search(&mut self, grid: &Grid<'_>, zone: usize, qualifies: impl Fn(usize) -> bool) -> Found {
-        let mut best = NOBODY;
+        let mut best = NO_NODE;
         for &node in grid.zones.members(zone).iter().filter(|&&node| qualifies(node as usize)) {
             let distance = &mut self.distances[node as usize];
             if distance.is_nan() {

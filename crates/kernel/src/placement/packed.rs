@@ -1,10 +1,10 @@
-//! Placements and plans as bytes, for the way across the language border only: never stored, never sent. Little endian.
+//! Placements and plans as bytes, for the way across the language boundary only: never stored, never sent. Little endian.
 
 use super::changes::{Id, Mark};
 use super::{Placement, Plan};
 
 /// The id that means no member.
-const NOBODY: Id = [0; 16];
+const NO_NODE: Id = [0; 16];
 
 impl Placement {
     /// `[partitions u32][copies asked u32][copies u32][members u32][gone u32][heads u32][voided u32]([id 16][weight f64][due f64]`
@@ -37,8 +37,8 @@ impl Plan {
         push_u32(&mut out, self.partitions);
         push_u32(&mut out, self.moves.len());
         for one in &self.moves {
-            out.extend_from_slice(&one.from.unwrap_or(NOBODY));
-            out.extend_from_slice(&one.to.unwrap_or(NOBODY));
+            out.extend_from_slice(&one.from.unwrap_or(NO_NODE));
+            out.extend_from_slice(&one.to.unwrap_or(NO_NODE));
             push_u32(&mut out, one.partitions.len());
             one.partitions.iter().for_each(|partition| out.extend_from_slice(&partition.to_le_bytes()));
         }

@@ -17,7 +17,7 @@ pub(super) fn balance(grid: &mut Grid<'_>, nodes: usize) {
         ranked.swap(&mut counts, Counts::can_give, Counts::is_short);
         ranked.swap(&mut counts, Counts::is_over, Counts::can_take);
         if !counts.are_kept() {
-            Exchange::new(&mut ranked, &mut counts).settle();
+            Exchange::new(&mut ranked, &mut counts).balance();
         }
     }
 }

@@ -6,21 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A present member as the changes describe it.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct Visibility {
     pub weight: f64,
     pub zone: Vec<u8>,
 }
 
 /// Which member a process belongs to.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Machines(BTreeMap<Id, Id>);
+pub(super) struct ProcessMembers(BTreeMap<Id, Id>);
 
-impl Machines {
+impl ProcessMembers {
     /// Built from all changes, void ones too.
     pub fn in_all(ordered: &[&Change]) -> Self {
-        let mut machines = Machines::default();
-        ordered.iter().for_each(|change| machines.learn(change));
-        machines
+        let mut process_members = ProcessMembers::default();
+        ordered.iter().for_each(|change| process_members.learn(change));
+        process_members
     }
 
     fn learn(&mut self, change: &Change) {
@@ -44,13 +44,13 @@ pub(super) struct Roster {
     pub partitions: usize,
     /// N as asked for, whatever the number of members.
     pub copies: usize,
-    pub members: BTreeMap<Id, Standing>,
+    pub members: BTreeMap<Id, Visibility>,
     /// Members that left, were removed or were replaced; they never return.
     pub gone: BTreeSet<Id>,
     /// The processes of present members that have several, besides the first.
     pub cores: BTreeMap<Id, Vec<Id>>,
     /// The member that each process belongs or belonged to. Its changes count as that member's.
-    pub machines: Machines,
+    pub process_members: ProcessMembers,
     /// The replacement of each replaced member.
     pub successors: BTreeMap<Id, Id>,
     removals: Vec<Removal>,
@@ -67,7 +67,7 @@ impl Roster {
             members: BTreeMap::new(),
             gone: BTreeSet::new(),
             cores: BTreeMap::new(),
-            machines: Machines::default(),
+            process_members: ProcessMembers::default(),
             successors: BTreeMap::new(),
             removals: Vec::new(),
             highest: BTreeMap::new(),
@@ -77,9 +77,9 @@ impl Roster {
     /// After these changes, in canonical order.
     pub fn of(partitions: usize, copies: usize, ordered: &[&Change]) -> Self {
         let mut roster = Roster::new(partitions, copies);
-        let machines = Machines::in_all(ordered);
-        let (in_force, removals) = in_force(ordered, &machines);
-        (roster.machines, roster.removals) = (machines, removals);
+        let process_members = ProcessMembers::in_all(ordered);
+        let (in_force, removals) = in_force(ordered, &process_members);
+        (roster.process_members, roster.removals) = (process_members, removals);
         in_force.into_iter().for_each(|change| roster.record(change));
         ordered.iter().for_each(|change| roster.heard_of(change));
         roster
@@ -90,16 +90,16 @@ impl Roster {
         if self.knows_otherwise(change) {
             return None;
         }
-        let author = self.machines.of(change.author);
+        let author = self.process_members.of(change.author);
         let takes_back =
             |(member, seen): Removal| member == author || self.highest.get(&member) > Some(&seen);
         if change.removal().is_some_and(takes_back) {
             return None;
         }
         let mut next = self.clone();
-        next.machines.learn(change);
+        next.process_members.learn(change);
         next.heard_of(change);
-        if !self.removals.iter().any(|&removal| voids(removal, change, &next.machines)) {
+        if !self.removals.iter().any(|&removal| voids(removal, change, &next.process_members)) {
             next.removals.extend(change.removal());
             next.record(change);
         }
@@ -118,7 +118,7 @@ impl Roster {
     }
 
     fn heard_of(&mut self, change: &Change) {
-        let highest = self.highest.entry(self.machines.of(change.author)).or_default();
+        let highest = self.highest.entry(self.process_members.of(change.author)).or_default();
         *highest = change.stamp.max(*highest);
     }
 
@@ -131,10 +131,10 @@ impl Roster {
                 self.depart(*member);
             }
             Act::Weight { member, weight } => {
-                self.members.entry(*member).and_modify(|standing| standing.weight = *weight);
+                self.members.entry(*member).and_modify(|visibility| visibility.weight = *weight);
             }
             Act::Zone { member, zone } => {
-                self.members.entry(*member).and_modify(|standing| standing.zone.clone_from(zone));
+                self.members.entry(*member).and_modify(|visibility| visibility.zone.clone_from(zone));
             }
             Act::Replace { member, weight, zone, replaced, .. } => {
                 let was_present = self.depart(*replaced);
@@ -153,7 +153,7 @@ impl Roster {
         if self.gone.contains(&member) || self.members.contains_key(&member) {
             return false;
         }
-        self.members.insert(member, Standing { weight, zone: zone.to_vec() });
+        self.members.insert(member, Visibility { weight, zone: zone.to_vec() });
         true
     }
 
@@ -165,7 +165,7 @@ impl Roster {
         let mut now: Vec<Id> = Vec::new();
         for core in cores {
             let is_free = !self.gone.contains(core) && !self.members.contains_key(core);
-            if is_free && self.machines.of(*core) == member && !now.contains(core) {
+            if is_free && self.process_members.of(*core) == member && !now.contains(core) {
                 now.push(*core);
             }
         }
@@ -180,7 +180,7 @@ impl Roster {
     fn depart(&mut self, member: Id) -> bool {
         self.gone.insert(member);
         self.gone.extend(self.cores.remove(&member).unwrap_or_default());
-        if let Some(cores) = self.cores.get_mut(&self.machines.of(member)) {
+        if let Some(cores) = self.cores.get_mut(&self.process_members.of(member)) {
             cores.retain(|core| *core != member);
         }
         self.members.remove(&member).is_some()

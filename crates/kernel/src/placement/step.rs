@@ -21,10 +21,10 @@ use std::cmp::Reverse;
 const MOST_SIDES: usize = 6;
 
 /// The table of a roster that is near to these tables; there is at least one.
-pub(super) fn settled(before: &[&Table], roster: &Roster) -> Table {
+pub(super) fn next_table(before: &[&Table], roster: &Roster) -> Table {
     if before.len() > MOST_SIDES {
-        let some: Vec<Table> = before.chunks(MOST_SIDES).map(|some| settled(some, roster)).collect();
-        return settled(&some.iter().collect::<Vec<_>>(), roster);
+        let some: Vec<Table> = before.chunks(MOST_SIDES).map(|some| next_table(some, roster)).collect();
+        return next_table(&some.iter().collect::<Vec<_>>(), roster);
     }
     let peers = due::peers(roster);
     let quotas = due::quotas(&peers, roster.partitions, roster.copies);
@@ -55,7 +55,7 @@ fn laid_out<'q>(grid: &mut Grid<'q>, peers: &'q [Peer], quotas: &'q Quotas) -> C
         step.give_directly();
     }
     if !is_single || !step.counts.are_kept() || step.grid.moves_of(0) > unavoidable(step.grid, quotas, 0) {
-        Exchange::new(step.grid, &mut step.counts).settle();
+        Exchange::new(step.grid, &mut step.counts).balance();
     }
     step.counts
 }

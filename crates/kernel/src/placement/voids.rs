@@ -9,40 +9,45 @@
 //! A split is never void: more partitions do no harm, and trees, cursors and clients rely on a number that only grows.
 
 use super::changes::{Act, Change, Id};
-use super::roster::Machines;
+use super::roster::ProcessMembers;
 
 /// The removed member, and the highest stamp of its changes that stays valid.
 pub(super) type Removal = (Id, u64);
 
 /// Whether this removal voids that change, if it is in force.
-pub(super) fn voids((member, seen): Removal, change: &Change, machines: &Machines) -> bool {
-    member == machines.of(change.author) && change.stamp > seen && !matches!(change.act, Act::Split { .. })
+pub(super) fn voids((member, seen): Removal, change: &Change, process_members: &ProcessMembers) -> bool {
+    member == process_members.of(change.author)
+        && change.stamp > seen
+        && !matches!(change.act, Act::Split { .. })
 }
 
 /// Of changes in canonical order those in force, and the removals that stand: one that its own member recorded can void
 /// itself, and stands all the same.
-pub(super) fn in_force<'x>(ordered: &[&'x Change], machines: &Machines) -> (Vec<&'x Change>, Vec<Removal>) {
-    let removals = removals_in_force(ordered, machines);
-    let stands = |change: &&&Change| !removals.iter().any(|&removal| voids(removal, change, machines));
+pub(super) fn in_force<'x>(
+    ordered: &[&'x Change],
+    process_members: &ProcessMembers,
+) -> (Vec<&'x Change>, Vec<Removal>) {
+    let removals = removals_in_force(ordered, process_members);
+    let stands = |change: &&&Change| !removals.iter().any(|&removal| voids(removal, change, process_members));
     (ordered.iter().filter(stands).copied().collect(), removals)
 }
 
 /// Decides the removals; see the top of this file.
-fn removals_in_force(ordered: &[&Change], machines: &Machines) -> Vec<Removal> {
+fn removals_in_force(ordered: &[&Change], process_members: &ProcessMembers) -> Vec<Removal> {
     let numbered = ordered.iter().enumerate();
     let mut undecided: Vec<(usize, Removal)> =
         numbered.filter_map(|(at, change)| change.removal().map(|removal| (at, removal))).collect();
-    let mut standing = Vec::new();
+    let mut visibility = Vec::new();
     while !undecided.is_empty() {
         let attacked = |at: usize| {
-            undecided.iter().any(|&(other, one)| other != at && voids(one, ordered[at], machines))
+            undecided.iter().any(|&(other, one)| other != at && voids(one, ordered[at], process_members))
         };
         let free = undecided.iter().position(|&(at, _)| !attacked(at));
         let (_, removal) = undecided.remove(free.unwrap_or(0));
-        standing.push(removal);
-        undecided.retain(|&(at, _)| !voids(removal, ordered[at], machines));
+        visibility.push(removal);
+        undecided.retain(|&(at, _)| !voids(removal, ordered[at], process_members));
     }
-    standing
+    visibility
 }
 
 #[cfg(test)]
@@ -68,7 +73,7 @@ mod tests {
     #[test]
     fn a_removal_voids_what_its_author_had_not_seen() {
         let (seen, unseen, removal) = (weight(3, 2), removal(4, 2, 3, 3), removal(9, 1, 2, 3));
-        assert_eq!(in_force(&[&seen, &unseen, &removal], &Machines::default()).0, [&seen, &removal]);
+        assert_eq!(in_force(&[&seen, &unseen, &removal], &ProcessMembers::default()).0, [&seen, &removal]);
     }
 
     #[test]
@@ -76,7 +81,10 @@ mod tests {
         let (member, replaced) = (id(9), id(2));
         let replacement = Act::Replace { member, weight: 1.0, zone: vec![], replaced, seen: 3 };
         let (seen, unseen, replacement) = (weight(3, 2), weight(4, 2), change(9, 1, replacement));
-        assert_eq!(in_force(&[&seen, &unseen, &replacement], &Machines::default()).0, [&seen, &replacement]);
+        assert_eq!(
+            in_force(&[&seen, &unseen, &replacement], &ProcessMembers::default()).0,
+            [&seen, &replacement]
+        );
     }
 
     #[test]
@@ -84,24 +92,27 @@ mod tests {
         let cores = change(2, 2, Act::Cores { member: id(2), cores: vec![id(7)] });
         let (seen, unseen, removal) = (weight(3, 7), weight(4, 7), removal(9, 1, 2, 3));
         let all = [&cores, &seen, &unseen, &removal];
-        assert_eq!(in_force(&all, &Machines::in_all(&all)).0, [&cores, &seen, &removal]);
+        assert_eq!(in_force(&all, &ProcessMembers::in_all(&all)).0, [&cores, &seen, &removal]);
     }
 
     #[test]
     fn a_split_is_never_void() {
         let (split, removal) = (change(4, 2, Act::Split { partitions: 128 }), removal(9, 1, 2, 3));
-        assert_eq!(in_force(&[&split, &removal], &Machines::default()).0, [&split, &removal]);
+        assert_eq!(in_force(&[&split, &removal], &ProcessMembers::default()).0, [&split, &removal]);
     }
 
     #[test]
     fn a_voided_removal_voids_nothing() {
         let (by_removed, removal, late) = (removal(10, 2, 3, 2), removal(11, 1, 2, 2), weight(20, 3));
-        assert_eq!(in_force(&[&by_removed, &removal, &late], &Machines::default()).0, [&removal, &late]);
+        assert_eq!(
+            in_force(&[&by_removed, &removal, &late], &ProcessMembers::default()).0,
+            [&removal, &late]
+        );
     }
 
     #[test]
     fn of_two_that_remove_each_other_the_first_in_order_stands() {
         let (first, second) = (removal(5, 1, 2, 1), removal(5, 2, 1, 1));
-        assert_eq!(in_force(&[&first, &second], &Machines::default()).0, [&first]);
+        assert_eq!(in_force(&[&first, &second], &ProcessMembers::default()).0, [&first]);
     }
 }

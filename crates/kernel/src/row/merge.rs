@@ -10,9 +10,9 @@ use crate::object::{Object, merge::Joined};
 /// operations.
 pub const MERGE_EXTRA_BYTES: usize = 192;
 
-/// Joins `object` into `row` (empty where the key is not here), and writes the new row into `out`, which has room for
+/// Joins `object` into `row` (empty where the key is not here), and writes the new row into `out`, which must fit
 /// both and [`MERGE_EXTRA_BYTES`]. The local actor and the remembered operations stay; `incomplete` marks the row as
-/// standing over one that could not be read. The number of bytes, 0 where the row would stay as it is.
+/// written over one that could not be read. Returns the length, 0 where the row would stay as it is.
 pub fn merge_row(row: &[u8], object: &[u8], incomplete: bool, out: &mut [u8]) -> Result<usize, Fault> {
     let local = Row::decode(row)?;
     let marks = incomplete && !local.incomplete;

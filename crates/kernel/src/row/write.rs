@@ -19,9 +19,9 @@ use crate::bytes::{MAX_NUMBER, Writer};
 use crate::clock::{Actor, Clock, Dot, INCARNATION_BYTES};
 use crate::digest::operation_hash;
 use crate::fault::Fault;
-use crate::object::attempts::{self, Fingerprints, MAX_SEEN, Settled};
+use crate::object::attempts::{self, Fingerprints, MAX_SEEN, Prunable};
 use crate::object::context::Context;
-use crate::object::version::{Standing, Version, is_name, standings};
+use crate::object::version::{Version, Visibility, is_name, visibilities};
 use crate::object::{NewSibling, Object, Parts, Sibling, write_parts};
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -38,7 +38,7 @@ type Siblings<'x, 'a> = SmallVec<[&'x Sibling<'a>; 4]>;
 pub struct Write<'a> {
     /// A deletion; its value must be empty.
     pub tombstone: bool,
-    /// Marks the row as standing over one that could not be read.
+    /// Marks the row as written over one that could not be read.
     pub incomplete: bool,
     /// The operation id was given by a client.
     pub operation_is_clients: bool,
@@ -53,7 +53,7 @@ pub struct Write<'a> {
     /// The value.
     pub value: &'a [u8],
     /// The fingerprints that may be left out. `None`: write no fingerprints, because some member does not support them.
-    pub settled: Option<Settled<'a>>,
+    pub prunable: Option<Prunable<'a>>,
 }
 
 /// How much a key may hold before a client has to merge: what readers are shown counts, so tombstones do not.
@@ -65,8 +65,8 @@ pub struct Limits {
     pub max_bytes: u64,
 }
 
-/// Applies a write to `row` (empty where the key is not here) and writes the new row into `out`, which has room for
-/// everything that goes in and [`WRITE_EXTRA_BYTES`]. The number of bytes.
+/// Applies a write to `row` (empty where the key is not here) and writes the new row into `out`, which must fit
+/// everything that goes in and [`WRITE_EXTRA_BYTES`]. Returns the length.
 pub fn apply_write(
     row: &[u8],
     fresh_actor: &Actor,
@@ -117,15 +117,15 @@ pub fn apply_write(
             }
         }
     }
-    let extensions = match &write.settled {
-        Some(settled) => {
+    let extensions = match &write.prunable {
+        Some(prunable) => {
             let is_whole = base.is_some_and(|clock| clock.covers(&seen));
             let named = if is_whole { &[] } else { context.fingerprints };
             let gone = siblings.iter().filter(|sibling| !stays(&surviving, sibling));
             // A late attempt is older than the versions here. Those that it replaces unseen say nothing about its
             // writer's past.
             let gone = gone.filter(|sibling| fingerprint.is_empty() || seen.contains(sibling.dot));
-            let had_seen = seen_before(gone, &seen, named, settled);
+            let had_seen = seen_before(gone, &seen, named, prunable);
             attempts::take_copies(&mut surviving, std::iter::once(&had_seen[..]));
             attempts::encode(&fingerprint, &had_seen)
         }
@@ -174,7 +174,7 @@ fn new_sibling<'a>(write: &Write<'a>, dot: Dot<'a>) -> NewSibling<'a> {
 /// and their duplicates are never shown.
 fn fingerprint(write: &Write<'_>, new: &NewSibling<'_>, context: &[u8]) -> Fingerprints {
     let is_client = write.operation_is_clients && !write.tombstone;
-    let is_named = write.settled.is_some() && is_client && is_name(write.operation);
+    let is_named = write.prunable.is_some() && is_client && is_name(write.operation);
     if is_named { attempts::fingerprint(new, context)[..].into() } else { Fingerprints::new() }
 }
 
@@ -184,7 +184,7 @@ fn seen_before<'x, 'a: 'x>(
     gone: impl Iterator<Item = &'x Sibling<'a>>,
     seen: &Clock<'_>,
     named: &[u8],
-    settled: &Settled<'_>,
+    prunable: &Prunable<'_>,
 ) -> Fingerprints {
     let mut versions = SmallVec::<[&[u8]; 2]>::new();
     let mut before = SmallVec::<[&[u8]; 2]>::new();
@@ -192,12 +192,12 @@ fn seen_before<'x, 'a: 'x>(
         if seen.contains(sibling.dot) {
             versions.push(sibling.fingerprint());
         }
-        if sibling.wall_ms >= settled.before_ms {
+        if sibling.wall_ms >= prunable.before_ms {
             before.push(sibling.seen());
         }
     }
     before.push(named);
-    attempts::gather(&versions, &before, settled, MAX_SEEN)
+    attempts::gather(&versions, &before, prunable, MAX_SEEN)
 }
 
 fn stays(surviving: &Siblings<'_, '_>, sibling: &Sibling<'_>) -> bool {
@@ -240,8 +240,8 @@ fn take_place(value: &Version<'_>, surviving: &mut Siblings<'_, '_>) {
 fn keep_shown(surviving: &mut Siblings<'_, '_>) {
     let live: SmallVec<[Version<'_>; 4]> =
         surviving.iter().filter(|s| !s.tombstone).map(|s| Version::from(*s)).collect();
-    let mut standings = standings(&live).into_iter();
-    surviving.retain(|s| s.tombstone || standings.next() == Some(Standing::Shown));
+    let mut visibilities = visibilities(&live).into_iter();
+    surviving.retain(|s| s.tombstone || visibilities.next() == Some(Visibility::Shown));
 }
 
 /// How many versions readers are shown.

@@ -14,7 +14,7 @@ fn zone_sizes(placement: &Placement) -> BTreeMap<&[u8], usize> {
     sizes
 }
 
-/// Copies of one partition for each zone if they are dealt out one by one, always to a zone that has fewest and has room.
+/// Copies of one partition for each zone if they are dealt out one by one, always to a zone that has fewest and has space.
 fn dealt(sizes: &[usize], copies: usize) -> Vec<usize> {
     let mut dealt = vec![0; sizes.len()];
     for _ in 0..copies {

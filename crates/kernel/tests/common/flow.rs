@@ -10,7 +10,7 @@ const REWARD: i64 = 1_000_000_000;
 /// A network of unit steps between numbered places.
 pub struct Network {
     heads: Vec<usize>,
-    room: Vec<i64>,
+    capacity: Vec<i64>,
     cost: Vec<i64>,
     out_of: Vec<Vec<usize>>,
 }
@@ -18,15 +18,15 @@ pub struct Network {
 impl Network {
     /// A network with `places` vertices.
     pub fn new(places: usize) -> Self {
-        Network { heads: vec![], room: vec![], cost: vec![], out_of: vec![vec![]; places] }
+        Network { heads: vec![], capacity: vec![], cost: vec![], out_of: vec![vec![]; places] }
     }
 
-    /// An edge for up to `room` units at `cost` each; edge `e ^ 1` is its way back.
-    pub fn edge(&mut self, from: usize, to: usize, room: usize, cost: i64) {
-        for (a, b, room, cost) in [(from, to, room as i64, cost), (to, from, 0, -cost)] {
+    /// An edge for up to `capacity` units at `cost` each; edge `e ^ 1` is its way back.
+    pub fn edge(&mut self, from: usize, to: usize, capacity: usize, cost: i64) {
+        for (a, b, capacity, cost) in [(from, to, capacity as i64, cost), (to, from, 0, -cost)] {
             self.out_of[a].push(self.heads.len());
             self.heads.push(b);
-            self.room.push(room);
+            self.capacity.push(capacity);
             self.cost.push(cost);
         }
     }
@@ -42,8 +42,8 @@ impl Network {
         let (mut units, mut total) = (0, 0);
         while let Some((cost, way)) = self.cheapest_way() {
             for edge in way {
-                self.room[edge] -= 1;
-                self.room[edge ^ 1] += 1;
+                self.capacity[edge] -= 1;
+                self.capacity[edge ^ 1] += 1;
             }
             units += 1;
             total += cost;
@@ -61,7 +61,7 @@ impl Network {
             waits[place] = false;
             for &edge in &self.out_of[place] {
                 let (next, through) = (self.heads[edge], cost[place] + self.cost[edge]);
-                if self.room[edge] == 0 || through >= cost[next] {
+                if self.capacity[edge] == 0 || through >= cost[next] {
                     continue;
                 }
                 cost[next] = through;

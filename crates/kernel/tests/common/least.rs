@@ -68,15 +68,15 @@ pub fn is_cheapest(placement: &Placement, sides: &[(i64, &Sets)]) -> bool {
     let members = &placement.members;
     let after = owners(placement);
     // The last vertex is the slack in the bounds.
-    let room = members.len();
-    let mut cost = vec![vec![i64::MAX; room + 1]; room + 1];
+    let slack = members.len();
+    let mut cost = vec![vec![i64::MAX; slack + 1]; slack + 1];
     for (node, member) in members.iter().enumerate() {
         let held = after.iter().filter(|set| set.contains(&member.id)).count();
         if held < member.due.ceil() as usize {
-            cost[node][room] = 0;
+            cost[node][slack] = 0;
         }
         if held > member.due.floor() as usize {
-            cost[room][node] = 0;
+            cost[slack][node] = 0;
         }
     }
     for (partition, slots) in placement.table.chunks(placement.copies).enumerate() {
@@ -101,16 +101,16 @@ pub fn is_cheapest(placement: &Placement, sides: &[(i64, &Sets)]) -> bool {
 fn is_free_of_cheap_circles(cost: &[Vec<i64>]) -> bool {
     let mut distance = vec![0; cost.len()];
     for _ in 0..=cost.len() {
-        let mut is_settled = true;
+        let mut is_prunable = true;
         for (from, row) in cost.iter().enumerate() {
             for (to, &step) in row.iter().enumerate().filter(|(_, step)| **step != i64::MAX) {
                 if distance[from] + step < distance[to] {
                     distance[to] = distance[from] + step;
-                    is_settled = false;
+                    is_prunable = false;
                 }
             }
         }
-        if is_settled {
+        if is_prunable {
             return true;
         }
     }

@@ -43,7 +43,7 @@ pub fn dots_of(clock: &Clock<'_>) -> Dots {
 /// Runs something that writes into a buffer of the caller's.
 pub fn encoded<E: std::fmt::Debug>(write: impl FnOnce(&mut [u8]) -> Result<usize, E>) -> Vec<u8> {
     let mut out = vec![0; 1 << 16];
-    let length = write(&mut out).expect("room enough");
+    let length = write(&mut out).expect("it fits");
     out.truncate(length);
     out
 }
@@ -89,7 +89,7 @@ pub fn sets_of(object: &[u8]) -> (Dots, Dots) {
     (dots_of(&object.clock), object.siblings.iter().map(|sibling| dot(sibling.dot)).collect())
 }
 
-/// SplitMix64: the tests' own source of chance, the same on every machine.
+/// SplitMix64: the tests' own source of chance, the same on every host.
 pub struct Chance(pub u64);
 
 impl Chance {

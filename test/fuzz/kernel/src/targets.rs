@@ -2,10 +2,10 @@
 
 use rotunda_kernel::clock::Clock;
 use rotunda_kernel::merkle::{Shape, Tree};
-use rotunda_kernel::object::attempts::Settled;
-use rotunda_kernel::object::{Object, compare, context, merge, shed, skeleton, spare_entries, version};
+use rotunda_kernel::object::attempts::Prunable;
+use rotunda_kernel::object::{Object, compare, context, merge, metadata, prune, unused_entries, version};
 use rotunda_kernel::placement::{changes, replay};
-use rotunda_kernel::row::{Limits, Row, Write, apply_write, check_row, merge_row, seal_row, shed_row};
+use rotunda_kernel::row::{Limits, Row, Write, apply_write, check_row, merge_row, prune_row, seal_row};
 use rotunda_kernel::token;
 
 pub fn named(name: &str) -> Option<fn(&[u8])> {
@@ -45,14 +45,14 @@ fn objects(bytes: &[u8]) {
     };
     assert_eq!(merge::merge(bytes, bytes, &mut out), Ok(bytes.len()));
     assert_eq!(out[..bytes.len()], *bytes, "an object has one spelling, and is its own merge");
-    let length = skeleton(bytes, &mut out).expect("an object has room for its skeleton");
-    assert_eq!(compare::compare_skeleton(bytes, &out[..length]), Ok(compare::Relation::Equal));
-    let length = context::read_context(bytes, &mut out).expect("an object has room for its context");
+    let length = metadata(bytes, &mut out).expect("an object has space for its metadata");
+    assert_eq!(compare::compare_metadata(bytes, &out[..length]), Ok(compare::Relation::Equal));
+    let length = context::read_context(bytes, &mut out).expect("an object has space for its context");
     assert_eq!(context::covers_context(bytes, &out[..length]), Ok(true));
     assert_eq!(context::live_covered(bytes, &out[..length]), Ok(object.live().count()));
-    let length = shed(bytes, &mut out).expect("an object has room for what is left of it");
-    assert_eq!(spare_entries(&out[..length]), Ok(0));
-    version::sibling_standings(bytes, &mut out).expect("a byte for each sibling");
+    let length = prune(bytes, &mut out).expect("an object has space for what is left of it");
+    assert_eq!(unused_entries(&out[..length]), Ok(0));
+    version::sibling_visibilities(bytes, &mut out).expect("a byte for each sibling");
     compare::version_digest(bytes).expect("an object");
 }
 
@@ -60,7 +60,7 @@ fn pairs(bytes: &[u8]) {
     let (one, other) = halves(bytes);
     let _ = context::covers_context(one, other);
     let _ = context::live_covered(one, other);
-    let _ = compare::compare_skeleton(one, other);
+    let _ = compare::compare_metadata(one, other);
     let (mut there, mut back) = (vec![0; bytes.len()], vec![0; bytes.len()]);
     let Ok(length) = merge::merge(one, other, &mut there) else { return };
     assert!(Object::decode(&there[..length]).is_ok(), "what is merged is an object");
@@ -76,7 +76,7 @@ fn rows(bytes: &[u8]) {
     let mut out = vec![0; bytes.len() + 1024];
     if let Ok(Row { object, .. }) = Row::decode(row) {
         let _ = merge_row(row, object, false, &mut out);
-        let _ = shed_row(row, &mut out);
+        let _ = prune_row(row, &mut out);
     }
     let mut sealed = row.to_vec();
     if seal_row(b"key", &mut sealed, 7).is_ok() && check_row(b"key", &sealed).is_ok() {
@@ -91,7 +91,7 @@ fn rows(bytes: &[u8]) {
         operation: b"operation",
         attributes: b"",
         value: b"value",
-        settled: Some(Settled::default()),
+        prunable: Some(Prunable::default()),
     };
     let limits = Limits { max_siblings: 128, max_bytes: 1 << 20 };
     let Ok(length) = apply_write(row, &[7; 14], seen, &write, &limits, &mut out) else { return };
@@ -126,7 +126,7 @@ fn trees(bytes: &[u8]) {
         return;
     }
     let mut out = vec![0; 8192];
-    let length = tree.pack(0, 64, &mut out).expect("room for 64 leaves");
+    let length = tree.pack(0, 64, &mut out).expect("space for 64 leaves");
     let mut again = Tree::new(shape).expect("a sound shape");
     again.unpack(0, &out[..length]).expect("what was packed");
     assert_eq!(again.differing_segments(&tree), Ok(vec![]));
@@ -142,7 +142,7 @@ fn tokens(bytes: &[u8]) {
     let mut buffer = vec![1; 3 * end + 64];
     buffer[..bytes.len()].copy_from_slice(bytes);
     let start = bound.len().min(end - 5);
-    let length = token::seal(&keys, &mut buffer, start, end).expect("room");
+    let length = token::seal(&keys, &mut buffer, start, end).expect("it fits");
     let sealed = buffer[start..end].to_vec();
     let text_at = end + 16;
     buffer.copy_within(text_at..text_at + length, start);

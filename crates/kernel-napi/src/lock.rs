@@ -15,7 +15,7 @@ static HELD: LazyLock<Mutex<HashMap<String, File>>> = LazyLock::new(Mutex::defau
 /// Locks an existing file until `unlock_file`. Returns 0, 1 if this or another process has the lock, or -1 if it cannot
 /// be locked.
 #[napi(catch_unwind)]
-pub fn hold_file(path: String) -> i32 {
+pub fn lock_file(path: String) -> i32 {
     match lock(&path) {
         Ok(file) => {
             HELD.lock().unwrap_or_else(PoisonError::into_inner).insert(path, file);
@@ -28,7 +28,7 @@ pub fn hold_file(path: String) -> i32 {
 
 /// Releases the lock that `lock_file` took under this path.
 #[napi(catch_unwind)]
-pub fn let_go(path: String) {
+pub fn unlock_file(path: String) {
     HELD.lock().unwrap_or_else(PoisonError::into_inner).remove(&path);
 }
 

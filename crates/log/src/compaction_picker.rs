@@ -8,7 +8,7 @@ const SMALL_NEIGHBOURS: usize = 8;
 /// The largest run, in full segments. Compaction holds a second copy of a run's keys in memory.
 const MOST_SEGMENTS: u64 = 2;
 /// Below this much free space, even small savings are worth a compaction.
-const LITTLE_ROOM: u64 = 512 * 1024 * 1024;
+const LOW_SPACE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// Neighbours to replace, oldest first.
 pub struct Run {
@@ -21,11 +21,11 @@ pub struct Run {
 impl Log {
     /// The segment with the largest share of dead bytes, if that is worth it, with neighbours that have little left. Else many small ones.
     pub(crate) fn choose(&self) -> Option<Run> {
-        let (free, disk) = (self.calls.room)(&self.directory).unwrap_or((u64::MAX, u64::MAX));
+        let (free, disk) = (self.calls.disk_space)(&self.directory).unwrap_or((u64::MAX, u64::MAX));
         let state = self.state();
         let mut parts: Vec<(u32, &Part)> = state.parts.iter().map(|(&number, part)| (number, part)).collect();
         parts.sort_by_key(|(_, part)| part.segment.span.first);
-        let is_pressed = free < LITTLE_ROOM.min(disk / 2);
+        let is_pressed = free < LOW_SPACE_BYTES.min(disk / 2);
         let least = if is_pressed { 8 } else { 2 };
         // The new segment needs its space before the old ones are deleted.
         let fits = |run: &[(u32, &Part)]| 2 * sum(run, |part| part.live) <= free;

@@ -12,12 +12,12 @@ mod common;
 use common::{ACTORS, Dots, encoded, object_of, sets_of};
 use proptest::prelude::*;
 use rotunda_kernel::object::merge::merge;
-use rotunda_kernel::object::{shed, spare_entries};
-use rotunda_kernel::row::{MERGE_EXTRA_BYTES, Row, check_row, merge_row, seal_row, shed_row};
+use rotunda_kernel::object::{prune, unused_entries};
+use rotunda_kernel::row::{MERGE_EXTRA_BYTES, Row, check_row, merge_row, prune_row, seal_row};
 
-fn shed_of(object: &[u8]) -> Vec<u8> {
+fn pruned(object: &[u8]) -> Vec<u8> {
     let mut out = vec![0; object.len()];
-    let length = shed(object, &mut out).expect("an object has room for what is left of it");
+    let length = prune(object, &mut out).expect("an object has space for what is left of it");
     out.truncate(length);
     out
 }
@@ -38,17 +38,17 @@ fn sets() -> impl Strategy<Value = (Dots, Dots)> {
 
 proptest! {
     #[test]
-    fn siblings_stay_and_spare_entries_go((seen, live) in sets()) {
+    fn siblings_stay_and_unused_entries_go((seen, live) in sets()) {
         let object = object_of(&seen, &live);
-        let less = shed_of(&object);
+        let less = pruned(&object);
         let (seen_less, live_less) = sets_of(&less);
         prop_assert_eq!(&live_less, &live);
         let held = |actor: usize| live.iter().any(|dot| dot.0 == actor);
         prop_assert_eq!(seen_less, seen.iter().filter(|dot| held(dot.0)).copied().collect::<Dots>());
-        prop_assert_eq!(shed_of(&less), less.clone());
+        prop_assert_eq!(pruned(&less), less.clone());
         let actors: std::collections::BTreeSet<usize> = seen.iter().map(|dot| dot.0).collect();
-        prop_assert_eq!(spare_entries(&object), Ok(actors.iter().filter(|actor| !held(**actor)).count()));
-        prop_assert_eq!(spare_entries(&less), Ok(0));
+        prop_assert_eq!(unused_entries(&object), Ok(actors.iter().filter(|actor| !held(**actor)).count()));
+        prop_assert_eq!(unused_entries(&less), Ok(0));
     }
 
     /// A replica that merged x, or started empty, gets the same siblings from s(x) as from x.
@@ -58,7 +58,7 @@ proptest! {
         // What x has replaced is live nowhere: that is what was agreed upon.
         let alive: Dots = alive.iter().filter(|dot| live.contains(dot) || !seen.contains(dot)).copied().collect();
         let other = object_of(&more, &alive);
-        prop_assert_eq!(live_of_both(&shed_of(&object), &other), live_of_both(&object, &other));
+        prop_assert_eq!(live_of_both(&pruned(&object), &other), live_of_both(&object, &other));
     }
 
     #[test]
@@ -68,10 +68,10 @@ proptest! {
         let length = merge_row(&[], &object, incomplete, &mut row).expect("sound");
         row.truncate(length);
         let mut less = vec![0; row.len()];
-        let length = shed_row(&row, &mut less).expect("a row has room for what is left of it");
+        let length = prune_row(&row, &mut less).expect("a row has space for what is left of it");
         less.truncate(length);
         let read = Row::decode(&less).expect("a row");
-        prop_assert_eq!(read.object, &shed_of(&object)[..]);
+        prop_assert_eq!(read.object, &pruned(&object)[..]);
         prop_assert_eq!(read.incomplete, incomplete);
         seal_row(b"key", &mut less, 3).expect("a row");
         prop_assert_eq!(check_row(b"key", &less), Ok(()));
@@ -86,5 +86,5 @@ fn what_somebody_still_holds_comes_back() {
     let object = object_of(&[old, new].into(), &[new].into());
     let elsewhere = object_of(&[old].into(), &[old].into());
     assert_eq!(live_of_both(&object, &elsewhere), [new].into());
-    assert_eq!(live_of_both(&shed_of(&object), &elsewhere), [old, new].into());
+    assert_eq!(live_of_both(&pruned(&object), &elsewhere), [old, new].into());
 }

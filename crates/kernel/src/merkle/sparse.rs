@@ -6,17 +6,17 @@ const FEW: usize = 16;
 
 /// Numbers by index.
 #[derive(Clone, Debug)]
-pub struct Places<T> {
+pub struct SparseArray<T> {
     length: usize,
     /// The non-zero numbers, by ascending index. Unused once the array is dense.
     few: Vec<(u32, T)>,
     all: Vec<T>,
 }
 
-impl<T: Copy + Default + PartialEq> Places<T> {
+impl<T: Copy + Default + PartialEq> SparseArray<T> {
     /// An array of `length` zeros.
     pub fn new(length: usize) -> Self {
-        Places { length, few: Vec::new(), all: Vec::new() }
+        SparseArray { length, few: Vec::new(), all: Vec::new() }
     }
 
     /// How many there are, zeros included.
@@ -82,10 +82,10 @@ impl<T: Copy + Default + PartialEq> Places<T> {
     }
 }
 
-impl<T: Copy + Default + PartialEq> PartialEq for Places<T> {
+impl<T: Copy + Default + PartialEq> PartialEq for SparseArray<T> {
     fn eq(&self, other: &Self) -> bool {
         self.length == other.length && self.within(0, self.length).eq(other.within(0, other.length))
     }
 }
 
-impl<T: Copy + Default + Eq> Eq for Places<T> {}
+impl<T: Copy + Default + Eq> Eq for SparseArray<T> {}

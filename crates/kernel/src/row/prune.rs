@@ -1,14 +1,14 @@
-//! A row without the spare entries of its object's clock.
+//! A row without the unused entries of its object's clock.
 
 use super::envelope::Row;
 use crate::bytes::Writer;
 use crate::fault::Fault;
 use crate::object::Object;
 
-/// Writes the row without the spare entries of its clock ([`shed`](crate::object::shed)) into `out`, which has room for the row. The number of
+/// Writes the row without the unused entries of its clock ([`prune`](crate::object::prune)) into `out`, which must fit the row. The number of
 /// bytes. An envelope's actor goes with its entry: it would count from one again, and a dot would be minted twice. The next
 /// write coordinated here takes a fresh one.
-pub fn shed_row(row: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
+pub fn prune_row(row: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let local = Row::decode(row)?;
     let object = Object::decode(local.object).map_err(|_| Fault::BadRow)?;
     let clock = object.held_clock();

@@ -1,7 +1,7 @@
 //! Version-vector pruning: removes the clock entries of actors that have no sibling left.
 //!
 //! ```text
-//!   shed(clock, siblings) = ({ d ∈ clock : some sibling's dot is of d's actor }, siblings)
+//!   prune(clock, siblings) = ({ d ∈ clock : some sibling's dot is of d's actor }, siblings)
 //! ```
 //!
 //! An actor is never used again once its node has taken a newer one, so a key that outlives a hundred restarts has a
@@ -38,13 +38,13 @@ impl<'a> Object<'a> {
 }
 
 /// Counts the clock entries whose actor has no sibling left.
-pub fn spare_entries(object: &[u8]) -> Result<usize, Fault> {
+pub fn unused_entries(object: &[u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     Ok(object.clock.entries().iter().filter(|entry| !is_held(&object.siblings, entry.actor)).count())
 }
 
-/// Writes the object without its spare entries into `out`, which has room for the object; the number of bytes.
-pub fn shed(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
+/// Writes the object without its unused entries into `out`, which must fit the object. Returns the length.
+pub fn prune(object: &[u8], out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     let mut writer = Writer::new(out);
     object.write_with(&object.held_clock(), &mut writer);
