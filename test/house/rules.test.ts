@@ -1,5 +1,6 @@
 import test from 'ava'
 import { printed, type Source } from './repository.js'
+import { longParameterLists, typesUsedOnce } from './rules/advice.js'
 import { bannedCalls } from './rules/banned-calls.js'
 import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
@@ -8,7 +9,6 @@ import { anchorsOf, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
-import { longParameterLists, typesUsedOnce } from './rules/advice.js'
 
 /** Each rule of the house is given a source that breaks it: a rule that finds nothing here would find nothing anywhere. */
 function file(path: string, text: string): Source {
@@ -128,7 +128,10 @@ test('advice: six parameters are found; five, and calls with more, are not', (t)
     'function five({ a, z }: A, b: Map<K, V>, c: (x: X, y: Y) => void, d: D, e: E, ): void {}',
     '  six(a, b, c, d, e, f)',
   ]
-  t.deepEqual(longParameterLists([file('src/a.ts', lines.join('\n'))]).map(({ line }) => line), [1, 2])
+  t.deepEqual(
+    longParameterLists([file('src/a.ts', lines.join('\n'))]).map(({ line }) => line),
+    [1, 2],
+  )
 })
 
 test('advice: a type that is used once is found, whatever imports and comments say', (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { printed, repositorySources } from './repository.js'
-import { RULES } from './rules/index.js'
 import { longParameterLists, typesUsedOnce } from './rules/advice.js'
+import { RULES } from './rules/index.js'
 
 /** Style is a failing test: the whole repository, by each rule of the house. What each rule catches is shown in rules.test.ts. */
 const sources = repositorySources()
@@ -33,7 +33,11 @@ for (const rule of [longParameterLists, typesUsedOnce]) {
     const found = rule(sources)
     t.log(`${found.length} places`)
     for (const line of printed(found).slice(0, ADVICE_LINES)) t.log(line)
-    const lineOf = (path: string, line: number) => sources.find((source) => source.path === path)?.text.split('\n')[line - 1]
-    t.deepEqual(found.filter(({ path, line }) => !/\(|type|interface/.test(lineOf(path, line) ?? '')), [])
+    const lineOf = (path: string, line: number) =>
+      sources.find((source) => source.path === path)?.text.split('\n')[line - 1]
+    t.deepEqual(
+      found.filter(({ path, line }) => !/\(|type|interface/.test(lineOf(path, line) ?? '')),
+      [],
+    )
   })
 }

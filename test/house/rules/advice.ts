@@ -4,10 +4,13 @@ import { type Finding, lineAt, type Source } from '../repository.js'
 
 const MAX_PARAMETERS = 5
 /** Up to the parenthesis of a function, a method or an arrow function. */
-const SIGNATURE = /(?:\bfunction\*? \w+|^ +(?:(?:static|async|private|protected|override) )*\*?#?\w+|= (?:async )?)(?:<[^(\n]*>)?\(/gm
+const SIGNATURE =
+  /(?:\bfunction\*? \w+|^ +(?:(?:static|async|private|protected|override) )*\*?#?\w+|= (?:async )?)(?:<[^(\n]*>)?\(/gm
 
 function codeOf(sources: readonly Source[]): Source[] {
-  return sources.filter(({ path }) => path.endsWith('.ts')).map(({ path, text }) => ({ path, text: blanked(text) }))
+  return sources
+    .filter(({ path }) => path.endsWith('.ts'))
+    .map(({ path, text }) => ({ path, text: blanked(text) }))
 }
 
 /** Counts the parameters of the list that begins at `start`. Returns 0 if it turns out to be a call. */
@@ -45,6 +48,10 @@ export function typesUsedOnce(sources: readonly Source[]): Finding[] {
     .flatMap(({ path, text }) =>
       [...text.matchAll(/^(?:export )?(?:interface|type) (\w+)/gm)]
         .filter(([, name]) => counts.get(name!) === 2)
-        .map(({ 1: name, index }) => ({ path, line: lineAt(text, index), what: `${name} is used once: does it need a name?` })),
+        .map(({ 1: name, index }) => ({
+          path,
+          line: lineAt(text, index),
+          what: `${name} is used once: does it need a name?`,
+        })),
     )
 }
