@@ -11,7 +11,7 @@ import {
 } from '../../src/kernel/index.js'
 import { ExchangeResponder } from '../../src/node/anti-entropy/exchange-responder.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
-import { Outflow } from '../../src/node/rebalance/outflow.js'
+import { StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
 import { Drain } from '../../src/node/requests/answering.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
@@ -68,7 +68,7 @@ export class MemoryReplica {
     const membership = {
       self: id,
       get ring() {
-        return { holding: replica.ring }
+        return { holdersDigest: replica.ring }
       },
       get own() {
         return { incomplete: replica.incomplete }
@@ -76,7 +76,7 @@ export class MemoryReplica {
     }
     this.answers = new ExchangeResponder({
       clock: { monotonicMs: () => 0, wallMs: () => 0 },
-      outflow: new Outflow({ ring: { moving: new Map() } } as unknown as Membership, 0, undefined),
+      throttle: new StreamThrottle({ ring: { moving: new Map() } } as unknown as Membership, 0, undefined),
       guard: this.#guard(),
       membership: membership as unknown as Membership,
       replica: { readMany: (keys, done) => done(keys.map((key) => this.#local(key))) } as Replica,

@@ -20,7 +20,7 @@ import {
   withMoves,
 } from '../../src/protocol/membership/state.js'
 import { tableOf } from '../../src/protocol/membership/table.js'
-import { Handover } from '../../src/protocol/transfer/handover.js'
+import { PartitionTransfer } from '../../src/protocol/transfer/partition-transfer.js'
 
 const { values: given } = parseArgs({
   options: {
@@ -70,7 +70,7 @@ function current(): ClusterState {
 
 class Node {
   readonly membership: Membership
-  readonly #handover = new Handover(id(SELF), () => 1)
+  readonly #partitionTransfer = new PartitionTransfer(id(SELF), () => 1)
 
   constructor(state: ClusterState) {
     this.membership = new Membership(state, facts(SELF))
@@ -84,7 +84,7 @@ class Node {
     const adopted: MembershipEffect[] = []
     membership.persisted(adopted)
     for (const effect of adopted) if (effect.kind === 'spread') effect.news()
-    this.#handover.plan(membership.ring, membership.state.moves?.transfers ?? [])
+    this.#partitionTransfer.plan(membership.ring, membership.state.moves?.transfers ?? [])
   }
 
   change(act: Act): void {

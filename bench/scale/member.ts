@@ -2,8 +2,8 @@
  * One member as far as membership and failure detection go: the real Membership, Keeper, Peers, Watch, Outbox and codecs; no storage but the time that a write
  * takes, and no requests.
  */
-import { Keeper } from '../../src/node/membership/keeper.js'
-import { Peers, Watch } from '../../src/node/membership/peers.js'
+import { MembershipService } from '../../src/node/membership/membership-service.js'
+import { PeerMonitor, Peers } from '../../src/node/membership/peers.js'
 import type { Replica } from '../../src/node/replica/replica.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
 import { Services } from '../../src/node/service.js'
@@ -35,10 +35,10 @@ export class Member {
   frozen = false
   /** How many members the last news that was written came through, this one included; 0: it is its own. */
   hops = 0
-  readonly keeper: Keeper
+  readonly membershipService: MembershipService
   readonly #timeline: Timeline
   readonly #prng: Prng
-  readonly #watch: Watch
+  readonly #peerMonitor: PeerMonitor
   readonly #services: Services
   readonly #outbox: Outbox
   readonly #everybody: ReadonlyMap<string, Member>
@@ -51,23 +51,23 @@ export class Member {
     timeline: Timeline,
     mesh: Mesh,
     prng: Prng,
-    everybody: ReadonlyMap<string, Member>,
+    allIds: ReadonlyMap<string, Member>,
   ) {
     this.id = id
     this.#timeline = timeline
     this.#prng = prng
-    this.#everybody = everybody
+    this.#everybody = allIds
     this.membership = new Membership(state, factsOf(state, id)!)
     const network = mesh.join(id, (from, _, frame) => this.#frame(from, frame))
     this.#outbox = new Outbox({ network, unsent: () => {}, isOpen: () => true, wake: () => {} })
     const { membership, peers, counts } = this
     const clock = { monotonicMs: () => timeline.nowMs, wallMs: () => 1 + Math.floor(timeline.nowMs) }
     const tell = (to: string, message: Message) => this.#tell(to, message)
-    this.#watch = new Watch(0, {
+    this.#peerMonitor = new PeerMonitor(0, {
       ...{ random: prng, log: QUIET_LOG, peers, counts },
       ...{ probe: tell, reply: tell, suspected: () => {} },
     })
-    this.keeper = new Keeper({
+    this.membershipService = new MembershipService({
       ...{ clock, random: prng, log: QUIET_LOG, network, membership, peers, outbox: this.#outbox },
       ...{ scheduler: this.#scheduler(), guard: this.#guard(), replica: EMPTY, speaks: SPEAKS },
       ...{ seeds: [], seedsAfterMs: undefined, cores: undefined, coresChanged: () => {} },
@@ -76,20 +76,20 @@ export class Member {
         throw new Error(`${id}: ${message}`)
       },
     })
-    this.#services = new Services({ run: (_, slice) => slice() }, [this.#watch, this.keeper])
+    this.#services = new Services({ run: (_, slice) => slice() }, [this.#peerMonitor, this.membershipService])
   }
 
   /** Connected with all others, and known to them. */
   begin(hellos: readonly Hello[]): void {
     for (const hello of hellos)
       if (hello.nodeId !== this.id) this.peers.connected(hello, this.#timeline.nowMs)
-    this.keeper.begin(true, false)
+    this.membershipService.begin(true, false)
     this.#timeline.after(this.#prng.between(0, TICK_MS), 'tick', () => this.#tick())
   }
 
   #tick(): void {
     if (!this.frozen) {
-      const nowMs = this.#watch.enter(this.#timeline.nowMs)
+      const nowMs = this.#peerMonitor.enter(this.#timeline.nowMs)
       this.#services.tick(nowMs, 0)
     }
     this.#timeline.after(TICK_MS + this.#prng.exponential(0.3), 'tick', () => this.#tick())
@@ -97,7 +97,7 @@ export class Member {
 
   #frame(from: string, frame: Uint8Array): void {
     if (this.frozen) return
-    const nowMs = this.#watch.enter(this.#timeline.nowMs)
+    const nowMs = this.#peerMonitor.enter(this.#timeline.nowMs)
     this.peers.heard(from, nowMs)
     this.#hearing = this.#everybody.get(from)
     decodeBatch(frame, (message) => this.#take(from, message, nowMs))
@@ -109,7 +109,7 @@ export class Member {
     else {
       const taker = this.#services.takerOf(message.type)
       taker?.take(from, message)
-      if (taker?.isAnswer) this.#watch.answered(from, nowMs)
+      if (taker?.isAnswer) this.#peerMonitor.answered(from, nowMs)
     }
   }
 

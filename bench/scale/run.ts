@@ -86,10 +86,10 @@ export class Cluster {
     this.timeline = new Timeline(prng.split('order'), new Trace(false))
     this.mesh = new Mesh(this.timeline, prng.split('network'))
     const state = settledCluster(size)
-    const everybody = new Map<string, Member>()
+    const allIds = new Map<string, Member>()
     for (const { id } of state.facts)
-      everybody.set(id, new Member(id, state, this.timeline, this.mesh, prng.split(id), everybody))
-    this.members = [...everybody.values()]
+      allIds.set(id, new Member(id, state, this.timeline, this.mesh, prng.split(id), allIds))
+    this.members = [...allIds.values()]
     const hellos = state.facts.map(({ id }) => helloOf(state, id))
     for (const member of this.members) member.begin(hellos)
   }
@@ -140,7 +140,7 @@ function changePhase(cluster: Cluster, quietBytesPerMs: number) {
   const before = mesh.bytes
   for (const member of members) member.hops = 0
   let refused = ''
-  asked.keeper.changes.record(
+  asked.membershipService.changes.record(
     { kind: 'weight', member: about.id, weight: 2, deadlineMs: Infinity },
     (outcome) => {
       if (outcome.status === 'error') refused = outcome.message ?? outcome.code

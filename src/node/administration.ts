@@ -1,7 +1,7 @@
 /** What operators ask of a node, and what they get: properties of buckets, changes of the cluster, plans, backups, health. As in requests.ts outcomes are values, and `done` is called once. */
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
-import type { TokenBook, TokenRecord } from '../protocol/membership/tokens.js'
+import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
 import type { HistoryMark } from '../protocol/reaping/history.js'
 import type { CopiedRow } from '../wire/copied-rows.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
@@ -218,7 +218,7 @@ export interface Administration {
   bucket(bucket: Uint8Array): BucketView | undefined
   setBucket(request: BucketRequest, done: (outcome: BucketSet | Failure) => void): void
   /** API tokens as this node knows them now. */
-  readonly tokenBook: TokenBook
+  readonly tokenBook: TokenSet
   /** Adds an API token, or revokes one. Answered once it is on this node's disk; the others hear of it at once. */
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void
   /** The cluster as another member sees it. */

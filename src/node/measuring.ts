@@ -41,7 +41,7 @@ export function measurements(
   if (running === undefined) return out
   const { counts, requests } = running
   const { admission, conversations, coordination, outbox, replica } = requests
-  const { wire, storage } = running.keeper.versions.inUse
+  const { wire, storage } = running.membershipService.versions.inUse
   out.set('wire_version', wire)
   out.set('storage_version', storage)
   out.set('requests_admitted_total', admission.counts.admitted)
@@ -119,15 +119,15 @@ function reapingMeasurements({ reaper, requests: { replica } }: RunningNode, out
 }
 
 function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series, number>): void {
-  const { handover, sweep, moving, outflow } = transfers
+  const { partitionTransfer, cleanup, moving, throttle } = transfers
   const move = transfers.progress((peer) => peers.isUp(peer))
   out.set('partitions_moving', moving)
-  out.set('partitions_to_hand_over', handover.left)
+  out.set('partitions_to_hand_over', partitionTransfer.left)
   out.set('partitions_moving_seconds_left', move?.leftSeconds ?? 0)
-  out.set('transfer_rows_sent_total', outflow.rowsSent)
-  out.set('transfer_bytes_sent_total', outflow.bytesSent)
-  out.set('transfer_rows_dropped_total', sweep.dropped)
-  out.set('transfer_rows_unreadable_total', transfers.holes.leftBehind)
+  out.set('transfer_rows_sent_total', throttle.rowsSent)
+  out.set('transfer_bytes_sent_total', throttle.bytesSent)
+  out.set('transfer_rows_dropped_total', cleanup.dropped)
+  out.set('transfer_rows_unreadable_total', transfers.unreadableRows.leftBehind)
   const away = new Set(move?.waitsFor.flatMap(({ id, isThere }) => (isThere ? [] : [id])))
   out.set('partitions_wait_for_members_away', away.size)
 }

@@ -2,7 +2,7 @@
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
-import { TokenBook } from '../protocol/membership/tokens.js'
+import { TokenSet } from '../protocol/membership/tokens.js'
 import { speaksOf } from '../protocol/membership/versions.js'
 import { announced, SPEAKS } from '../wire/versions.js'
 import type {
@@ -28,7 +28,7 @@ import type {
 } from './administration.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './measuring.js'
-import { Elsewhere, Joiner, whatToDo } from './membership/joiner.js'
+import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeApart, RECORDS } from './records.js'
@@ -63,7 +63,7 @@ const DRAIN_MS = 5000
 const DRAIN_STEP_MS = 10
 const JOIN_TICK_MS = 50
 
-const NO_TOKENS = new TokenBook()
+const NO_TOKENS = new TokenSet()
 
 const NOT_READY: Failure = {
   status: 'error',
@@ -100,13 +100,13 @@ export class RotundaNode implements Database {
   #mistake: string | undefined
   /** The cluster that this node goes over to. */
   #knownIn: string | undefined
-  readonly #elsewhere: Elsewhere
+  readonly #foreignCluster: ForeignClusterCheck
   #startDone: (failure?: StartFailure) => void = () => {}
 
   constructor(ports: NodePorts, options: NodeOptions) {
     this.#ports = ports
     this.#options = options
-    this.#elsewhere = new Elsewhere(ports)
+    this.#foreignCluster = new ForeignClusterCheck(ports)
     const { durability, freeSpaceFloorBytes, cacheBytes, name, peerAddress } = options
     this.#guard = new StorageGuard(
       ports,
@@ -237,11 +237,11 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
-    if (needsExpiry && !running.keeper.versions.hasExpiry) return done(NO_EXPIRY)
+    if (needsExpiry && !running.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     running.buckets.put(request, done)
   }
 
-  get tokenBook(): TokenBook {
+  get tokenBook(): TokenSet {
     return this.#running?.tokens?.book ?? NO_TOKENS
   }
 
@@ -274,7 +274,7 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.keeper.changes.record(request, done)
+    running.membershipService.changes.record(request, done)
   }
 
   plan(request: PlanRequest): Planned | Failure {
@@ -299,7 +299,7 @@ export class RotundaNode implements Database {
     const running = this.#running
     const warnings =
       running === undefined ? [] : warningsOf(this.#guard, running.membership, running.rebuilder.suspectRows)
-    const { warning } = this.#elsewhere
+    const { warning } = this.#foreignCluster
     if (warning !== undefined) warnings.push(warning)
     return { live: true, ready: reasons.length === 0, reasons, warnings }
   }
@@ -324,7 +324,7 @@ export class RotundaNode implements Database {
       ports: this.#ports,
       options: this.#options,
       reasons: this.#reasons(),
-      knownElsewhere: this.#elsewhere.warning,
+      knownElsewhere: this.#foreignCluster.warning,
     })
   }
 
@@ -411,8 +411,8 @@ export class RotundaNode implements Database {
     const fatal = (failure: StartFailure) => this.#fatal(failure)
     const coresChanged = (names: readonly string[]) => this.onCores(names)
     const listener = { fatal, coresChanged, condition: () => this.#condition(running) }
-    const company = this.#joiner?.company
-    const running = new RunningNode(this.#ports, this.#guard, started, this.#options, listener, company)
+    const founders = this.#joiner?.founders
+    const running = new RunningNode(this.#ports, this.#guard, started, this.#options, listener, founders)
     const { id: nodeId, boot, incarnation } = started.own
     const { births: _, ...hello } = this.#hello
     this.#hello = { ...hello, nodeId, boot, incarnation, clusterId: started.state.birth.clusterId }
@@ -475,7 +475,7 @@ export class RotundaNode implements Database {
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
       sought: (caller, name) => this.#sought(caller, name),
-      refused: (hello, why, reason) => this.#running?.keeper.versions.refused(hello, why, reason),
+      refused: (hello, why, reason) => this.#running?.membershipService.versions.refused(hello, why, reason),
     }
   }
 
@@ -491,7 +491,7 @@ export class RotundaNode implements Database {
     if (name !== this.#options.name || caller.clusterId === '' || caller.clusterId === clusterId) return
     if (this.#running === undefined) return this.#joiner?.sought(caller)
     if (this.#started!.isApart || this.#mistake !== undefined) return
-    const mistake = this.#elsewhere.mistakeBy(caller, this.#running)
+    const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running)
     if (mistake !== undefined) this.#giveUp(mistake, caller, this.#running)
   }
 
@@ -505,7 +505,7 @@ export class RotundaNode implements Database {
       if (this.#stopping || this.#ended) return
       if (!running.isIdle && clock.monotonicMs() < untilMs) scheduler.after(DRAIN_STEP_MS, drain)
       else if (running.requests.replica.isEmpty) this.#changeOver(caller, running)
-      else this.#standStill(whatToDo(mistake, caller.peerAddress))
+      else this.#standStill(recoveryAdvice(mistake, caller.peerAddress))
     }
     drain()
   }
@@ -517,7 +517,7 @@ export class RotundaNode implements Database {
     this.#running = undefined
     this.#mistake = undefined
     network.setPeers([])
-    for (const peer of running.peers.everybody) network.drop(peer, 'the cluster is given up')
+    for (const peer of running.peers.allIds) network.drop(peer, 'the cluster is given up')
     const { incarnation, boot } = this.#guard
     const report = { ...this.#started!.report, incarnation, boot }
     this.#newStartup([...new Set([...this.#options.join, peerAddress])]).beginAnew(report)

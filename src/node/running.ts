@@ -11,12 +11,12 @@ import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
 import { Deliveries } from './hints/handoff.js'
 import { BucketSettings } from './membership/bucket-settings.js'
-import { Company, Keeper } from './membership/keeper.js'
-import { Peers, Watch } from './membership/peers.js'
-import { Tokens } from './membership/tokens.js'
+import { MembershipService, StartupMembers } from './membership/membership-service.js'
+import { PeerMonitor, Peers } from './membership/peers.js'
+import { TokenService } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
 import type { NodePorts, RunningOptions, StartFailure } from './options.js'
-import { Transfers } from './rebalance/transfers.js'
+import { Rebalancer } from './rebalance/rebalancer.js'
 import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
 import { TableRepair } from './replica/table-repair.js'
@@ -45,24 +45,24 @@ export class RunningNode implements Neighbours {
   readonly peers = new Peers()
   readonly counts = newCounts()
   readonly governor: Governor
-  readonly company: Company
+  readonly startupMembers: StartupMembers
   readonly requests: RequestPath
   readonly services: Services
   readonly listing: Listing
   readonly bucketNames: BucketNames
   readonly buckets: BucketSettings
   /** Undefined: this node keeps none. */
-  readonly tokens: Tokens | undefined
+  readonly tokens: TokenService | undefined
   readonly backups: Backups
-  readonly keeper: Keeper
+  readonly membershipService: MembershipService
   readonly settled: SettledOperations
   readonly rebuilder: Rebuilder
   readonly deliveries: Deliveries
-  readonly transfers: Transfers
+  readonly transfers: Rebalancer
   readonly entropy: Entropy
   readonly reaper: Reaper
   readonly trends = new Trends(this)
-  readonly #watch: Watch
+  readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
   readonly #guard: StorageGuard
   readonly #started: Started
@@ -70,14 +70,14 @@ export class RunningNode implements Neighbours {
   #tickDueMs = 0
   #cancelTick: () => void = () => {}
 
-  /** `begunWith`: so many nodes began the cluster together just now. */
+  /** `founders`: so many nodes began the cluster together just now. */
   constructor(
     ports: NodePorts,
     guard: StorageGuard,
     started: Started,
     options: RunningOptions,
     { fatal, coresChanged, condition }: RunningListener,
-    begunWith = 1,
+    founders = 1,
   ) {
     this.#ports = ports
     this.#guard = guard
@@ -85,7 +85,7 @@ export class RunningNode implements Neighbours {
     const nowMs = ports.clock.monotonicMs()
     const membership = new Membership(started.state, started.own)
     this.membership = membership
-    this.company = new Company(ports.clock, membership, options.awaitMembers, begunWith)
+    this.startupMembers = new StartupMembers(ports.clock, membership, options.awaitMembers, founders)
     this.governor = new Governor(nowMs, limits.background)
     const requests = new RequestPath(ports, guard, this, started, options)
     this.requests = requests
@@ -93,9 +93,9 @@ export class RunningNode implements Neighbours {
     const { trees, indexHasGaps, history } = started
     const { clock, random, scheduler, log, audit, network } = ports
     const { peers, counts, governor } = this
-    const { conversations, coordination, replica, outbox, reads, outflow, perform, reply, post, wake } =
+    const { conversations, coordination, replica, outbox, reads, throttle, perform, reply, post, wake } =
       requests
-    this.#watch = new Watch(nowMs, {
+    this.#peerMonitor = new PeerMonitor(nowMs, {
       random,
       log,
       peers,
@@ -105,7 +105,7 @@ export class RunningNode implements Neighbours {
       suspected: (to) => this.services.away({ kind: 'suspected', to }),
     })
     const { speaks, join: seeds, seedsAfterMs, cores } = options
-    const keeper = new Keeper({
+    const membershipService = new MembershipService({
       clock,
       random,
       log,
@@ -127,13 +127,13 @@ export class RunningNode implements Neighbours {
       adopted: (ringChanged) => this.services.adopted(ringChanged),
       confirmed: () => this.#confirmed(),
     })
-    this.keeper = keeper
-    const wireInUse = () => keeper.versions.inUse.wire
+    this.membershipService = membershipService
+    const wireInUse = () => membershipService.versions.inUse.wire
     this.listing = new Listing({ clock, membership, coordination, conversations, perform, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
-      keeper.setBucket(bucket, properties),
+      membershipService.setBucket(bucket, properties),
     )
-    const wireWith = (peer: string) => keeper.versions.wireWith(peer)
+    const wireWith = (peer: string) => membershipService.versions.wireWith(peer)
     this.bucketNames = new BucketNames({
       guard,
       membership,
@@ -144,7 +144,7 @@ export class RunningNode implements Neighbours {
       wireWith,
     })
     this.tokens = options.tokens
-      ? new Tokens({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
+      ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
       : undefined
     const afterMs = options.settledAfterMs ?? limits.settledAfterMs
     this.settled = new SettledOperations({ membership, peers, afterMs, wireInUse })
@@ -160,7 +160,7 @@ export class RunningNode implements Neighbours {
       guard,
     })
     this.deliveries = deliveries
-    this.transfers = new Transfers({
+    this.transfers = new Rebalancer({
       clock,
       log,
       guard,
@@ -169,10 +169,10 @@ export class RunningNode implements Neighbours {
       replica,
       trees,
       governor,
-      outflow,
-      offer: (state) => keeper.offer(state),
+      throttle,
+      offer: (state) => membershipService.offer(state),
     })
-    const { handover } = this.transfers
+    const { partitionTransfer } = this.transfers
     const refill = () => this.rebuilder.refill
     const entropy = new Entropy({
       clock,
@@ -187,16 +187,16 @@ export class RunningNode implements Neighbours {
       indexHasGaps,
       governor,
       reads,
-      outflow,
+      throttle,
       reply,
       perform,
       ...exchangePace(options),
       deliveries,
-      handover,
+      partitionTransfer,
       refill,
     })
     this.entropy = entropy
-    const completed = () => keeper.describeSelf({ incomplete: false })
+    const completed = () => membershipService.describeSelf({ incomplete: false })
     this.rebuilder = new Rebuilder(
       {
         clock,
@@ -214,7 +214,7 @@ export class RunningNode implements Neighbours {
       },
       started,
     )
-    const hasExpiry = () => keeper.versions.hasExpiry
+    const hasExpiry = () => membershipService.versions.hasExpiry
     this.reaper = new Reaper({
       clock,
       random,
@@ -250,7 +250,7 @@ export class RunningNode implements Neighbours {
     // In this order each hears of what happens.
     this.services = new Services(guard.slices, [
       // Who does not answer is known before anybody waits on, or gives up.
-      this.#watch,
+      this.#peerMonitor,
       new DiskStallMonitor(guard, ports.log),
       new TableRepair({ clock, log, guard, membership, peers, canRepair: ports.engine.repair !== undefined }),
       requests.underWay,
@@ -259,7 +259,7 @@ export class RunningNode implements Neighbours {
       this.buckets,
       ...(this.tokens === undefined ? [] : [this.tokens]),
       passing,
-      keeper,
+      membershipService,
       this.settled,
       this.rebuilder,
       // Both live on what is granted to handoff: hints come first.
@@ -275,13 +275,13 @@ export class RunningNode implements Neighbours {
 
   begin(): void {
     this.requests.conversations.place(this.membership.ring, this.#ports.clock.monotonicMs())
-    this.keeper.begin(this.#started.freshlyJoined, this.#started.forgotOthers)
+    this.membershipService.begin(this.#started.freshlyJoined, this.#started.forgotOthers)
     this.#tickIn(BUSY_TICK_MS)
   }
 
   stop(): void {
     this.#stopped = true
-    this.keeper.stop()
+    this.membershipService.stop()
     this.requests.stop()
     this.#cancelTick()
   }
@@ -293,7 +293,7 @@ export class RunningNode implements Neighbours {
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens?.tick(Number.POSITIVE_INFINITY)
-    this.keeper.changes.expire(Number.POSITIVE_INFINITY)
+    this.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()
   }
 
@@ -313,12 +313,12 @@ export class RunningNode implements Neighbours {
 
   /** An input from outside begins: notices when the process has stood still. */
   enter(): number {
-    return this.#watch.enter(this.#ports.clock.monotonicMs())
+    return this.#peerMonitor.enter(this.#ports.clock.monotonicMs())
   }
 
   /** What is read now may have waited while this node stood still. */
   mayReadBacklog(): boolean {
-    return this.#watch.mayReadBacklog(this.enter())
+    return this.#peerMonitor.mayReadBacklog(this.enter())
   }
 
   peerUp(peer: string, hello: Hello): void {
@@ -337,7 +337,7 @@ export class RunningNode implements Neighbours {
     const nowMs = this.enter()
     this.peers.heard(peer, nowMs)
     this.counts.framesIn++
-    if (this.requests.takeFrame(peer, bytes, channel)) this.#watch.answered(peer, nowMs)
+    if (this.requests.takeFrame(peer, bytes, channel)) this.#peerMonitor.answered(peer, nowMs)
   }
 
   /** There is room on the way to this peer again. */
@@ -359,7 +359,7 @@ export class RunningNode implements Neighbours {
     this.services.reopened(report)
     const isMissed = lost !== 'nothing' && this.membership.ring.members.length > 1
     // Last: once this is on the disk, the guard says no more that something was lost.
-    this.keeper.describeSelf(isMissed ? { incarnation, incomplete: true } : { incarnation })
+    this.membershipService.describeSelf(isMissed ? { incarnation, incomplete: true } : { incarnation })
   }
 
   /** Peers know no later life of this directory: actors of its incarnation may go on. A node alone has nobody to ask, and takes no chances. */

@@ -51,7 +51,7 @@ export const NO_CLUSTER: ClusterView = {
 export function clusterView(running: RunningNode, condition: () => Condition): ClusterView {
   const { membership, peers, transfers, reaper } = running
   const { replica } = running.requests
-  const { versions } = running.keeper
+  const { versions } = running.membershipService
   const { history } = reaper
   const { state, ring, self } = membership
   const statusOf = statuses(membership)
@@ -67,14 +67,14 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
       .filter(({ id }) => isJoined(membership, id))
       .map(({ id }) => memberView(running, id, statusOf(id))),
     versions: versions.inUse,
-    refused: running.keeper.refusedNodes,
+    refused: running.membershipService.refusedNodes,
     pendingHints: replica.hints.count.hints,
     tombstones: replica.tombstones.count,
     reapingStoppedBy: reaper.stoppedBy.map(({ member, reason }) => {
       return { id: member, name: factsOf(state, member)?.name ?? member, reason }
     }),
     transfers: transfers.moving,
-    toHandOver: transfers.handover.left,
+    toHandOver: transfers.partitionTransfer.left,
     /** Asked only where it is wanted: every moving partition is looked at. */
     get move() {
       return transfers.progress((peer) => peers.isUp(peer))
@@ -191,14 +191,16 @@ export function whereabouts(
 
 /** Why this node cannot coordinate requests now, in words; empty when it can. */
 export function reasonsNotReady(
-  { membership, peers, keeper, company }: RunningNode,
+  { membership, peers, membershipService, startupMembers }: RunningNode,
   guard: StorageGuard,
 ): string[] {
   const storage = guard.state === 'open' ? [] : [`the storage is ${guard.state}`]
   const seconds = Math.round(guard.stalledMs / 1000)
   if (seconds > 0) storage.push(`the disk has not finished a write for ${seconds} s`)
-  const joining = keeper.holdsWrites ? ['a node is joining'] : []
-  const small = company.isTooSmall ? [`writes wait until ${company.awaitedMembers} members are there`] : []
+  const joining = membershipService.holdsWrites ? ['a node is joining'] : []
+  const small = startupMembers.isTooSmall
+    ? [`writes wait until ${startupMembers.awaitedMembers} members are there`]
+    : []
   return [...storage, ...joining, ...small, ...tooFew(membership, peers)]
 }
 

@@ -5,7 +5,7 @@ import { isAdministrative } from '../../src/edges/http/audited.js'
 import { ROUTES } from '../../src/edges/http/routes/index.js'
 import { OPS } from '../../src/edges/websocket/operations.js'
 import type { Act } from '../../src/ports/audit.js'
-import { TokenBook } from '../../src/protocol/membership/tokens.js'
+import { TokenSet } from '../../src/protocol/membership/tokens.js'
 import { HttpEdge, SECRET } from '../model/http-edge.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 
@@ -18,7 +18,7 @@ const READER = { token: 'reader', id: hashOf(reader).slice(0, 16) }
 function database(): MemoryDatabase {
   const made = new MemoryDatabase()
   const common = { madeMs: 1, endsMs: 0, revoked: false }
-  made.tokenBook = new TokenBook([
+  made.tokenBook = new TokenSet([
     { ...common, hash: hashOf(token), name: 'root', grants: [{ scope: 'admin', prefix: '' }] },
     { ...common, hash: hashOf(reader), name: 'reader', grants: [{ scope: 'read', prefix: '' }] },
   ])

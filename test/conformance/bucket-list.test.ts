@@ -5,7 +5,7 @@ import { hashOf } from '../../src/edges/access.js'
 import { limits } from '../../src/limits.js'
 import { bucketInIndex, indexPrefix } from '../../src/node/storage/format.js'
 import { bucketScan } from '../../src/node/storage/scan-queue.js'
-import { parseScope, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { parseScope, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { rotunda } from '../cluster/run.js'
 import { all, connected, opened, urlOf } from './client-world.js'
@@ -50,7 +50,7 @@ test('a token sees the buckets that it may read, and no cursor holds another nam
   const grants = ['read:shop-', 'admin:shop-a', 'read=cat', 'write:log', 'status'].map(
     (text) => parseScope(text)!,
   )
-  edge.database.tokenBook = new TokenBook([
+  edge.database.tokenBook = new TokenSet([
     { hash: hashOf(token), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants },
   ])
   for (const transport of ['websocket', 'http'] as const) {

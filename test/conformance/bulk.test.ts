@@ -7,7 +7,7 @@ import { nodePlatform } from '../../src/client/node-platform.js'
 import { hashOf } from '../../src/edges/access.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { limits } from '../../src/limits.js'
-import { type Scope, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { type Scope, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { HttpEdge } from '../model/http-edge.js'
 import { all, connected, opened, rejection, until, urlOf } from './client-world.js'
 
@@ -122,7 +122,7 @@ const TOKEN = `rotunda_${'t'.repeat(43)}`
 
 function grant({ database }: HttpEdge, ...scopes: Scope[]): void {
   const grants = scopes.map((scope) => ({ scope, prefix: 'b' }))
-  database.tokenBook = new TokenBook([
+  database.tokenBook = new TokenSet([
     { hash: hashOf(TOKEN), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants },
   ])
 }
@@ -213,7 +213,7 @@ test('revoking its token stops a clear, whose answer then breaks off', async (t)
   const edge = await HttpEdge.during(t, { requireAuth: true })
   grant(edge, 'read', 'write')
   const { bucket, isWhole } = await halfDone(edge)
-  edge.database.tokenBook = new TokenBook()
+  edge.database.tokenBook = new TokenSet()
   edge.database.resume()
   t.false(await isWhole)
   t.like(edge.acts[1], { outcome: 'UNAUTHENTICATED', what: { deleted: 2 * STEP } })

@@ -8,7 +8,7 @@ import { type ClientTls, connect as connectClient } from '../../src/client/node.
 import { hashOf } from '../../src/edges/access.js'
 import type { ApiOptions } from '../../src/edges/api.js'
 import { RenewedCertificate } from '../../src/io/certificate.js'
-import { TokenBook, type TokenRecord } from '../../src/protocol/membership/tokens.js'
+import { type TokenRecord, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { until } from '../cluster/until.js'
 import { Certificates, type Pair } from '../model/certificates.js'
 import { HttpEdge } from '../model/http-edge.js'
@@ -132,9 +132,9 @@ test('a certificate opens the connection; what its name may do has to be said, a
   const token = `rotunda_${'x'.repeat(43)}`
   const all = grant('root', { hash: hashOf(token), grants: [{ scope: 'admin', prefix: '' }] })
   // A token of this name is none for the certificate.
-  database.tokenBook = new TokenBook([grant('carts'), all])
+  database.tokenBook = new TokenSet([grant('carts'), all])
   t.is(await status('/v1/kv/shop-a/k'), 401)
-  database.tokenBook = new TokenBook([grant('carts', { byCertificate: true }), all])
+  database.tokenBook = new TokenSet([grant('carts', { byCertificate: true }), all])
   t.is(await status('/v1/kv/shop-a/k'), 404)
   t.is(await status('/v1/kv/elsewhere/k'), 403)
   t.is(await status('/v1/cluster'), 200)
@@ -142,7 +142,7 @@ test('a certificate opens the connection; what its name may do has to be said, a
   t.is(await status('/v1/kv/elsewhere/k', { authorization: `Bearer ${token}` }), 404)
   t.is((await ask(edge, stranger, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
   t.is((await ask(edge, undefined, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
-  database.tokenBook = new TokenBook([grant('carts', { byCertificate: true, endsMs: 2 }), all])
+  database.tokenBook = new TokenSet([grant('carts', { byCertificate: true, endsMs: 2 }), all])
   t.is(await status('/v1/kv/shop-a/k'), 401)
 })
 
@@ -156,7 +156,7 @@ test('where none is demanded, tokens do as well; a certificate that is not good 
 test('the name of a certificate: its common name, else the first other one, and none where it is open to doubt', async (t) => {
   const database = new MemoryDatabase()
   const names = ['carts', 'spiffe://shop/carts', 'carts.shop.example', 'admin']
-  database.tokenBook = new TokenBook(names.map((name) => grant(name, { byCertificate: true })))
+  database.tokenBook = new TokenSet(names.map((name) => grant(name, { byCertificate: true })))
   const edge = await edgeWith(t, { requireAuth: true }, database)
   const cases: readonly (readonly [string, string, number])[] = [
     ['/CN=carts', 'subjectAltName=DNS:localhost', 404],

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
 import { hashOf } from '../../src/edges/access.js'
 import type { ApiOptions } from '../../src/edges/api.js'
-import { revoked, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { HttpEdge } from '../model/http-edge.js'
 import { SocketClient } from '../model/socket-client.js'
 
@@ -20,7 +20,7 @@ async function edgeWith(t: ExecutionContext, options: Partial<ApiOptions>): Prom
     revoked: false,
     grants: [{ scope: 'read', prefix: '' }],
   } as const
-  edge.database.tokenBook = new TokenBook([
+  edge.database.tokenBook = new TokenSet([
     { ...record, hash: hashOf(VALID) },
     revoked({ ...record, hash: hashOf(REVOKED) }),
   ])

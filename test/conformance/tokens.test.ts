@@ -5,7 +5,7 @@ import { connect } from '../../src/client/node.js'
 import { hashOf, type Needs, proofOf } from '../../src/edges/access.js'
 import { ROUTES, type RouteAt } from '../../src/edges/http/routes/index.js'
 import { OPS } from '../../src/edges/websocket/operations.js'
-import { type Grant, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { type Grant, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { codeOf, HttpEdge, SECRET } from '../model/http-edge.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { SocketClient } from '../model/socket-client.js'
@@ -96,7 +96,7 @@ function database(): MemoryDatabase {
   const records = Object.entries(CALLERS).map(([name, { grants }]) => {
     return { hash: hashOf(tokenOf(name)), name, madeMs: 1, endsMs: 0, revoked: false, grants }
   })
-  made.tokenBook = new TokenBook(records)
+  made.tokenBook = new TokenSet(records)
   return made
 }
 
@@ -222,7 +222,7 @@ test('tokens that got one name during a partition are listed and revoked as NAME
   const edge = await HttpEdge.during(t, {}, database())
   const { records } = edge.database.tokenBook
   const twins = ['1', '2'].map((digit) => ({ ...records[0]!, name: 'twin', hash: digit.repeat(64) }))
-  edge.database.tokenBook = new TokenBook([...records, ...twins])
+  edge.database.tokenBook = new TokenSet([...records, ...twins])
   const headers = bearer(tokenOf('admin'))
   const names = async () => (await edge.send('GET', '/v1/tokens', { headers })).text.match(/twin[^"]*/g)
   const revoke = async (token: string) =>
@@ -331,10 +331,10 @@ test('the client library shows its token to every node, and another one when tha
     const everywhere = () => Promise.all(Array.from({ length: 20 }, (_, i) => bucket.set(`k${i}`, i)))
     await everywhere()
     const { records } = all.tokenBook
-    all.tokenBook = new TokenBook(records.filter(({ name }) => name !== 'admin'))
+    all.tokenBook = new TokenSet(records.filter(({ name }) => name !== 'admin'))
     token = tokenOf('write')
     await t.notThrowsAsync(everywhere())
-    all.tokenBook = new TokenBook(records)
+    all.tokenBook = new TokenSet(records)
     token = tokenOf('mistyped')
   }
   const wrong = await connect(urls, { token: tokenOf('mistyped') })

@@ -62,7 +62,7 @@ import type {
   WriteRequest,
   Written,
 } from '../../src/node/requests.js'
-import { mergeTokens, revoked, TokenBook } from '../../src/protocol/membership/tokens.js'
+import { mergeTokens, revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { encodePage } from '../../src/wire/copied-rows.js'
 import { ALONE, REFUSED } from './members.js'
 
@@ -163,11 +163,11 @@ export class MemoryDatabase implements Database {
     this.#answer(request, undefined, done, () => this.#explain(request))
   }
 
-  tokenBook = new TokenBook()
+  tokenBook = new TokenSet()
 
   changeToken({ kind, record }: TokenChange, done: Done<TokenChanged>): void {
     const change = kind === 'revoke' ? revoked(record) : record
-    this.tokenBook = new TokenBook(mergeTokens(this.tokenBook.records, [change]))
+    this.tokenBook = new TokenSet(mergeTokens(this.tokenBook.records, [change]))
     setImmediate(() => done({ status: 'ok' }))
   }
 

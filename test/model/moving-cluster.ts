@@ -211,7 +211,9 @@ export class MovingCluster {
   #handOver(node: ModelNode, partition: number, list: readonly string[]): boolean {
     const peers = list.map((id) => this.#node(id))
     const isReady = (peer: ModelNode | undefined): peer is ModelNode =>
-      peer !== undefined && peer !== this.#dead && sameDigest(peer.ring.holding, node.ring.holding)
+      peer !== undefined &&
+      peer !== this.#dead &&
+      sameDigest(peer.ring.holdersDigest, node.ring.holdersDigest)
     if (!peers.every(isReady)) return false
     for (let key = 0; key < KEYS; key++) {
       if (node.ring.partitionOf(rowKeyOf(key)) !== partition) continue

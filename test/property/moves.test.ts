@@ -93,8 +93,8 @@ function anew(state: ClusterState): ClusterState {
   return structuredClone(state)
 }
 
-function partsOf({ digest, holding, table, n, members, owners, holders, moving }: Ring): object {
-  return { digest, holding, table: table.name, n, members, owners, holders, moving: [...moving] }
+function partsOf({ digest, holdersDigest, table, n, members, owners, holders, moving }: Ring): object {
+  return { digest, holdersDigest, table: table.name, n, members, owners, holders, moving: [...moving] }
 }
 
 /** Somebody has recorded some of what it has to record. */

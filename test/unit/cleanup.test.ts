@@ -19,8 +19,8 @@ class Node {
   readonly world: World
   readonly trees = new Trees(PARTITIONS, true)
   readonly replica: Replica
-  readonly sweep: Cleanup
-  readonly passedOn: Machine[] = []
+  readonly cleanup: Cleanup
+  readonly transferred: Machine[] = []
   holders: readonly string[] = OTHERS
 
   constructor(disk = new Disk()) {
@@ -40,7 +40,7 @@ class Node {
     this.replica = new Replica(stores, new ActorSource('00'.repeat(8), 1), true, this.trees, {
       keyEffect: (effect) => {
         if (effect.kind === 'settled' && effect.operation.kind === 'drop')
-          this.sweep.settled(effect.operation.ticket, effect.fault === undefined)
+          this.cleanup.dropFinished(effect.operation.ticket, effect.fault === undefined)
       },
       hintEffect: quiet,
       wake: quiet,
@@ -58,13 +58,17 @@ class Node {
     const conversations = {
       nextId: () => 1,
       begin: (machine: Machine, _nowMs: number, done: (outcome: unknown) => void) => {
-        this.passedOn.push(machine)
+        this.transferred.push(machine)
         done('held')
       },
     }
-    const outflow = { pieceBytes: 1 << 20, swept: quiet }
-    const deps = { clock, log, guard, membership: { self: 'me', ring }, conversations, outflow }
-    this.sweep = new Cleanup({ ...deps, replica: this.replica, trees: this.trees } as unknown as CleanupDeps)
+    const throttle = { pieceBytes: 1 << 20, countCleanedUp: quiet }
+    const deps = { clock, log, guard, membership: { self: 'me', ring }, conversations, throttle }
+    this.cleanup = new Cleanup({
+      ...deps,
+      replica: this.replica,
+      trees: this.trees,
+    } as unknown as CleanupDeps)
   }
 
   /** Fetched from an owner, or sent by somebody who coordinated a write. */
@@ -83,7 +87,7 @@ class Node {
   ticks(): void {
     for (let second = 0; second < 5; second++) {
       this.world.timeline.advance(1_000)
-      this.sweep.tick(() => true)
+      this.cleanup.tick(() => true)
       this.commit()
       for (let wish = this.trees.nextScan(); wish !== undefined; wish = this.trees.nextScan())
         this.trees.scanned(this.world.scan()())
@@ -94,7 +98,7 @@ class Node {
 /** It has looked, and found nothing. */
 function looked(disk?: Disk): Node {
   const node = new Node(disk)
-  node.sweep.tick(() => true)
+  node.cleanup.tick(() => true)
   return node
 }
 
@@ -102,44 +106,44 @@ test('a row whose write ends only after the node has looked is passed on and dro
   const node = new Node()
   node.merge()
   node.world.timeline.run()
-  node.sweep.tick(() => true)
-  t.true(node.sweep.isClean, 'nothing is on the disk yet')
+  node.cleanup.tick(() => true)
+  t.true(node.cleanup.isClean, 'nothing is on the disk yet')
   node.commit()
   t.true(node.world.disk.rows.has(nameOf(KEY)))
-  t.false(node.sweep.isClean)
+  t.false(node.cleanup.isClean)
   node.ticks()
   t.deepEqual(
-    node.passedOn.map(({ rowKey }) => rowKey),
+    node.transferred.map(({ rowKey }) => rowKey),
     [Buffer.from(rowKeyOf(KEY))],
   )
   t.false(node.world.disk.rows.has(nameOf(KEY)))
-  t.true(node.sweep.isClean)
-  t.is(node.sweep.dropped, 1)
+  t.true(node.cleanup.isClean)
+  t.is(node.cleanup.dropped, 1)
 })
 
 test('so is one that could not be read, and was fetched after its partition had moved away', (t) => {
   const disk = new Disk()
   disk.rows.set(nameOf(KEY), Uint8Array.of(1, 2, 3))
   const node = looked(disk)
-  t.true(node.sweep.isClean)
+  t.true(node.cleanup.isClean)
   node.merge()
   node.world.timeline.run()
   node.commit()
-  t.false(node.sweep.isClean)
+  t.false(node.cleanup.isClean)
   node.ticks()
   t.false(disk.rows.has(nameOf(KEY)))
-  t.deepEqual([node.passedOn.length, node.sweep.dropped, node.sweep.isClean], [1, 1, true])
+  t.deepEqual([node.transferred.length, node.cleanup.dropped, node.cleanup.isClean], [1, 1, true])
 })
 
 test('a row that this node owns stays, and makes it look for nothing', (t) => {
   const node = new Node()
   node.holders = ['me', 'a']
-  node.sweep.tick(() => true)
+  node.cleanup.tick(() => true)
   node.merge()
   node.world.timeline.run()
   node.commit()
-  t.true(node.sweep.isClean)
+  t.true(node.cleanup.isClean)
   node.ticks()
   t.true(node.world.disk.rows.has(nameOf(KEY)))
-  t.is(node.passedOn.length, 0)
+  t.is(node.transferred.length, 0)
 })

@@ -1,6 +1,6 @@
 /** When a member dials the addresses that it was started with, and whom a rumour is told. */
 import test from 'ava'
-import { randomSample, SeedDialer } from '../../src/node/membership/keeper.js'
+import { randomSample, SeedDialer } from '../../src/node/membership/membership-service.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import { Prng } from '../sim/prng.js'
 

@@ -1,7 +1,7 @@
 /** Rows that leave to fill others: what is counted, and what waits for what. */
 import test from 'ava'
 import { ExchangeThrottle, type Sender } from '../../src/node/anti-entropy/entropy.js'
-import { Outflow, type OutgoingRow } from '../../src/node/rebalance/outflow.js'
+import { type OutgoingRow, StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import type { Message } from '../../src/wire/messages.js'
@@ -23,38 +23,38 @@ function row(partition: number, bytes: number): OutgoingRow {
 }
 
 test('rows of partitions that move are counted once each when they leave, others are not; of those let go of every copy', (t) => {
-  const outflow = new Outflow(membership(3, 4), 0, undefined)
+  const throttle = new StreamThrottle(membership(3, 4), 0, undefined)
   let left = 0
   const leave = () => {
     left++
   }
-  outflow.send('given', [row(3, 100)], { leave })
-  outflow.send('asked', [row(4, 50), row(5, 1_000), row(3, 7)], { leave })
-  outflow.send('pages', [row(5, 1_000)], { leave })
+  throttle.send('given', [row(3, 100)], { leave })
+  throttle.send('asked', [row(4, 50), row(5, 1_000), row(3, 7)], { leave })
+  throttle.send('pages', [row(5, 1_000)], { leave })
   t.is(left, 3)
-  t.deepEqual([outflow.rowsSent, outflow.bytesSent], [3, 157])
-  t.true(outflow.maySweep())
-  outflow.swept(row(9, 10), 3)
-  t.deepEqual([outflow.rowsSent, outflow.bytesSent], [6, 187])
+  t.deepEqual([throttle.rowsSent, throttle.bytesSent], [3, 157])
+  t.true(throttle.mayCleanUp())
+  throttle.countCleanedUp(row(9, 10), 3)
+  t.deepEqual([throttle.rowsSent, throttle.bytesSent], [6, 187])
 })
 
 test('with a rate it is counted when it leaves, and not at all where nobody waits for it any more', (t) => {
-  const outflow = new Outflow(membership(1), 0, 100 * KiB)
+  const throttle = new StreamThrottle(membership(1), 0, 100 * KiB)
   const said: string[] = []
   const departure = (name: string, isWanted: boolean) => ({
     leave: () => void said.push(name),
     isWanted: () => isWanted,
     drop: () => void said.push(`not ${name}`),
   })
-  outflow.send('asked', [row(1, 100 * KiB)], departure('a', true))
-  outflow.send('asked', [row(1, 1_000)], departure('b', false))
-  outflow.send('asked', [row(1, 2_000)], departure('c', true))
-  t.is(outflow.bytesSent, 100 * KiB)
-  t.true(outflow.isWaiting)
-  for (let nowMs = 25; nowMs <= 1_000; nowMs += 25) outflow.tick(nowMs)
+  throttle.send('asked', [row(1, 100 * KiB)], departure('a', true))
+  throttle.send('asked', [row(1, 1_000)], departure('b', false))
+  throttle.send('asked', [row(1, 2_000)], departure('c', true))
+  t.is(throttle.bytesSent, 100 * KiB)
+  t.true(throttle.isWaiting)
+  for (let nowMs = 25; nowMs <= 1_000; nowMs += 25) throttle.tick(nowMs)
   t.deepEqual(said, ['a', 'not b', 'c'])
-  t.is(outflow.bytesSent, 100 * KiB + 2_000)
-  t.false(outflow.isWaiting)
+  t.is(throttle.bytesSent, 100 * KiB + 2_000)
+  t.false(throttle.isWaiting)
 })
 
 interface Exchanging extends Sender {
@@ -71,13 +71,13 @@ function sending(perSecond: number | undefined) {
       governor.units -= units
     },
   }
-  const outflow = new Outflow(membership(), 0, perSecond)
+  const throttle = new StreamThrottle(membership(), 0, perSecond)
   const departures = new ExchangeThrottle<Exchanging>({
-    ...{ governor, outflow },
+    ...{ governor, throttle },
     isUnderWay: (sender) => !ended.has(sender),
     perform: ({ to, message }) => void sent.push(`${to} ${message.type}`),
   })
-  return { sent, ended, governor, outflow, departures }
+  return { sent, ended, governor, throttle, departures }
 }
 
 function effect(to: string, message: Message): Extract<Effect, { kind: 'send' }> {
@@ -91,7 +91,7 @@ const ROW: Message = {
 const QUESTION: Message = { type: 'treeNodes', id: 1, ring: RING, places: [] }
 
 test('an exchange whose rows wait for the rate says so, and holds no question of another one up', (t) => {
-  const { sent, ended, outflow, departures } = sending(100 * KiB)
+  const { sent, ended, throttle, departures } = sending(100 * KiB)
   const [a, b]: Exchanging[] = [
     { name: 'a', rowsWaiting: 0 },
     { name: 'b', rowsWaiting: 0 },
@@ -101,13 +101,13 @@ test('an exchange whose rows wait for the rate says so, and holds no question of
   t.deepEqual(sent, ['a replicaWrite', 'b treeNodes'])
   t.is(a!.rowsWaiting, 2)
   t.is(b!.rowsWaiting, 0)
-  outflow.tick(1_100)
+  throttle.tick(1_100)
   t.deepEqual(sent, ['a replicaWrite', 'b treeNodes', 'a replicaWrite'])
   t.is(a!.rowsWaiting, 1)
   ended.add(a!)
-  outflow.tick(10_000)
+  throttle.tick(10_000)
   t.is(sent.length, 3, 'what has ended sends no more')
-  t.false(outflow.isWaiting)
+  t.false(throttle.isWaiting)
 })
 
 test('what the governor has not granted waits in its order, questions and rows alike', (t) => {

@@ -1,7 +1,7 @@
 /** The token service of several members, with clocks, disks and a network that the test controls. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { type TokenServiceDeps, Tokens } from '../../src/node/membership/tokens.js'
+import { TokenService, type TokenServiceDeps } from '../../src/node/membership/tokens.js'
 import {
   decodeTokens,
   encodeTokens,
@@ -36,7 +36,7 @@ class Members {
   wallMs = TODAY_MS
   wire = SPEAKS.wire.max
   readonly #ids: readonly string[]
-  readonly #services = new Map<string, Tokens>()
+  readonly #services = new Map<string, TokenService>()
   readonly #sent: [from: string, to: string, message: Message][] = []
   #nowMs = 0
 
@@ -51,7 +51,7 @@ class Members {
   }
 
   restart(): void {
-    for (const id of this.#ids) this.#services.set(id, new Tokens(this.#partsOf(id)))
+    for (const id of this.#ids) this.#services.set(id, new TokenService(this.#partsOf(id)))
   }
 
   /** Makes all requests at the same moment. Each answer is 'ok' or the refusal. */

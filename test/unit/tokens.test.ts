@@ -13,8 +13,8 @@ import {
   revoked,
   SCOPES,
   scopeText,
-  TokenBook,
   type TokenRecord,
+  TokenSet,
 } from '../../src/protocol/membership/tokens.js'
 import { WireError } from '../../src/wire/bytes.js'
 
@@ -50,7 +50,7 @@ test('a revoked token comes back with no old state', (t) => {
   const law = fc.property(records, record, (old, one) => {
     const now = mergeTokens(mergeTokens(old, [one]), [revoked(one)])
     for (const merged of [mergeTokens(now, old), mergeTokens(old, now), mergeTokens(now, [one])])
-      t.is(new TokenBook(merged).find(one.hash, 0), undefined)
+      t.is(new TokenSet(merged).find(one.hash, 0), undefined)
   })
   t.notThrows(() => fc.assert(law))
 })
@@ -71,7 +71,7 @@ test('every set comes back from its bytes; others are a WireError', (t) => {
 
 test('a token opens nothing from its end on, and is retired a day later', (t) => {
   const one = { hash: 'a'.repeat(64), name: 'x', madeMs: 1, endsMs: 1_000, revoked: false, grants: [] }
-  const book = new TokenBook([one])
+  const book = new TokenSet([one])
   t.is(book.find(one.hash, 999), one)
   t.is(book.find(one.hash, 1_000), undefined)
   t.false(isRetired(one, 1_000 + DAY_MS))

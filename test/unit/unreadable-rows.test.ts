@@ -17,7 +17,7 @@ class Node {
   readonly trees = new Trees(4, false)
   readonly machines: Machine[] = []
   readonly told: unknown[] = []
-  readonly holes: UnreadableRows
+  readonly unreadableRows: UnreadableRows
   nowMs = 0
   scans = 0
   #ends: ((outcome: unknown) => void)[] = []
@@ -32,7 +32,7 @@ class Node {
       rangeOf: () => ({ from: Uint8Array.of(0x40, 0), to: Uint8Array.of(0x80, 0) }),
       placementOf: () => PLACEMENT,
     }
-    this.holes = new UnreadableRows({
+    this.unreadableRows = new UnreadableRows({
       clock: { monotonicMs: () => this.nowMs },
       log: { warn: (event, fields) => this.told.push([event, fields]) },
       guard: {
@@ -67,7 +67,7 @@ class Node {
   }
 
   tick(): void {
-    this.holes.tick(this.nowMs, () => true)
+    this.unreadableRows.tick(this.nowMs, () => true)
   }
 
   end(outcome: 'recovered' | 'nowhere' | 'later'): void {
@@ -83,7 +83,7 @@ test('a hole whose rows nobody has is closed, and told', (t) => {
   t.true(node.trees.hasHole(PARTITION), 'nobody has answered yet')
   node.end('nowhere')
   t.false(node.trees.hasHole(PARTITION))
-  t.is(node.holes.leftBehind, 1)
+  t.is(node.unreadableRows.leftBehind, 1)
   t.deepEqual(node.told, [['rows-left-behind', { partition: PARTITION, rows: 1 }]])
 })
 
@@ -99,7 +99,7 @@ test('a hole stays while somebody who may have the row cannot be asked; it is as
   t.is(node.scans, 2)
   node.end('recovered')
   t.true(node.trees.hasHole(PARTITION), 'the row that came back has its tree built anew')
-  t.deepEqual([node.told.length, node.holes.leftBehind], [0, 0])
+  t.deepEqual([node.told.length, node.unreadableRows.leftBehind], [0, 0])
 })
 
 test('a scan that failed, or shows damage without a row, closes nothing', (t) => {
@@ -116,7 +116,7 @@ test('a hole that was found by a later scan is not closed by what was asked befo
   node.scanTree()
   node.end('nowhere')
   t.true(node.trees.hasHole(PARTITION))
-  t.is(node.holes.leftBehind, 0)
+  t.is(node.unreadableRows.leftBehind, 0)
 })
 
 /** What comes of a row that is asked for, with these answers. */

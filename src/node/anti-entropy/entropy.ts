@@ -21,13 +21,13 @@ import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import { factsOf } from '../../protocol/membership/state.js'
-import type { Handover } from '../../protocol/transfer/handover.js'
+import type { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import type { EntropyMessage } from '../../wire/entropy.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
 import type { Peers } from '../membership/peers.js'
 import type { RunningOptions } from '../options.js'
-import type { Outflow } from '../rebalance/outflow.js'
+import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Replica } from '../replica/replica.js'
 import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -54,7 +54,7 @@ export interface AntiEntropyDeps {
   readonly governor: Governor
   /** Rows that were read and not yet sent; an exchange holds some all the time. */
   readonly reads: Drain
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
   /** Exchanges conducted at a time, each with another peer. */
   readonly atOnce: number
   /** Between two exchanges of one chunk, about; 0 = none are begun here. */
@@ -63,7 +63,7 @@ export interface AntiEntropyDeps {
   /** This replica lost the end of its log, and is to be filled by exchanges that it conducts itself. */
   refill(): TreeRefill | undefined
   /** What has to be compared with those who are to own it. */
-  readonly handover: Handover
+  readonly partitionTransfer: PartitionTransfer
   reply(to: string, message: Message): void
   perform(effect: Extract<Effect, { kind: 'send' | 'merge' }>): void
 }
@@ -77,7 +77,7 @@ interface RunningExchange extends Sender {
   readonly requester: Requester | undefined
 }
 
-type Requester = TreeRefill | Handover
+type Requester = TreeRefill | PartitionTransfer
 
 export class Entropy implements Service {
   readonly task = 'exchange'
@@ -117,7 +117,7 @@ export class Entropy implements Service {
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
     const { tombstones, expiryIndex } = deps.replica
-    const { guard, membership, replica, trees, clock, random, reads, governor, outflow } = deps
+    const { guard, membership, replica, trees, clock, random, reads, governor, throttle } = deps
     const { log, indexHasGaps } = deps
     this.keeper = new TreeStore({
       clock,
@@ -133,10 +133,10 @@ export class Entropy implements Service {
     this.#schedule = new Schedule(deps.everyMs)
     this.#lister = new SegmentLister(guard, trees, governor)
     this.alike = new SyncTimes(clock)
-    this.#holding = membership.ring.holding
+    this.#holding = membership.ring.holdersDigest
     this.#throttle = new ExchangeThrottle<RunningExchange>({
       governor,
-      outflow,
+      throttle,
       isUnderWay: ({ exchange }) => this.#running.has(exchange.task.id),
       perform: (effect) => {
         this.#count(effect.message)
@@ -145,7 +145,7 @@ export class Entropy implements Service {
     })
     this.#responder = new ExchangeResponder({
       clock,
-      outflow,
+      throttle,
       guard,
       membership,
       replica,
@@ -191,7 +191,7 @@ export class Entropy implements Service {
 
   /** What was compared under another ring tells nothing, if anybody holds something else now. */
   adopted(ringChanged: boolean): void {
-    if (!ringChanged || sameDigest(this.#holding, this.#deps.membership.ring.holding)) return
+    if (!ringChanged || sameDigest(this.#holding, this.#deps.membership.ring.holdersDigest)) return
     for (const { exchange } of [...this.#running.values()])
       this.#run(exchange, (out) => exchange.abandon(out))
     this.keeper.split(this.#deps.membership.ring.partitions)
@@ -226,7 +226,7 @@ export class Entropy implements Service {
   #plan(): void {
     const { membership, clock } = this.#deps
     const { ring, self } = membership
-    this.#holding = ring.holding
+    this.#holding = ring.holdersDigest
     this.#shared = sharedPartitions(ring.holders, self)
     this.alike.begin(this.#shared)
     for (const peer of this.#dueMs.keys()) if (!this.#shared.has(peer)) this.#dueMs.delete(peer)
@@ -234,7 +234,7 @@ export class Entropy implements Service {
   }
 
   #begin(nowMs: number): void {
-    const { guard, conversations, membership, trees, handover } = this.#deps
+    const { guard, conversations, membership, trees, partitionTransfer } = this.#deps
     if (nowMs < this.#gapMs || this.#running.size >= this.#deps.atOnce || guard.state !== 'open') return
     const { chunk, requester } = this.#next(nowMs)
     if (chunk === undefined) return
@@ -248,8 +248,9 @@ export class Entropy implements Service {
     const nextId = () => conversations.nextId()
     const deadlineMs = nowMs + limits.exchangeMs
     const ringOf = (rowKey: Uint8Array) => membership.ring.placementOf(rowKey).ring
-    const where = { peer, ring: membership.ring.holding, ringOf, chunk: number, partitions }
-    const rankOf = (partition: number) => (requester === handover ? handover.rankOf(partition) : 0)
+    const where = { peer, ring: membership.ring.holdersDigest, ringOf, chunk: number, partitions }
+    const rankOf = (partition: number) =>
+      requester === partitionTransfer ? partitionTransfer.rankOf(partition) : 0
     const task = { id, nextId, ...where, rankOf, deadlineMs }
     const exchange = new Exchange(task, trees)
     if (requester === undefined) this.#dueMs.set(peer, nowMs)
@@ -259,10 +260,10 @@ export class Entropy implements Service {
 
   /** What was lost, then what others wait for, then what is due. */
   #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
-    const { everyMs, handover } = this.#deps
-    const requester = this.#deps.refill() ?? handover
+    const { everyMs, partitionTransfer } = this.#deps
+    const requester = this.#deps.refill() ?? partitionTransfer
     const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer))
-    if (chunk !== undefined || requester !== handover) return { chunk, requester }
+    if (chunk !== undefined || requester !== partitionTransfer) return { chunk, requester }
     const isDue = (due: Chunk) =>
       this.#isFree(due.peer) &&
       !this.#waitsForHints(due.peer, due.chunk) &&
@@ -450,7 +451,7 @@ interface Held<S> {
 
 export interface ExchangeThrottleDeps<S> {
   readonly governor: Pick<Governor, 'may' | 'spend'>
-  readonly outflow: Pick<Outflow, 'send'>
+  readonly throttle: Pick<StreamThrottle, 'send'>
   /** The exchange has not ended: what it has to say is still wanted. */
   isUnderWay(sender: S): boolean
   perform(effect: Send): void
@@ -479,12 +480,12 @@ export class ExchangeThrottle<S extends Sender> {
   }
 
   #sendNow(sender: S, effect: Send): void {
-    const { governor, perform, outflow, isUnderWay } = this.#deps
+    const { governor, perform, throttle, isUnderWay } = this.#deps
     const { message } = effect
     governor.spend('exchange', message.type === 'segmentRows' ? 1 + message.keys.length / ROWS_PER_UNIT : 1)
     if (message.type !== 'replicaWrite') return perform(effect)
     sender.rowsWaiting++
-    outflow.send('given', [message], {
+    throttle.send('given', [message], {
       isWanted: () => isUnderWay(sender),
       leave: () => {
         sender.rowsWaiting--

@@ -18,7 +18,7 @@ import {
   type TreePlace,
   type TreeRoots,
 } from '../../wire/messages.js'
-import type { Outflow, OutgoingRow } from '../rebalance/outflow.js'
+import type { OutgoingRow, StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import type { Drain } from '../requests/answering.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -28,7 +28,7 @@ const NOTHING = new Uint8Array(0)
 
 export interface ExchangeResponderDeps {
   readonly clock: Clock
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly replica: Replica
@@ -118,7 +118,7 @@ export class ExchangeResponder {
   }
 
   rows(from: string, { id, ring, keys }: SegmentRows): void {
-    const { guard, replica, reads, outflow } = this.#deps
+    const { guard, replica, reads, throttle } = this.#deps
     const wrong = keys.length === 0 || keys.length > limits.exchangeRows
     const refused = this.#refusal(ring, []) ?? this.#busy(from) ?? (wrong ? ReplicaStatus.refused : undefined)
     if (refused !== undefined) {
@@ -130,7 +130,7 @@ export class ExchangeResponder {
     const answers: { wants: boolean; object: Uint8Array }[] = []
     let [bytes, incomplete] = [0, false]
     const rowKeys = keys.map(({ rowKey }) => rowKey)
-    const maxBytes = Math.min(limits.exchangeBytes, outflow.pieceBytes)
+    const maxBytes = Math.min(limits.exchangeBytes, throttle.pieceBytes)
     // As many as fit into one answer, at least one.
     readEach({ guard, replica }, rowKeys, {
       kind: 'exchange',
@@ -158,7 +158,7 @@ export class ExchangeResponder {
 
   /** Later, perhaps, but not so late that the peer has given up and asked for the same again. */
   #send(from: string, rows: readonly OutgoingRow[], message: SegmentRowsFound, gone: () => void): void {
-    const { clock, outflow, reply } = this.#deps
+    const { clock, throttle, reply } = this.#deps
     const untilMs = clock.monotonicMs() + limits.exchangeAnswerMs
     const drop = () => {
       this.#reading.delete(from)
@@ -169,7 +169,7 @@ export class ExchangeResponder {
       reply(from, message)
       gone()
     }
-    outflow.send('asked', rows, { leave, drop, isWanted: () => clock.monotonicMs() < untilMs })
+    throttle.send('asked', rows, { leave, drop, isWanted: () => clock.monotonicMs() < untilMs })
   }
 
   get #isIncomplete(): boolean {
@@ -179,7 +179,7 @@ export class ExchangeResponder {
   /** Why nothing can be said of these partitions now. */
   #refusal(ring: Digest64, partitions: readonly number[]): ReplicaStatus | undefined {
     const { membership, guard, trees } = this.#deps
-    if (!sameDigest(ring, membership.ring.holding)) return ReplicaStatus.stale
+    if (!sameDigest(ring, membership.ring.holdersDigest)) return ReplicaStatus.stale
     const { partitions: count } = trees.shape
     if (partitions.some((partition) => partition >= count)) return ReplicaStatus.refused
     const ready = guard.state === 'open' && partitions.every((partition) => trees.isReady(partition))

@@ -82,7 +82,7 @@ export class Joiner {
   }
 
   /** How many nodes the cluster begins with, where they agreed on that; else 1. */
-  get company(): number {
+  get founders(): number {
     return this.#bootstrap.isListed ? this.#bootstrap.nodes : 1
   }
 
@@ -223,7 +223,7 @@ export class Joiner {
  * Either this node's own cluster is a mistake then, or people have to decide between the two.
  */
 
-export class Elsewhere {
+export class ForeignClusterCheck {
   readonly #clock: Clock
   readonly #log: Log
   #warning = ''
@@ -235,7 +235,7 @@ export class Elsewhere {
   }
 
   /** Why this node's cluster must be given up, in words; undefined: it goes on. */
-  mistakeBy({ name, peerAddress }: Hello, { membership, peers }: RunningNode): string | undefined {
+  reasonToAbandon({ name, peerAddress }: Hello, { membership, peers }: RunningNode): string | undefined {
     const { state, self } = membership
     const hearsOthers = peers.ids.length > 0
     const known = `${name} (${peerAddress}) knows this node as a member of its cluster`
@@ -255,6 +255,6 @@ export class Elsewhere {
 }
 
 /** Of a node that has taken keys in the cluster that it gives up: what they are worth only people know. */
-export function whatToDo(mistake: string, through: string): string {
+export function recoveryAdvice(mistake: string, through: string): string {
   return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

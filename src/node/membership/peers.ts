@@ -3,7 +3,7 @@
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { FailureDetector } from '../../protocol/liveness/detector.js'
+import { FailureDetector } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
 import type { Service, Takes } from '../service.js'
 
@@ -152,7 +152,7 @@ export class Peers {
   }
 
   /** How long a message from this peer takes, about; 0: not known yet. */
-  wayMs(id: string): number {
+  oneWayMs(id: string): number {
     const baseRoundTripMs = this.#baseRoundTripMs(id)
     return baseRoundTripMs === Number.POSITIVE_INFINITY ? 0 : baseRoundTripMs / 2
   }
@@ -197,7 +197,7 @@ export class Peers {
   }
 
   /** Ids of all that are connected. */
-  get everybody(): readonly string[] {
+  get allIds(): readonly string[] {
     return [...this.#connected.keys()]
   }
 
@@ -235,7 +235,7 @@ interface PeerMonitorDeps {
   suspected(peer: string): void
 }
 
-export class Watch implements Service {
+export class PeerMonitor implements Service {
   readonly hears: Takes = { pong: (from, { id }) => this.#pong(from, id) }
   readonly #deps: PeerMonitorDeps
   #lastTurnMs: number

@@ -25,8 +25,8 @@ import {
   mergeTokens,
   pruneRetired,
   revoked,
-  TokenBook,
   type TokenRecord,
+  TokenSet,
   wins,
 } from '../../protocol/membership/tokens.js'
 import { WireError } from '../../wire/bytes.js'
@@ -70,13 +70,13 @@ interface Proposal extends Omit<Waiting, 'change'> {
   sentTo?: string
 }
 
-export class Tokens implements Service {
+export class TokenService implements Service {
   readonly takes: Takes
   readonly #deps: TokenServiceDeps
   /** All records, as on the disk. */
   #stored: readonly TokenRecord[] = []
   /** The records that are not retired. */
-  #book = new TokenBook()
+  #book = new TokenSet()
   #digest: Uint8Array = digestOf(encodeTokens([]))
   /** Changes so far, and those that are on the disk. */
   #changes = 0
@@ -104,7 +104,7 @@ export class Tokens implements Service {
     deps.guard.readSystem(RECORDS.tokens, (value) => this.#resume(value))
   }
 
-  get book(): TokenBook {
+  get book(): TokenSet {
     return this.#book
   }
 
@@ -263,7 +263,7 @@ export class Tokens implements Service {
     const records = this.#stored.filter((record) => !isRetired(record, wallMs))
     const before = this.#book.records
     if (records.length === before.length && records.every((record, at) => record === before[at])) return
-    this.#book = new TokenBook(records)
+    this.#book = new TokenSet(records)
     this.#digest = digestOf(encodeTokens(records))
   }
 

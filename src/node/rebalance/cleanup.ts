@@ -11,7 +11,7 @@ import { RowTransferMachine, type RowTransferOutcome } from '../../protocol/tran
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { StorageGuard } from '../storage/index.js'
-import type { Outflow } from './outflow.js'
+import type { StreamThrottle } from './stream-throttle.js'
 
 const ROOT_BYTES = 16
 /** Rows under way at a time. */
@@ -28,7 +28,7 @@ export interface CleanupDeps {
   readonly conversations: Conversations
   readonly replica: Replica
   readonly trees: Trees
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
 }
 
 export class Cleanup {
@@ -86,7 +86,7 @@ export class Cleanup {
   }
 
   /** What became of a row that was to go; the ticket is one of a drop of this sweep. */
-  settled(ticket: number, gone: boolean): boolean {
+  dropFinished(ticket: number, gone: boolean): boolean {
     if (!this.#tickets.delete(ticket)) return false
     if (gone) this.dropped++
     else this.#failed = true
@@ -110,11 +110,11 @@ export class Cleanup {
   }
 
   #scan(partition: number): void {
-    const { guard, membership, outflow } = this.#deps
+    const { guard, membership, throttle } = this.#deps
     const { from, to } = membership.ring.rangeOf(partition)
     this.#scanning = true
     this.#failed = false
-    const maxBytes = Math.min(PAGE_BYTES, Math.ceil(outflow.pieceBytes))
+    const maxBytes = Math.min(PAGE_BYTES, Math.ceil(throttle.pieceBytes))
     const range = { from, maxRows: PAGE_ROWS, maxBytes, ...(to === undefined ? {} : { to }) }
     guard.scan(range, ({ rows, failed }) => {
       this.#scanning = false
@@ -132,13 +132,13 @@ export class Cleanup {
   }
 
   #transferRow(rowKey: Uint8Array, object: Uint8Array): void {
-    const { conversations, membership, clock, replica, outflow } = this.#deps
+    const { conversations, membership, clock, replica, throttle } = this.#deps
     const nowMs = clock.monotonicMs()
     const { ring, self } = membership
     const row = { rowKey: Buffer.from(rowKey), object: Buffer.from(object) }
     const id = conversations.nextId()
     const machine = new RowTransferMachine(id, self, row, ring.placementOf(rowKey), nowMs + ROW_MS)
-    outflow.swept(row, ring.holdersOf(rowKey).length)
+    throttle.countCleanedUp(row, ring.holdersOf(rowKey).length)
     conversations.begin(machine, nowMs, (outcome) => {
       if ((outcome as RowTransferOutcome) !== 'held') {
         this.#failed = true

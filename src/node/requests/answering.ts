@@ -28,7 +28,7 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
-import type { Outflow } from '../rebalance/outflow.js'
+import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
@@ -51,7 +51,7 @@ export interface AnsweringParts {
   readonly governor: Governor
   /** Rows that were read and not yet sent. */
   readonly reads: Drain
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
   readonly outbox: Pick<Outbox, 'isCrowded' | 'answerLater'>
   /** Larger objects are shown without their values, where the asker has one of its own to hold against them. */
   readonly shownWholeBytes: number
@@ -190,7 +190,7 @@ export class Answering {
   }
 
   range(from: string, { id, ring, from: start, maxRows, maxBytes }: RangeRead): void {
-    const { guard, membership, reads, governor, outflow } = this.#parts
+    const { guard, membership, reads, governor, throttle } = this.#parts
     // Under another table other rows would be the asker's.
     if (!sameDigest(ring, membership.ring.digest)) {
       this.#rows(from, id, ReplicaStatus.stale)
@@ -203,7 +203,7 @@ export class Answering {
     this.#bulk.add(from)
     const limit = {
       maxRows: Math.min(maxRows, PAGE_ROWS) || 1,
-      maxBytes: Math.min(maxBytes, PAGE_BYTES, Math.ceil(outflow.pieceBytes)) || 1,
+      maxBytes: Math.min(maxBytes, PAGE_BYTES, Math.ceil(throttle.pieceBytes)) || 1,
     }
     const begun = reads.enter()
     guard.scan({ from: start, ...limit }, (page) => {
@@ -230,7 +230,7 @@ export class Answering {
       this.#parts.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, incomplete, next, rows })
       sent()
     }
-    this.#parts.outflow.send('pages', rows, { leave })
+    this.#parts.throttle.send('pages', rows, { leave })
   }
 
   list(from: string, { id, ring, bucket, prefix, after, limit }: ListKeys): void {

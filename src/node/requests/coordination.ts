@@ -24,16 +24,16 @@ import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quor
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { type CoordinatedWrite, WriteMachine, type WritePlan } from '../../protocol/coordinator/write.js'
 import type { DurableBy, Machine, Placement } from '../../protocol/effects.js'
-import { UsualTime } from '../../protocol/liveness/detector.js'
+import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import {
+  clampQuorum,
   type Membership,
   propertiesOf,
   resolvesNewest,
-  withinReach,
 } from '../../protocol/membership/membership.js'
 import type { ForwardRead, ForwardWrite, ForwardWriteDone, Message } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY, WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
-import type { Company, Keeper } from '../membership/keeper.js'
+import type { MembershipService, StartupMembers } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { Replica } from '../replica/replica.js'
 import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } from '../requests.js'
@@ -57,7 +57,11 @@ export interface CoordinationParts {
   readonly admission: Admission
   readonly durability: Durability
   /** Services that are created after the coordinator. */
-  readonly node: { readonly keeper: Keeper; readonly company: Company; readonly settled: SettledOperations }
+  readonly node: {
+    readonly membershipService: MembershipService
+    readonly startupMembers: StartupMembers
+    readonly settled: SettledOperations
+  }
   reply(to: string, message: Message): void
 }
 
@@ -141,7 +145,7 @@ export class Coordination {
     const { deadlineMs } = request
     const { membership } = this.#parts
     const set = propertiesOf(membership, request.bucket)
-    const r = request.r ?? withinReach(set?.r, membership.ring.n)
+    const r = request.r ?? clampQuorum(set?.r, membership.ring.n)
     const sloppy = request.sloppy ?? set?.sloppy ?? true
     const rowKey = makeRowKey(request.bucket, request.key)
     this.read({ rowKey, r, sloppy, deadlineMs, forwarded: false }, (outcome) =>
@@ -156,7 +160,7 @@ export class Coordination {
     const newest = set?.newest === true
     const isPut = !tombstone && !touches
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    if (expiryMs > 0 && !this.#parts.node.keeper.versions.hasExpiry) return done(NO_EXPIRY)
+    if (expiryMs > 0 && !this.#parts.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.#write(
@@ -174,7 +178,7 @@ export class Coordination {
         context: request.context,
         replaces: (request.replaces === true || (newest && isPut)) && request.context === undefined,
         touches,
-        w: request.w ?? withinReach(set?.w, membership.ring.n) ?? 'quorum',
+        w: request.w ?? clampQuorum(set?.w, membership.ring.n) ?? 'quorum',
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
         preferred: request.preferred,
@@ -369,8 +373,8 @@ export class Coordination {
 
   /** Writes wait while a member joins, or until the expected members have arrived. */
   get #holdsWrites(): boolean {
-    const { keeper, company } = this.#parts.node
-    return keeper.holdsWrites || company.isTooSmall
+    const { membershipService, startupMembers } = this.#parts.node
+    return membershipService.holdsWrites || startupMembers.isTooSmall
   }
 
   get #isFull(): boolean {
@@ -385,7 +389,7 @@ export class Coordination {
   /** What was left of the time when it was sent. A slow link may have used it up: then the client has gone on, and a write would come too late. */
   #deadline(from: string, leftMs: number): number {
     const { clock, peers } = this.#parts
-    return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.wayMs(from)
+    return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.oneWayMs(from)
   }
 
   #write(write: CoordinatedWrite, done: WriteDone): void {
@@ -442,7 +446,7 @@ export class Coordination {
 
   #allSpeak(nodes: readonly string[], wire: number): boolean {
     const { peers, membership } = this.#parts
-    const { versions } = this.#parts.node.keeper
+    const { versions } = this.#parts.node.membershipService
     return nodes.every(
       (node) => node === membership.self || !peers.isUp(node) || versions.wireWith(node) >= wire,
     )
@@ -703,7 +707,7 @@ export interface SparingParts {
 
 export class Sparing {
   readonly #parts: SparingParts
-  readonly #usual = new UsualTime(LEAST_LATE_MS)
+  readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
 
   constructor(parts: SparingParts) {
     this.#parts = parts

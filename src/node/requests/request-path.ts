@@ -15,12 +15,12 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
-import type { Company, Keeper } from '../membership/keeper.js'
+import type { MembershipService, StartupMembers } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { Counts } from '../metrics.js'
 import type { NodePorts, RunningOptions } from '../options.js'
-import { Outflow } from '../rebalance/outflow.js'
-import type { Transfers } from '../rebalance/transfers.js'
+import type { Rebalancer } from '../rebalance/rebalancer.js'
+import { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Rebuilder } from '../replica/rebuilder.js'
 import { needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services } from '../service.js'
@@ -40,12 +40,12 @@ export interface Neighbours {
   readonly peers: Peers
   readonly counts: Counts
   readonly governor: Governor
-  readonly company: Company
+  readonly startupMembers: StartupMembers
   readonly services: Services
-  readonly keeper: Keeper
+  readonly membershipService: MembershipService
   readonly settled: SettledOperations
   readonly rebuilder: Rebuilder
-  readonly transfers: Transfers
+  readonly transfers: Rebalancer
   readonly reaper: Reaper
 }
 
@@ -80,7 +80,7 @@ export class RequestPath {
   readonly coordination: Coordination
   /** Rows that were read and not yet sent. */
   readonly reads = new Drain()
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
   readonly #ports: NodePorts
   readonly #node: Neighbours
   readonly #answering: Answering
@@ -103,7 +103,7 @@ export class RequestPath {
     this.#node = node
     const { clock, random, scheduler, network } = ports
     const { membership, peers, counts, governor } = node
-    this.outflow = new Outflow(membership, clock.monotonicMs(), options.transferRate)
+    this.throttle = new StreamThrottle(membership, clock.monotonicMs(), options.transferRate)
     const { perform, reply, wake } = this
     this.outbox = new Outbox({
       network,
@@ -117,7 +117,7 @@ export class RequestPath {
     this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
     const { outbox, replica, conversations } = this
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
-    const { admission, reads, outflow } = this
+    const { admission, reads, throttle } = this
     const { shownWholeBytes = limits.shownWholeBytes, steadyMs = limits.steadyMs } = options
     this.#answering = new Answering({
       clock,
@@ -127,7 +127,7 @@ export class RequestPath {
       governor,
       replica,
       reads,
-      outflow,
+      throttle,
       admission,
       outbox,
       reply,
@@ -502,7 +502,7 @@ export class RequestPath {
 
   /** A row that was to be dropped is gone, or stays because it has changed. */
   #dropped(ticket: number, gone: boolean): void {
-    if (!this.#node.transfers.sweep.settled(ticket, gone)) this.#node.reaper.settled(ticket, gone)
+    if (!this.#node.transfers.cleanup.dropFinished(ticket, gone)) this.#node.reaper.settled(ticket, gone)
   }
 
   /** An input for the conversation with this number, if it still goes on. */
@@ -521,7 +521,7 @@ export class RequestPath {
 
   #mergeMembership(from: string, state: Uint8Array): boolean {
     try {
-      return this.#node.keeper.learn(from, state)
+      return this.#node.membershipService.learn(from, state)
     } catch (error) {
       this.#badFrame(from, error)
       return false

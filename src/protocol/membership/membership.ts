@@ -324,7 +324,7 @@ export function resolvesNewest(membership: Membership, rowKey: Uint8Array): bool
 }
 
 /** A number above the copies in force means all of them: there may be fewer members than the N that it was set under. */
-export function withinReach(choice: QuorumChoice | undefined, n: number): QuorumChoice | undefined {
+export function clampQuorum(choice: QuorumChoice | undefined, n: number): QuorumChoice | undefined {
   return typeof choice === 'number' ? Math.min(choice, n) : choice
 }
 

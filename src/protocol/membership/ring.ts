@@ -71,7 +71,7 @@ export class Ring {
   /** Tells two rings apart in which anything is read or written otherwise. */
   readonly digest: Digest64
   /** Tells two rings apart in which anybody holds something else. */
-  readonly holding: Digest64
+  readonly holdersDigest: Digest64
   readonly table: Table
   readonly partitions: number
   /** The N in force: as configured, or the number of members where they are fewer. */
@@ -126,7 +126,7 @@ export class Ring {
       this.members = known.members
       this.hosts = known.hosts
       this.digest = known.digest
-      this.holding = known.holding
+      this.holdersDigest = known.holdersDigest
       this.#lists = known.#lists
       this.#placements = known.#placements
       return
@@ -156,7 +156,7 @@ export class Ring {
       }),
     )
     this.digest = special.length === 0 ? table.digest : digestOfAll(table, digests)
-    this.holding = special.length === 0 ? table.digest : holdingDigest(table, special, lists)
+    this.holdersDigest = special.length === 0 ? table.digest : digestOfHolders(table, special, lists)
     this.#placements = partly(base === undefined ? undefined : base.#placements, (p) => {
       const digest = digests.get(p) ?? table.digest
       const placement = base === undefined ? undefined : base.#placements[p]!
@@ -323,7 +323,7 @@ function digestOfAll({ name }: Table, digests: ReadonlyMap<number, Digest64>): D
   return digest64(writer.take())
 }
 
-function holdingDigest({ name }: Table, moving: Iterable<number>, lists: readonly Lists[]): Digest64 {
+function digestOfHolders({ name }: Table, moving: Iterable<number>, lists: readonly Lists[]): Digest64 {
   const texts = new Map<Lists, string>()
   const writer = new ByteWriter(1024)
   writer.text(name)

@@ -204,7 +204,7 @@ function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined): boole
 }
 
 /** The set as requests look at it. Another one takes its place when something changes. */
-export class TokenBook {
+export class TokenSet {
   readonly records: readonly TokenRecord[]
   /** Those that were not revoked. */
   readonly live: readonly TokenRecord[]

@@ -149,7 +149,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/transfer/handover.js',
+        file: 'src/protocol/transfer/partition-transfer.js',
         find: 'const isOpen = list.some((peer) => peer !== this.#self && this.#isOpen(partition, peer));',
         replace: 'const isOpen = false;',
       },
@@ -203,7 +203,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/membership/keeper.js',
+        file: 'src/node/membership/membership-service.js',
         find: 'if (removed(membership.state).includes(membership.self)) {',
         replace: 'if (false) {',
       },
@@ -352,7 +352,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/membership/keeper.js',
+        file: 'src/node/membership/membership-service.js',
         find: 'addresses.length === 0 || this.#afterMs === 0',
         replace: 'true',
       },

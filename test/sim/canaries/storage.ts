@@ -52,7 +52,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/membership/keeper.js',
+        file: 'src/node/membership/membership-service.js',
         find: 'this.#superseded(effect.boot);',
         replace: 'this.#deps.confirmed();',
       },

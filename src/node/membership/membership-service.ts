@@ -81,7 +81,7 @@ interface MembershipServiceDeps {
   fatal(failure: StartFailure): void
 }
 
-export class Keeper implements Service {
+export class MembershipService implements Service {
   readonly takes: Takes
   readonly #deps: MembershipServiceDeps
   readonly #sponsor: Sponsor
@@ -391,25 +391,25 @@ export function randomSample<T>(
 
 /** Members that are waited for before the first write: as many as the operator wants, and for a while those with whom the cluster began. */
 
-export class Company {
+export class StartupMembers {
   readonly #clock: Clock
   readonly #membership: Membership
   readonly #wanted: number
-  readonly #begunWith: number
+  readonly #founders: number
   readonly #untilMs: number
 
-  /** `begunWith`: so many nodes began the cluster together just now; 1: it is older, or began with this one alone. */
-  constructor(clock: Clock, membership: Membership, wanted = 1, begunWith = 1) {
+  /** `founders`: so many nodes began the cluster together just now; 1: it is older, or began with this one alone. */
+  constructor(clock: Clock, membership: Membership, wanted = 1, founders = 1) {
     this.#clock = clock
     this.#membership = membership
     this.#wanted = wanted
-    this.#begunWith = begunWith
+    this.#founders = founders
     this.#untilMs = clock.monotonicMs() + limits.companyMs
   }
 
   get awaitedMembers(): number {
-    const isOver = this.#begunWith === 1 || this.#clock.monotonicMs() >= this.#untilMs
-    return isOver ? this.#wanted : Math.max(this.#wanted, this.#begunWith)
+    const isOver = this.#founders === 1 || this.#clock.monotonicMs() >= this.#untilMs
+    return isOver ? this.#wanted : Math.max(this.#wanted, this.#founders)
   }
 
   get isTooSmall(): boolean {

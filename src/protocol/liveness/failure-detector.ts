@@ -50,7 +50,7 @@ export class FailureDetector {
   #nextDoubtMs: number
   #checkedMs: number
   /** Of its answers. */
-  readonly #latency = new UsualTime(MIN_LATE_MS)
+  readonly #latency = new LatencyEstimate(MIN_LATE_MS)
 
   constructor(nowMs: number) {
     this.#checkedMs = nowMs
@@ -161,7 +161,7 @@ const FIRST_MEAN_MS = 30
 const LATE_DEVIATIONS = 3
 const MAX_LATE_MS = 400
 
-export class UsualTime {
+export class LatencyEstimate {
   #meanMs = FIRST_MEAN_MS
   #varianceMs2 = FIRST_MEAN_MS * FIRST_MEAN_MS
   readonly #leastLateMs: number

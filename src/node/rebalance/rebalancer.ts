@@ -10,7 +10,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { withTransferRecord } from '../../protocol/membership/moves.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { departed, factsOf, movesOf, removed, withMoves } from '../../protocol/membership/state.js'
-import { Handover } from '../../protocol/transfer/handover.js'
+import { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
 import { RECORDS } from '../records.js'
@@ -19,8 +19,8 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { Cleanup } from './cleanup.js'
-import type { Outflow } from './outflow.js'
 import { sizesOf } from './planning.js'
+import type { StreamThrottle } from './stream-throttle.js'
 import { UnreadableRows } from './unreadable-rows.js'
 
 /** Facts of so long are recorded together: each record goes to every member. */
@@ -35,17 +35,17 @@ interface RebalancerDeps {
   readonly replica: Replica
   readonly trees: Trees
   readonly governor: Governor
-  readonly outflow: Outflow
+  readonly throttle: StreamThrottle
   offer(state: ClusterState): void
 }
 
-export class Transfers implements Service {
+export class Rebalancer implements Service {
   readonly task = 'handoff'
-  readonly handover: Handover
+  readonly partitionTransfer: PartitionTransfer
   /** Rows that left, and those that wait for it. */
-  readonly outflow: Outflow
-  readonly sweep: Cleanup
-  readonly holes: UnreadableRows
+  readonly throttle: StreamThrottle
+  readonly cleanup: Cleanup
+  readonly unreadableRows: UnreadableRows
   readonly #deps: RebalancerDeps
   #recordMs = 0
   /** Counts the barriers that were begun. */
@@ -56,11 +56,14 @@ export class Transfers implements Service {
 
   constructor(deps: RebalancerDeps) {
     this.#deps = deps
-    const { membership, outflow } = deps
-    this.outflow = outflow
-    this.handover = new Handover(membership.self, (peer) => factsOf(membership.state, peer)?.boot ?? 0)
-    this.sweep = new Cleanup(deps)
-    this.holes = new UnreadableRows(deps)
+    const { membership, throttle } = deps
+    this.throttle = throttle
+    this.partitionTransfer = new PartitionTransfer(
+      membership.self,
+      (peer) => factsOf(membership.state, peer)?.boot ?? 0,
+    )
+    this.cleanup = new Cleanup(deps)
+    this.unreadableRows = new UnreadableRows(deps)
     this.adopted()
   }
 
@@ -71,7 +74,7 @@ export class Transfers implements Service {
 
   /** How far the present change is; undefined where nothing moves. */
   progress(isThere: (member: string) => boolean): MoveView | undefined {
-    const { membership, clock, outflow } = this.#deps
+    const { membership, clock, throttle } = this.#deps
     const { state, ring, self } = membership
     const left = this.moving
     if (left === 0) return undefined
@@ -82,8 +85,8 @@ export class Transfers implements Service {
       left,
       perSecond,
       leftSeconds: leftMs === undefined ? undefined : leftMs / 1_000,
-      rowsSent: outflow.rowsSent,
-      bytesSent: outflow.bytesSent,
+      rowsSent: throttle.rowsSent,
+      bytesSent: throttle.bytesSent,
       ...this.#bytesMoving,
       waitsFor: waitsFor(ring.moving, state.moves?.transfers ?? [], isHere).map(({ member, ...rest }) => {
         return { id: member, name: factsOf(state, member)?.name ?? member, isThere: isHere(member), ...rest }
@@ -104,21 +107,21 @@ export class Transfers implements Service {
   }
 
   get isBusy(): boolean {
-    return this.moving > 0 || this.sweep.isBusy || this.outflow.isWaiting
+    return this.moving > 0 || this.cleanup.isBusy || this.throttle.isWaiting
   }
 
   adopted(): void {
     const { membership, replica } = this.#deps
-    const isNew = this.handover.plan(membership.ring, membership.state.moves?.transfers ?? [])
-    this.sweep.rescan()
+    const isNew = this.partitionTransfer.plan(membership.ring, membership.state.moves?.transfers ?? [])
+    this.cleanup.rescan()
     if (!isNew) return
     this.#barrier++
     this.#isDrained = replica.submitBarrier()
   }
 
   tick(nowMs: number): void {
-    const { governor, membership, outflow } = this.#deps
-    outflow.tick(nowMs)
+    const { governor, membership, throttle } = this.#deps
+    throttle.tick(nowMs)
     this.#progressMeter.sample(nowMs, membership.ring.table.name, this.moving)
     if (this.#isDrained?.() === true) this.#writeBarrier()
     if (nowMs >= this.#recordMs) {
@@ -127,8 +130,8 @@ export class Transfers implements Service {
       this.#leave()
     }
     const take = () => governor.take('handoff', SWEEP_UNITS)
-    this.sweep.tick(() => governor.may('handoff') && outflow.maySweep() && take())
-    this.holes.tick(nowMs, take)
+    this.cleanup.tick(() => governor.may('handoff') && throttle.mayCleanUp() && take())
+    this.unreadableRows.tick(nowMs, take)
   }
 
   /** Behind all that was given to the disk until now. */
@@ -137,7 +140,7 @@ export class Transfers implements Service {
     this.#isDrained = undefined
     this.#deps.guard.write([{ type: 'system', name: RECORDS.barrier, value: undefined }], (fault) => {
       if (barrier !== this.#barrier) return
-      if (fault === undefined) this.handover.drained()
+      if (fault === undefined) this.partitionTransfer.drained()
       else this.#isDrained = () => this.#deps.guard.state === 'open'
     })
   }
@@ -147,7 +150,7 @@ export class Transfers implements Service {
     const { state, ring, self, own } = membership
     if (ring.moving.size === 0 || own.incomplete || !membership.confirmed || guard.state !== 'open') return
     const isFullyReadable = (partition: number) => trees.isReady(partition) && !trees.hasHole(partition)
-    const { transferred, cutoverAcked } = this.handover.due(isFullyReadable)
+    const { transferred, cutoverAcked } = this.partitionTransfer.due(isFullyReadable)
     if (transferred.size + cutoverAcked.size === 0) return
     const { level, name: table } = ring.table
     const version = { level, table, gone: removed(state) }
@@ -162,7 +165,7 @@ export class Transfers implements Service {
     const { membership, replica } = this.#deps
     const { state, ring, self } = membership
     if (!departed(state).has(self) || ring.members.includes(self)) return
-    if (!this.sweep.isClean || !replica.hints.isEmpty || !replica.isIdle) return
+    if (!this.cleanup.isClean || !replica.hints.isEmpty || !replica.isIdle) return
     const moves = movesOf(state)
     if (moves.left.includes(self)) return
     // Until it is gone it may still be asked to stand in for somebody.

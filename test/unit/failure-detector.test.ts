@@ -1,5 +1,5 @@
 import test from 'ava'
-import { FailureDetector } from '../../src/protocol/liveness/detector.js'
+import { FailureDetector } from '../../src/protocol/liveness/failure-detector.js'
 
 const LOOK_MS = 25
 

@@ -41,7 +41,7 @@ interface Due {
   readonly cutoverAcked: ReadonlySet<number>
 }
 
-export class Handover {
+export class PartitionTransfer {
   readonly #self: string
   readonly #bootOf: (peer: string) => number
   readonly #entries = new Map<number, Entry>()

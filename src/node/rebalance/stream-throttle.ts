@@ -10,7 +10,7 @@ export interface OutgoingRow {
   readonly object: Uint8Array
 }
 
-export class Outflow {
+export class StreamThrottle {
   /** Of partitions that move, and of those that this node lets go of; a row that is sent to two nodes counts twice. */
   rowsSent = 0
   bytesSent = 0
@@ -48,12 +48,12 @@ export class Outflow {
   }
 
   /** May a page of rows be looked at that go to others and are let go of here? Its rows must not grow old here: they leave in the turn in which they were read. */
-  maySweep(): boolean {
+  mayCleanUp(): boolean {
     return this.#rate.turn('swept')
   }
 
   /** Such a row has left, for so many nodes. */
-  swept(row: OutgoingRow, nodes: number): void {
+  countCleanedUp(row: OutgoingRow, nodes: number): void {
     const bytes = nodes * bytesOf(row)
     this.#rate.spend(bytes)
     this.rowsSent += nodes
