@@ -33,7 +33,7 @@ export const limits = {
   /** Those listings at a time; a member runs its scans one after another. */
   bucketProbes: 8,
   /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `requestsAtLeast`. */
-  waveCalls: 64,
+  bulkConcurrency: 64,
   /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */
   clearStepKeys: 500,
   /** Repeats of a failed step within one HTTP request; the pauses add up to six seconds, in which a dead member is noticed. */
@@ -52,14 +52,14 @@ export const limits = {
   /** Tokens that ended long ago stay on the disk in case the clock is wrong. More than `tokensBytes`, so that all valid ones fit. */
   retiredTokensBytes: 768 * KiB,
   /** Verified tokens that an edge remembers. */
-  tokensVerified: 1_024,
+  tokenCacheEntries: 1_024,
   /** Scopes of one token, each with a prefix, and its name. */
   tokenGrants: 16,
   tokenNameBytes: 64,
   /** Changes of tokens that wait to be written here. */
   tokenChanges: 256,
   /** Whoever opens a WebSocket where tokens are asked for has shown a good one by then. */
-  unprovenSocketMs: 30_000,
+  socketAuthTimeoutMs: 30_000,
   /** Members of one cluster; the paper's full membership scales to hundreds. */
   members: 1_000,
   /** Processes of one member. */
@@ -100,8 +100,8 @@ export const limits = {
    * New connections wait unread while requests are held back: about this long (a health check must not take it for death), and then so many at a time are
    * read, one look after the other.
    */
-  connectionPatienceMs: 250,
-  connectionsAtALook: 64,
+  acceptWaitMs: 250,
+  acceptsPerPoll: 64,
   /** Rows that peers want written, and keys that wait for a look-up, beyond which a replica says that it is overloaded. Some seconds' worth. */
   replicaOperations: 16_384,
   replicaReads: 32_768,
@@ -138,7 +138,7 @@ export const limits = {
   /** Client connections of one node at the most; where the process may open few files there are fewer (findings/file-shares.ts). Each may hold a head of 64 KiB. */
   clientConnections: 10_000,
   /** When all are taken, one that was idle for so long gives way to the next. A client that works asks more often; one that keeps a pool expects to lose some of it. */
-  idleGivesWayMs: 1_000,
+  idleEvictionMs: 1_000,
   /** With room for fewer than this a start says that the process may open few files. */
   clientConnectionsFew: 1_000,
   /** Files of a node beside tables and connections: it idles with 27 of them, and compactions, backups and checks of tables open more. */
@@ -175,12 +175,12 @@ export const limits = {
    * fewer on every network.
    */
   socketFragments: 16_384,
-  socketPortions: 32_768,
+  socketBufferedChunks: 32_768,
   /** Answers that a connection has not taken yet, beyond which its requests are refused, and beyond twice of which it is closed at once; who has taken none of them for so long then is closed. */
   socketUnsentBytes: 16 * MiB,
   socketStalledMs: 10_000,
   /** So long any answer may wait for a client that takes nothing, though it goes on talking: 1 MiB at 17 KB/s. What it holds is missing to others. */
-  socketUntakenMs: 60_000,
+  socketUnreadMs: 60_000,
   /** Answers of one turn go out in frames of about this size at the most, one larger answer alone. */
   socketAnswerBytes: MiB,
   /** A client that said nothing for so long is asked whether it is there, and closed after twice that. */
@@ -190,9 +190,9 @@ export const limits = {
   /** How long a closing node waits for requests in flight. */
   closeGraceMs: 10_000,
   /** How long a closing node leaves connections open on which nothing was asked: a request may be on its way. */
-  closeMomentMs: 300,
+  closeDrainMs: 300,
   /** Remembered spellings of an allowed Host. */
-  hostSpellings: 256,
+  hostCacheEntries: 256,
   /** Remembered encodings of a content type without more attributes. */
   contentTypes: 256,
   /** Largest frame between peers on the data channel: an object of the largest value and siblings, and room for a batch around it. */

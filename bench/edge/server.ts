@@ -3,8 +3,8 @@
  * Writes are answered together at the end of the turn of the event loop, as a node answers what came back in one frame.
  */
 import { pathToFileURL } from 'node:url'
-import type { createApi } from '../../src/edges/api.js'
 import type { Database, Found, WriteRequest, Written } from '../../src/node/requests.js'
+import type { createApi } from '../../src/server/api.js'
 
 const NODE_ID = '00112233445566778899aabbccddeeff'
 /** Three actors, as the clock of a key has them on three nodes. */
@@ -57,7 +57,7 @@ const database: Database = {
   measurements: () => new Map(),
 }
 
-const { href } = pathToFileURL(`${process.argv[2]}/dist/src/edges/api.js`)
+const { href } = pathToFileURL(`${process.argv[2]}/dist/src/server/api.js`)
 const build = (await import(href)) as { createApi: typeof createApi }
 const silent = (): void => {}
 const api = build.createApi({

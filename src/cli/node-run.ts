@@ -2,11 +2,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { coreAddress } from '../core-address.js'
-import type { Api } from '../edges/api.js'
 import type { ProcessLog } from '../io/log.js'
 import type { Secret } from '../io/secret.js'
 import { limits } from '../limits.js'
 import type { StartFailure } from '../node/options.js'
+import type { Api } from '../server/api.js'
 import { VERSION } from '../version.js'
 import { Fault } from './ask.js'
 import { type ComposedNode, composeNode, endAudit } from './compose.js'
@@ -88,7 +88,7 @@ async function runOnce({ config, secret, log, asked, processes, cores, serves }:
   // A node that has left serves nothing any more. Its port closes last, which tells `leave --wait` that its directory is free.
   const hasLeft = end !== 'asked' && end.kind === 'left'
   if (hasLeft) await stopNode()
-  await composed.api.close(isStuck ? limits.closeMomentMs : undefined)
+  await composed.api.close(isStuck ? limits.closeDrainMs : undefined)
   if (isStuck) giveUp(log, 'gave-up', end.message)
   if (!hasLeft) await stopNode()
   await endAudit(composed.audit, end === 'asked' ? undefined : end)

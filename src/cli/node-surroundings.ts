@@ -1,6 +1,7 @@
 /** What a node needs around it: its secret, and the addresses at which it listens. */
-import type { Api } from '../edges/api.js'
+
 import { findSecret, type Secret, SecretError } from '../io/secret.js'
+import type { Api } from '../server/api.js'
 import type { NodeConfig } from './node-config.js'
 import { cannotListen, freePort, obstacle } from './ports.js'
 import { UsageError } from './usage-error.js'

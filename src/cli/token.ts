@@ -1,8 +1,8 @@
 /** `rotunda token create`, `list` and `revoke`. */
 import { randomBytes } from 'node:crypto'
 import { fstatSync, rmSync, writeFileSync } from 'node:fs'
-import { hashOf, proofOf, TOKEN_PREFIX } from '../edges/access.js'
 import { readSecret, SecretError, userSecretPath } from '../io/secret.js'
+import { hashOf, proofOf, TOKEN_PREFIX } from '../server/access.js'
 import { ask } from './ask.js'
 import { hasToken, isReadableByAll } from './credentials.js'
 import { json } from './refusal.js'

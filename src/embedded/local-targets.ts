@@ -1,8 +1,8 @@
 /** The node in this process as a client's only target: no network, the same requests and answers. */
 import type { Connections } from '../client/client.js'
 import type { Fields, Lost, Reply, Target } from '../client/target.js'
-import type { Api } from '../edges/api.js'
 import { isBytes } from '../realms.js'
+import type { Api } from '../server/api.js'
 
 /** Bytes that belong to whoever gets them: the other side uses its own again. */
 function ownBytes<Value>(value: Value): Value {

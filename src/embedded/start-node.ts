@@ -102,7 +102,7 @@ async function close(
   const isStuck = failure?.kind === 'stuck'
   const calls = client?.close()
   if (!isStuck) await calls
-  await api.close(isStuck ? limits.closeMomentMs : undefined)
+  await api.close(isStuck ? limits.closeDrainMs : undefined)
   if (!isStuck) await new Promise<void>((resolve) => node.stop(resolve))
   await endAudit(audit, failure)
 }

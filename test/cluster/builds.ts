@@ -22,7 +22,7 @@ const BEFORE_REPLACING = {
 /** Before wire version 5: contexts are clocks, and a token with more holds the name of a node that nobody knows. */
 const BEFORE_FINGERPRINTS = [
   {
-    file: 'src/edges/sealed-token.js',
+    file: 'src/server/sealed-token.js',
     find: "const isNamed = purpose === 'context' &&",
     replace: 'const isNamed = false &&',
   },
@@ -63,14 +63,18 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
     },
     BEFORE_REPLACING,
     ...BEFORE_FINGERPRINTS,
-    { file: 'src/edges/http/routes/backup.js', find: 'member: MEMBER,\n        of:', replace: 'of:' },
+    { file: 'src/server/http/routes/backup.js', find: 'member: MEMBER,\n        of:', replace: 'of:' },
     {
-      file: 'src/edges/http/routes/backup.js',
+      file: 'src/server/http/routes/backup.js',
       find: 'member: MEMBER,\n        history:',
       replace: 'history:',
     },
-    { file: 'src/edges/http/routes/cluster.js', find: '{ member: MEMBER, timeout: TIMEOUT }', replace: '{}' },
-    { file: 'src/edges/http/route.js', find: "['Rotunda-Member', member]", replace: '[]' },
+    {
+      file: 'src/server/http/routes/cluster.js',
+      find: '{ member: MEMBER, timeout: TIMEOUT }',
+      replace: '{}',
+    },
+    { file: 'src/server/http/route.js', find: "['Rotunda-Member', member]", replace: '[]' },
   ],
   /** Before members said how they are. */
   unconditioned: [{ file: 'src/node/views.js', find: 'return condition();', replace: 'return undefined;' }],

@@ -1,13 +1,13 @@
 /** Routes × the audit log: whatever is administrative is in it, also where it was refused, and never anything secret. */
 import test from 'ava'
-import { hashOf, proofOf } from '../../src/edges/access.js'
-import { isAdministrative } from '../../src/edges/http/audited.js'
-import { ROUTES } from '../../src/edges/http/routes/index.js'
-import { OPS } from '../../src/edges/websocket/operations.js'
 import type { Act } from '../../src/ports/audit.js'
 import { TokenSet } from '../../src/protocol/membership/tokens.js'
-import { HttpEdge, SECRET } from '../model/http-edge.js'
+import { hashOf, proofOf } from '../../src/server/access.js'
+import { isAdministrative } from '../../src/server/http/audit.js'
+import { ROUTES } from '../../src/server/http/routes/index.js'
+import { OPS } from '../../src/server/websocket/operations.js'
 import { MemoryDatabase } from '../model/memory-database.js'
+import { SECRET, TestServer } from '../model/test-server.js'
 
 const token = `rotunda_${'r'.repeat(43)}`
 const reader = `rotunda_${'x'.repeat(43)}`
@@ -33,7 +33,7 @@ function changesCluster(method: string, path: string): boolean {
 }
 
 test('every route × the audit log: a line for each administrative one, whatever becomes of it, and none for others', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   let administrative = 0
   for (const { method, path, needs, isAudited = false } of ROUTES) {
     const at = path.replace('{bucket}', path.includes('64/') ? 'c2hvcA' : 'shop').replace('{key}', 'key')
@@ -45,10 +45,10 @@ test('every route × the audit log: a line for each administrative one, whatever
       [bearer(token), ROOT, undefined],
     ] as const
     for (const [headers, by, outcome] of callers) {
-      edge.acts.length = 0
+      server.acts.length = 0
       const sent = method === 'PUT' || method === 'POST' ? { headers, body: '{}' } : { headers }
-      const { status } = await edge.send(method, at, sent)
-      const acts = edge.acts as readonly Act[]
+      const { status } = await server.send(method, at, sent)
+      const acts = server.acts as readonly Act[]
       if (!changesCluster(method, path)) {
         t.deepEqual(acts, [], `${method} ${path}`)
         continue
@@ -69,16 +69,16 @@ test('no operation of a WebSocket is administrative: one that were would have to
 })
 
 test('a line says what was asked for, and neither a token nor its hash nor a value', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   const send = (path: string, body: object, headers: Record<string, string> = bearer(token)) =>
-    edge.send('POST', path, { headers, body: JSON.stringify(body) })
+    server.send('POST', path, { headers, body: JSON.stringify(body) })
   await send('/v1/cluster/weight', { member: 'n1', weight: 2 })
   const made = await send('/v1/tokens', { name: 'shop', scopes: ['read'] })
   t.is(made.status, 200)
   // He is known by the token that is gone when this is written.
   await send('/v1/tokens/revoke', { token: 'root' })
   t.is((await send('/v1/cluster/weight', { member: 'n1', weight: 3 })).status, 401)
-  const [weight, create, revoke, refused] = edge.acts
+  const [weight, create, revoke, refused] = server.acts
   t.deepEqual(weight!.what, { member: 'n1', weight: 2 })
   t.deepEqual([create!.by, revoke!.by, refused!.by], [ROOT, ROOT, null])
   t.like(create!.what, { name: 'shop', scopes: ['read'] })
@@ -93,13 +93,13 @@ test('a line says what was asked for, and neither a token nor its hash nor a val
   t.is((await proven(Buffer.from('another secret'))).status, 401)
   t.is((await proven(SECRET)).status, 200)
   t.deepEqual(
-    edge.acts.slice(-2).map(({ by, outcome }) => [by, outcome]),
+    server.acts.slice(-2).map(({ by, outcome }) => [by, outcome]),
     [
       [null, 'UNAUTHENTICATED'],
       [{ secret: true }, 'done'],
     ],
   )
-  const all = JSON.stringify(edge.acts)
+  const all = JSON.stringify(server.acts)
   for (const secret of [token, made.json.token, hashOf(token), wanted.hash, 'Bearer'])
     t.false(all.includes(secret))
 })
@@ -111,16 +111,16 @@ test('an act whose asker has hung up is in it all the same', async (t) => {
   slow.change = (request, done) => {
     carryOut = () => change(request, done)
   }
-  const edge = await HttpEdge.during(t, {}, slow)
+  const server = await TestServer.during(t, {}, slow)
   const body = '{"member":"n1","weight":2}'
-  const gone = edge.send(
+  const gone = server.send(
     'POST',
     '/v1/cluster/weight',
     { body },
     { timeout: 300, signal: AbortSignal.timeout(300) },
   )
   await t.throwsAsync(gone)
-  t.is(edge.acts.length, 0)
+  t.is(server.acts.length, 0)
   carryOut()
-  t.like(edge.acts[0], { act: 'POST /v1/cluster/weight', what: { member: 'n1', weight: 2 } })
+  t.like(server.acts[0], { act: 'POST /v1/cluster/weight', what: { member: 'n1', weight: 2 } })
 })

@@ -1,11 +1,11 @@
 /** The list of buckets, and of keys with conflicts. */
 import test from 'ava'
 import fc from 'fast-check'
-import { hashOf } from '../../src/edges/access.js'
 import { limits } from '../../src/limits.js'
 import { bucketInIndex, indexPrefix } from '../../src/node/storage/format.js'
 import { bucketScan } from '../../src/node/storage/scan-queue.js'
 import { parseScope, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { hashOf } from '../../src/server/access.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { rotunda } from '../cluster/run.js'
 import { all, connected, opened, urlOf } from './client-world.js'
@@ -43,25 +43,25 @@ test('the scan gives any range of names in byte order, with seeks that do not de
 })
 
 test('a token sees the buckets that it may read, and no cursor holds another name', async (t) => {
-  const { edge, db } = await opened(t, { transport: 'in-process' })
+  const { server, db } = await opened(t, { transport: 'in-process' })
   for (const name of ['a-hidden', 'cat', 'cat-hidden', 'log-hidden', 'shop-a', 'shop-b', 'z-hidden'])
     await db.bucket(name).set('k', 1)
   const token = `rotunda_${'t'.repeat(43)}`
   const grants = ['read:shop-', 'admin:shop-a', 'read=cat', 'write:log', 'status'].map(
     (text) => parseScope(text)!,
   )
-  edge.database.tokenBook = new TokenSet([
+  server.database.tokenBook = new TokenSet([
     { hash: hashOf(token), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants },
   ])
   for (const transport of ['websocket', 'http'] as const) {
-    const client = await connected(t, urlOf(edge), { transport, token })
+    const client = await connected(t, urlOf(server), { transport, token })
     t.deepEqual(await all(client.buckets()), ['cat', 'shop-a', 'shop-b'])
     t.deepEqual(await all(client.buckets({ prefix: 'c' })), ['cat'])
     t.deepEqual(await all(client.buckets({ prefix: 'cat-' })), [])
   }
   const pages = []
   for (let cursor: string | null = ''; cursor !== null; ) {
-    const { text } = await edge.get(`/v1/buckets?limit=1&cursor=${cursor}`, {
+    const { text } = await server.get(`/v1/buckets?limit=1&cursor=${cursor}`, {
       authorization: `Bearer ${token}`,
     })
     const page: { buckets: string[]; cursor: string | null } = JSON.parse(text)
@@ -70,7 +70,7 @@ test('a token sees the buckets that it may read, and no cursor holds another nam
     t.false(Buffer.from(cursor ?? '', 'base64url').includes('hidden'))
   }
   t.deepEqual(pages, [['cat'], ['shop-a'], ['shop-b'], []])
-  t.is((await edge.get('/v1/buckets?cursor=x')).status, 400)
+  t.is((await server.get('/v1/buckets?cursor=x')).status, 400)
   t.is((await all(db.buckets())).length, 7)
 })
 

@@ -4,11 +4,11 @@ import type { Socket } from 'node:net'
 import test from 'ava'
 import { Client } from '../../src/client/client.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
-import { hashOf } from '../../src/edges/access.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { limits } from '../../src/limits.js'
 import { type Scope, TokenSet } from '../../src/protocol/membership/tokens.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { hashOf } from '../../src/server/access.js'
+import { TestServer } from '../model/test-server.js'
 import { all, connected, opened, rejection, until, urlOf } from './client-world.js'
 
 const STEP = limits.clearStepKeys
@@ -19,8 +19,8 @@ function pairs(count: number, prefix = 'k'): [string, number][] {
 }
 
 /** The bucket `b` with this many keys, reached without a network or a token. */
-async function filled(edge: HttpEdge, count: number) {
-  const bucket = new Client(nodePlatform, new LocalTargets(edge.api.perform), { timeoutMs: 60_000 }).bucket(
+async function filled(server: TestServer, count: number) {
+  const bucket = new Client(nodePlatform, new LocalTargets(server.api.perform), { timeoutMs: 60_000 }).bucket(
     'b',
   )
   await bucket.setMany(pairs(count))
@@ -29,8 +29,8 @@ async function filled(edge: HttpEdge, count: number) {
 
 for (const transport of ['websocket', 'http', 'in-process'] as const) {
   test(`${transport}: clear deletes a prefix in steps, with siblings and binary keys, and nothing else`, async (t) => {
-    const { edge, db } = await opened(t, { transport })
-    await filled(edge, STEP + 1)
+    const { server, db } = await opened(t, { transport })
+    await filled(server, STEP + 1)
     const bucket = db.bucket('b')
     await bucket.setMany([
       ['j', 1],
@@ -44,7 +44,7 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
     t.is(await bucket.clear({ prefix: 'k', onProgress: (count) => counts.push(count) }), STEP + 2)
     t.deepEqual(counts, [STEP, STEP + 2])
     t.deepEqual(await all(bucket.keys()), ['j', 'l'])
-    t.like(edge.acts[0], {
+    t.like(server.acts[0], {
       bucket: 'b',
       what: { prefix: 'k' },
       outcome: 'done',
@@ -65,7 +65,7 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
 }
 
 test('entries leaves out a key that is deleted after it was listed', async (t) => {
-  const bucket = await filled(await HttpEdge.during(t), 102)
+  const bucket = await filled(await TestServer.during(t), 102)
   const entries = bucket.entries()
   await entries.next()
   await bucket.delete('k0101')
@@ -73,7 +73,7 @@ test('entries leaves out a key that is deleted after it was listed', async (t) =
 })
 
 test('setMany finishes its batch after a failure, and begins no other', async (t) => {
-  const bucket = await filled(await HttpEdge.during(t), 0)
+  const bucket = await filled(await TestServer.during(t), 0)
   t.is((await rejection(bucket.setMany([['bad', 1n], ...pairs(300)]))).code, 'CODEC')
   t.is((await all(bucket.keys())).length, 7)
 })
@@ -99,20 +99,20 @@ test('batches grow while they are quick, and stay small where many calls would t
 })
 
 test('mistaken arguments and foreign pages delete nothing', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const bucket = await filled(edge, 1)
+  const server = await TestServer.during(t)
+  const bucket = await filled(server, 1)
   for (const mistake of ['x', 7, ['x'], { prefx: 'x' }, { prefix: null }, { prefix: 7 }])
     await t.throwsAsync(bucket.clear(mistake as never))
   await t.throwsAsync(bucket.deleteMany('k0000'), { message: /array/ })
   await t.throwsAsync(bucket.setMany({ a: 1 } as never), { message: /array/ })
   await t.throwsAsync(bucket.setMany(['ab'] as never), { message: /pairs/ })
   for (const query of ['prefx=x', 'cursor=x', 'w=4'])
-    t.is((await edge.post(`${CLEAR}?${query}`, '')).status, 400)
-  t.is((await edge.post(CLEAR, '{"prefix":"x"}')).status, 400)
-  t.is((await edge.get(CLEAR)).status, 405)
-  t.is((await edge.post(`${CLEAR}/x`, '')).status, 404)
+    t.is((await server.post(`${CLEAR}?${query}`, '')).status, 400)
+  t.is((await server.post(CLEAR, '{"prefix":"x"}')).status, 400)
+  t.is((await server.get(CLEAR)).status, 405)
+  t.is((await server.post(`${CLEAR}/x`, '')).status, 404)
   t.is(
-    (await edge.send('POST', CLEAR, { headers: { origin: 'https://shop.example' }, body: '' })).status,
+    (await server.send('POST', CLEAR, { headers: { origin: 'https://shop.example' }, body: '' })).status,
     403,
   )
   t.deepEqual(await all(bucket.keys()), ['k0000'])
@@ -120,7 +120,7 @@ test('mistaken arguments and foreign pages delete nothing', async (t) => {
 
 const TOKEN = `rotunda_${'t'.repeat(43)}`
 
-function grant({ database }: HttpEdge, ...scopes: Scope[]): void {
+function grant({ database }: TestServer, ...scopes: Scope[]): void {
   const grants = scopes.map((scope) => ({ scope, prefix: 'b' }))
   database.tokenBook = new TokenSet([
     { hash: hashOf(TOKEN), name: 'app', madeMs: 1, endsMs: 0, revoked: false, grants },
@@ -129,25 +129,25 @@ function grant({ database }: HttpEdge, ...scopes: Scope[]): void {
 
 for (const transport of ['websocket', 'http'] as const)
   test(`${transport}: clear needs read and write, and refusals are audited`, async (t) => {
-    const edge = await HttpEdge.during(t, { requireAuth: true })
-    await filled(edge, 1)
-    grant(edge, 'read')
-    const bucket = (await connected(t, urlOf(edge), { transport, token: TOKEN })).bucket('b')
+    const server = await TestServer.during(t, { requireAuth: true })
+    await filled(server, 1)
+    grant(server, 'read')
+    const bucket = (await connected(t, urlOf(server), { transport, token: TOKEN })).bucket('b')
     for (const scope of ['read', 'write'] as const) {
-      grant(edge, scope)
+      grant(server, scope)
       t.is((await rejection(bucket.clear())).code, 'FORBIDDEN')
-      t.like(edge.acts.pop(), { by: { token: 'app' }, bucket: 'b', outcome: 'FORBIDDEN' })
+      t.like(server.acts.pop(), { by: { token: 'app' }, bucket: 'b', outcome: 'FORBIDDEN' })
     }
-    grant(edge, 'read', 'write')
+    grant(server, 'read', 'write')
     t.is(await bucket.clear(), 1)
   })
 
 test('steps that meet a build without clear go key by key', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const bucket = await filled(edge, STEP + 150)
+  const server = await TestServer.during(t)
+  const bucket = await filled(server, STEP + 150)
   let steps = 0
   const mixed = new LocalTargets((fields, answer) =>
-    edge.api.perform(fields.op === 'clear' && ++steps !== 2 ? { op: 'unknown' } : fields, answer),
+    server.api.perform(fields.op === 'clear' && ++steps !== 2 ? { op: 'unknown' } : fields, answer),
   )
   t.is(await new Client(nodePlatform, mixed, { timeoutMs: 60_000 }).bucket('b').clear(), STEP + 150)
   t.is(steps, 3)
@@ -156,11 +156,11 @@ test('steps that meet a build without clear go key by key', async (t) => {
 
 test('one request outlasts its timeout and failed deletes, with a bounded number under way', async (t) => {
   let nowMs = 0
-  const edge = await HttpEdge.during(t, { clock: { monotonicMs: () => nowMs, wallMs: Date.now } })
-  const bucket = await filled(edge, 600)
-  const write = edge.database.write.bind(edge.database)
+  const server = await TestServer.during(t, { clock: { monotonicMs: () => nowMs, wallMs: Date.now } })
+  const bucket = await filled(server, 600)
+  const write = server.database.write.bind(server.database)
   let [underWay, most] = [0, 0]
-  edge.database.write = (request, done) => {
+  server.database.write = (request, done) => {
     if (nowMs++ % 200 === 0) return done({ status: 'error', code: 'OVERLOADED' })
     most = Math.max(most, ++underWay)
     write(request, (outcome) => {
@@ -168,15 +168,15 @@ test('one request outlasts its timeout and failed deletes, with a bounded number
       done(outcome)
     })
   }
-  t.like((await edge.post(`${CLEAR}?timeout=150`, '')).json, { deleted: 600 })
-  t.is(most, limits.waveCalls)
+  t.like((await server.post(`${CLEAR}?timeout=150`, '')).json, { deleted: 600 })
+  t.is(most, limits.bulkConcurrency)
   t.deepEqual(await all(bucket.keys()), [])
 })
 
 /** A clear of three steps that waits in its second one, and has sent its count twice. */
-async function halfDone(edge: HttpEdge) {
-  const bucket = await filled(edge, 2 * STEP + 1)
-  const { database } = edge
+async function halfDone(server: TestServer) {
+  const bucket = await filled(server, 2 * STEP + 1)
+  const { database } = server
   const list = database.list.bind(database)
   let steps = 0
   database.list = (request, done) => {
@@ -185,7 +185,7 @@ async function halfDone(edge: HttpEdge) {
   }
   const left = new AbortController()
   const headers = { authorization: `Bearer ${TOKEN}` }
-  const response = await fetch(`${urlOf(edge)}${CLEAR}?timeout=60000`, {
+  const response = await fetch(`${urlOf(server)}${CLEAR}?timeout=60000`, {
     method: 'POST',
     headers,
     signal: left.signal,
@@ -201,41 +201,41 @@ async function halfDone(edge: HttpEdge) {
 }
 
 test('a long clear counts while it works, within one JSON object', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const { isWhole, json } = await halfDone(edge)
-  edge.database.resume()
+  const server = await TestServer.during(t)
+  const { isWhole, json } = await halfDone(server)
+  server.database.resume()
   t.true(await isWhole)
   t.is(json().deleted, 2 * STEP + 1)
-  t.like(edge.acts, [{ outcome: 'begun' }, { outcome: 'done', what: { deleted: 2 * STEP + 1 } }])
+  t.like(server.acts, [{ outcome: 'begun' }, { outcome: 'done', what: { deleted: 2 * STEP + 1 } }])
 })
 
 test('revoking its token stops a clear, whose answer then breaks off', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true })
-  grant(edge, 'read', 'write')
-  const { bucket, isWhole } = await halfDone(edge)
-  edge.database.tokenBook = new TokenSet()
-  edge.database.resume()
+  const server = await TestServer.during(t, { requireAuth: true })
+  grant(server, 'read', 'write')
+  const { bucket, isWhole } = await halfDone(server)
+  server.database.tokenBook = new TokenSet()
+  server.database.resume()
   t.false(await isWhole)
-  t.like(edge.acts[1], { outcome: 'UNAUTHENTICATED', what: { deleted: 2 * STEP } })
+  t.like(server.acts[1], { outcome: 'UNAUTHENTICATED', what: { deleted: 2 * STEP } })
   t.is((await all(bucket.keys())).length, 1)
 })
 
 test('a clear stops when its connection is closed', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   let isClosed = false
   const accepted = (message: unknown): void => {
     const { socket } = message as { socket: Socket }
-    if (socket.localPort !== edge.port) return
+    if (socket.localPort !== server.port) return
     socket.on('close', () => {
       isClosed ||= socket.bytesRead > 0
     })
   }
   subscribe('net.server.socket', accepted)
   t.teardown(() => void unsubscribe('net.server.socket', accepted))
-  const { bucket, left } = await halfDone(edge)
+  const { bucket, left } = await halfDone(server)
   left.abort()
   await until(() => isClosed)
-  edge.database.resume()
-  await until(() => edge.acts.length === 2)
+  server.database.resume()
+  await until(() => server.acts.length === 2)
   t.is((await all(bucket.keys())).length, 1)
 })

@@ -9,7 +9,7 @@ import test from 'ava'
 import { WebSocket } from 'ws'
 import type * as Library from '../../src/client/browser.js'
 import { bundleClient, ROOT } from '../model/client-bundle.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 import { urlOf } from './client-world.js'
 
 const MOST_BYTES = 20_000
@@ -28,12 +28,12 @@ test('for browsers it is at most 20 kB, compressed, and needs nothing of Node', 
 })
 
 test('the bundle works where there is a WebSocket', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const file = path.join(folder, 'used.mjs')
   bundleClient(file)
   globalThis.WebSocket ??= WebSocket as never
   const { connect } = (await import(pathToFileURL(file).href)) as typeof Library
-  const db = await connect(urlOf(edge))
+  const db = await connect(urlOf(server))
   const bucket = db.bucket<number>('b')
   await Promise.all([1, 2, 3].map((value) => bucket.set(`k${value}`, value)))
   t.is((await bucket.update('k3', (count = 0) => count + 1)).value, 4)

@@ -6,8 +6,8 @@ import { getEventListeners, once } from 'node:events'
 import test from 'ava'
 import { type ClientEvent, connect, open } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
-import { HttpEdge } from '../model/http-edge.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
+import { TestServer } from '../model/test-server.js'
 import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 /** Where nobody listens. */
@@ -20,11 +20,11 @@ async function nobody(): Promise<string> {
 test.serial(
   'connect resolves once any URL answers, and rejects by the deadline with each address and why',
   async (t) => {
-    const edge = await HttpEdge.during(t)
+    const server = await TestServer.during(t)
     const absent = [await nobody(), await nobody()]
-    const db = await connect([absent[0]!, `127.0.0.1:${edge.port}`])
+    const db = await connect([absent[0]!, `127.0.0.1:${server.port}`])
     await db.close()
-    const silent = await TcpProxy.to(edge.port)
+    const silent = await TcpProxy.to(server.port)
     t.teardown(() => silent.close())
     silent.freeze()
     for (const transport of ['websocket', 'http'] as const) {
@@ -44,41 +44,41 @@ test.serial(
 test.serial(
   'a client that is open at once waits for the node; what has settled before is not sent',
   async (t) => {
-    const edge = new HttpEdge()
-    t.teardown(() => edge.close(0))
-    const taken = await HttpEdge.during(t)
+    const server = new TestServer()
+    t.teardown(() => server.close(0))
+    const taken = await TestServer.during(t)
     const { port } = taken
     await taken.close(0)
     const db = open(urlOf(taken))
     t.teardown(() => db.close())
     t.is((await rejection(db.bucket('b').set('late', 1, { timeoutMs: 50 }))).code, 'UNREACHABLE')
     const early = db.bucket('b').get('k')
-    await edge.api.listen('127.0.0.1', port)
+    await server.api.listen('127.0.0.1', port)
     t.false((await early).found)
-    t.is(edge.database.seen.length, 1)
+    t.is(server.database.seen.length, 1)
   },
 )
 
 test.serial('every call settles within its time, whatever takes so long', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket('b')
   const forever = new Promise<never>(() => {})
   t.is((await rejection(bucket.update('k', () => forever, { timeoutMs: 300 }))).code, 'TIMEOUT')
-  edge.database.paused = true
+  server.database.paused = true
   const started = performance.now()
   const calls = [bucket.get('k'), bucket.set('k', 1), bucket.delete('k'), bucket.keys().next()]
   const late = await rejection(bucket.get('k', { timeoutMs: 100 }))
   t.is(late.code, 'TIMEOUT')
   t.true(performance.now() - started < 3_000)
-  edge.database.resume()
+  server.database.resume()
   await Promise.all(calls)
-  const stranger = open(urlOf(edge), { token: () => forever })
+  const stranger = open(urlOf(server), { token: () => forever })
   t.is((await rejection(stranger.bucket('b').get('k', { timeoutMs: 100 }))).code, 'UNREACHABLE')
   await stranger.close()
 })
 
 test.serial('a signal settles a call at once with its reason, and keeps no listener', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket('b')
   const { signal } = new AbortController()
   await bucket.set('k', 1, { signal })
@@ -86,7 +86,7 @@ test.serial('a signal settles a call at once with its reason, and keeps no liste
   for await (const key of bucket.keys({ signal })) t.is(key, 'k')
   t.is(getEventListeners(signal, 'abort').length, 0)
 
-  edge.database.paused = true
+  server.database.paused = true
   const forever = new Promise<never>(() => {})
   for (const call of [
     (options: object) => bucket.set('k', 1, options),
@@ -99,24 +99,24 @@ test.serial('a signal settles a call at once with its reason, and keeps no liste
     aborter.abort(new Error('no longer wanted'))
     t.is((await aborted).message, 'no longer wanted')
     t.is(getEventListeners(aborter.signal, 'abort').length, 0)
-    edge.database.seen.length = 0
+    server.database.seen.length = 0
     t.is((await rejection(call({ signal: aborter.signal }))).message, 'no longer wanted')
-    t.deepEqual(edge.database.seen, [])
+    t.deepEqual(server.database.seen, [])
   }
 })
 
 test.serial('what no node could be told is refused before it is sent', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   for (const key of ['half \ud83d', Symbol('k'), () => 'k', { k: 1 }, null])
     t.is((await rejection(db.bucket('b').set(key as string, 1))).code, 'BAD_KEY')
   t.is((await rejection(db.bucket('b').get('k', { r: {} as never }))).code, 'BAD_PARAM')
-  t.deepEqual(edge.database.seen, [])
+  t.deepEqual(server.database.seen, [])
   t.is((await rejection(db.bucket('b').get(''))).code, 'BAD_KEY')
 })
 
 test.serial('a node that answers much later than another one is seldom asked', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const [near, far] = [await TcpProxy.to(edge.port), await TcpProxy.to(edge.port)]
+  const server = await TestServer.during(t)
+  const [near, far] = [await TcpProxy.to(server.port), await TcpProxy.to(server.port)]
   t.teardown(() => Promise.all([near.close(), far.close()]))
   const events: ClientEvent[] = []
   const onEvent = (one: ClientEvent) => events.push(one)
@@ -131,27 +131,27 @@ test.serial('a node that answers much later than another one is seldom asked', a
 })
 
 test.serial('calls beyond the bound are refused at once', async (t) => {
-  const { edge, db } = await opened(t, { maxPending: 2 })
-  edge.database.paused = true
+  const { server, db } = await opened(t, { maxPending: 2 })
+  server.database.paused = true
   const bucket = db.bucket('b')
   const first = [bucket.get('a'), bucket.get('b')]
   t.is((await rejection(bucket.get('c'))).code, 'OVERLOADED')
-  edge.database.resume()
+  server.database.resume()
   await Promise.all(first)
 })
 
 test.serial('another attempt of a write has its name, its value and its context', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket<number>('b')
   const { context } = await bucket.put('k', 1, { context: null })
   for (const write of [() => bucket.put('k', 2, { context }), () => bucket.set('k', 2)]) {
-    edge.database.seen.length = 0
-    edge.database.failing = { status: 'error', code: 'TIMEOUT' }
+    server.database.seen.length = 0
+    server.database.failing = { status: 'error', code: 'TIMEOUT' }
     const written = write()
-    await until(() => edge.database.seen.length >= 2)
-    edge.database.failing = undefined
+    await until(() => server.database.seen.length >= 2)
+    server.database.failing = undefined
     await written
-    const attempts = edge.database.seen.map((one) => {
+    const attempts = server.database.seen.map((one) => {
       const { operation, value, context: seen, replaces } = one as unknown as Record<string, Uint8Array>
       const bytes = [operation!, value!, seen ?? []].map((part) => Buffer.from(part).toString('hex'))
       return [...bytes, replaces].join()
@@ -167,10 +167,10 @@ test.serial('another attempt of a write has its name, its value and its context'
 
 for (const transport of ['websocket', 'http'] as const)
   test.serial(`${transport}: errors say what, where and whether to try again`, async (t) => {
-    const { edge, db } = await opened(t, { transport })
+    const { server, db } = await opened(t, { transport })
     const bucket = db.bucket('b')
     const options = { timeoutMs: 1_000 }
-    edge.database.failing = { status: 'error', code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } }
+    server.database.failing = { status: 'error', code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } }
     async function callers(): Promise<unknown> {
       return await bucket.set('k', 1, options)
     }
@@ -178,19 +178,19 @@ for (const transport of ['websocket', 'http'] as const)
     t.like(error, { code: 'QUORUM_UNMET', isRetryable: true, isIndeterminate: true })
     t.like(error.numbers, { needed: 2, got: 1, n: 3 })
     t.true(error.attempts.length > 1)
-    t.like(error.attempts[0], { address: urlOf(edge) })
+    t.like(error.attempts[0], { address: urlOf(server) })
     t.regex(error.attempts[0]!.reason, /QUORUM_UNMET/)
     t.regex(error.stack ?? '', /callers/)
     t.false((await rejection(bucket.get('k', options))).isIndeterminate)
-    edge.database.failing = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
+    server.database.failing = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
     const final = await rejection(bucket.put('k', 1, { context: null }))
     t.like(final, { code: 'TOO_MANY_SIBLINGS', isRetryable: false, isIndeterminate: false })
     t.is(final.attempts.length, 1)
   })
 
 test.serial('a node that falls silent without closing is noticed, and its calls go elsewhere', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const [silent, other] = [await TcpProxy.to(edge.port), await TcpProxy.to(edge.port)]
+  const server = await TestServer.during(t)
+  const [silent, other] = [await TcpProxy.to(server.port), await TcpProxy.to(server.port)]
   t.teardown(() => Promise.all([silent.close(), other.close()]))
   const events: ClientEvent[] = []
   const db = await connected(t, [silent.url, other.url], {
@@ -201,12 +201,12 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   const bucket = db.bucket<number>('b')
   await until(() => events.filter(({ type }) => type === 'connected').length === 2)
   // It has said something since these calls were given to it.
-  edge.database.paused = true
+  server.database.paused = true
   const calls = Array.from({ length: 20 }, (_, index) => bucket.set(`k${index}`, index))
-  await until(() => edge.database.waiting === 20)
+  await until(() => server.database.waiting === 20)
   silent.freeze()
   const started = performance.now()
-  edge.database.resume()
+  server.database.resume()
   await Promise.all(calls)
   await until(() => events.some((one) => one.type === 'disconnected' && /silent/.test(one.reason)))
   t.true(performance.now() - started < 2_000)
@@ -216,8 +216,8 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
 })
 
 test.serial('URLs that were given are never forgotten, and their names are looked up afresh', async (t) => {
-  const edge = await HttpEdge.during(t, { allowedHosts: ['node.test'] })
-  const proxy = await TcpProxy.to(edge.port)
+  const server = await TestServer.during(t, { allowedHosts: ['node.test'] })
+  const proxy = await TcpProxy.to(server.port)
   t.teardown(() => proxy.close())
   const { lookup } = dns
   let lookups = 0
@@ -239,23 +239,23 @@ test.serial('URLs that were given are never forgotten, and their names are looke
 })
 
 /** A node whose cluster has a second member, at an address that `other` serves. */
-async function withMember(t: Parameters<typeof HttpEdge.during>[0], id: string, other: HttpEdge) {
-  const edge = await HttpEdge.during(t)
-  const { database } = edge
+async function withMember(t: Parameters<typeof TestServer.during>[0], id: string, other: TestServer) {
+  const server = await TestServer.during(t)
+  const { database } = server
   const address = `127.0.0.1:${other.port}`
   const view = database.cluster()
   const ring = database.ring()
   const member = { ...view.members[0]!, id, address }
   database.cluster = () => ({ ...view, members: [member] })
   database.ring = () => ({ ...ring, members: [{ id, name: 'n2', address, tls: false }] })
-  return edge
+  return server
 }
 
 test.serial('addresses that members advertise are used only where the member answers', async (t) => {
-  const stranger = await HttpEdge.during(t)
-  const edge = await withMember(t, 'e'.repeat(32), stranger)
+  const stranger = await TestServer.during(t)
+  const server = await withMember(t, 'e'.repeat(32), stranger)
   const events: ClientEvent[] = []
-  const db = await connected(t, urlOf(edge), { onEvent: (one) => events.push(one) })
+  const db = await connected(t, urlOf(server), { onEvent: (one) => events.push(one) })
   const bucket = db.bucket('b')
   while (!events.some(({ type }) => type === 'disconnected')) await bucket.get('k')
   t.true(events.some((one) => one.type === 'disconnected' && /another node answers there/.test(one.reason)))
@@ -266,28 +266,28 @@ test.serial('addresses that members advertise are used only where the member ans
 test.serial(
   'requests go straight to the owner, and with direct: false only to URLs that were given',
   async (t) => {
-    const owner = await HttpEdge.during(t)
+    const owner = await TestServer.during(t)
     const self = owner.database.cluster()
     owner.database.cluster = () => ({ ...self, self: 'e'.repeat(32) })
-    const edge = await withMember(t, 'e'.repeat(32), owner)
-    const indirect = await connected(t, urlOf(edge), { direct: false })
-    const direct = await connected(t, urlOf(edge))
-    const before = edge.database.seen.length
+    const server = await withMember(t, 'e'.repeat(32), owner)
+    const indirect = await connected(t, urlOf(server), { direct: false })
+    const direct = await connected(t, urlOf(server))
+    const before = server.database.seen.length
     for (let index = 0; index < 20; index++) await indirect.bucket('b').get('k')
-    t.is(edge.database.seen.length, before + 20)
+    t.is(server.database.seen.length, before + 20)
     t.is(owner.database.seen.length, 0)
     while (owner.database.seen.length === 0) await direct.bucket('b').get('k')
-    const asked = edge.database.seen.length
+    const asked = server.database.seen.length
     await direct.bucket('b').set('k', 1)
-    t.is(edge.database.seen.length, asked)
+    t.is(server.database.seen.length, asked)
   },
 )
 
 test.serial(
   'a token is asked for before each connection, and when the last one is no longer taken',
   async (t) => {
-    const edge = await HttpEdge.during(t)
-    const proxy = await TcpProxy.to(edge.port)
+    const server = await TestServer.during(t)
+    const proxy = await TcpProxy.to(server.port)
     t.teardown(() => proxy.close())
     let asked = 0
     const token = async (): Promise<string> => `token ${++asked}`
@@ -296,16 +296,16 @@ test.serial(
     proxy.cut()
     while (asked < 2) await db.bucket('b').get('k')
     t.is(asked, 2)
-    edge.database.failing = { status: 'error', code: 'UNAUTHENTICATED' }
+    server.database.failing = { status: 'error', code: 'UNAUTHENTICATED' }
     const renewed = db.bucket('b').get('k')
     await until(() => asked === 3)
-    edge.database.failing = undefined
+    server.database.failing = undefined
     t.false((await renewed).found)
-    edge.database.failing = { status: 'error', code: 'UNAUTHENTICATED' }
+    server.database.failing = { status: 'error', code: 'UNAUTHENTICATED' }
     const started = performance.now()
     t.is((await rejection(db.bucket('b').get('k'))).code, 'UNAUTHENTICATED')
     t.true(performance.now() - started < 4_000)
-    edge.database.failing = undefined
+    server.database.failing = undefined
     const refusing = open(proxy.url, {
       direct: false,
       token() {
@@ -318,7 +318,7 @@ test.serial(
 )
 
 test.serial('calls of one turn share a frame, and one failure is one failure', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   let frames = 0
   const openSocket: typeof nodePlatform.openSocket = (url, protocol) => {
     const socket = nodePlatform.openSocket(url, protocol)
@@ -330,7 +330,7 @@ test.serial('calls of one turn share a frame, and one failure is one failure', a
       },
     })
   }
-  const db = openedOn(t, { openSocket }, urlOf(edge))
+  const db = openedOn(t, { openSocket }, urlOf(server))
   const bucket = db.bucket<number | string>('b')
   await bucket.set('k', 1)
   const before = frames
@@ -347,8 +347,8 @@ test.serial('calls of one turn share a frame, and one failure is one failure', a
 })
 
 test.serial('a value on its way stays as it was given when its caller uses the memory again', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const proxy = await TcpProxy.to(edge.port)
+  const server = await TestServer.during(t)
+  const proxy = await TcpProxy.to(server.port)
   t.teardown(() => proxy.close())
   const db = await connected(t, proxy.url, { direct: false })
   const bucket = db.bucket('b', { codec: 'bytes' })
@@ -365,19 +365,19 @@ test.serial('a value on its way stays as it was given when its caller uses the m
   for (const value of values) value.fill('o')
   proxy.thaw()
   await bucket.get('k')
-  const written = edge.database.seen.flatMap((request) => ('value' in request ? request.value : []))
+  const written = server.database.seen.flatMap((request) => ('value' in request ? request.value : []))
   t.true(written.length > 0)
   t.false(written.some((value) => Buffer.from(value).includes('o')))
 })
 
 test.serial('HTTP is never cached', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const modes: unknown[] = []
   const fetch: typeof nodePlatform.fetch = (url, request) => {
     modes.push((request as { cache?: string }).cache)
     return nodePlatform.fetch(url, request)
   }
-  const db = openedOn(t, { fetch }, urlOf(edge), { transport: 'http' })
+  const db = openedOn(t, { fetch }, urlOf(server), { transport: 'http' })
   await db.bucket('b').get('k')
   t.deepEqual(modes, ['no-store'])
 })
@@ -387,16 +387,16 @@ test.serial('calls can be watched, and a listener that throws harms nobody', asy
   const listen = (message: unknown): unknown => seen.push(message)
   subscribe('rotunda:call', listen)
   const types: string[] = []
-  const { edge, db } = await opened(t, {
+  const { server, db } = await opened(t, {
     onEvent({ type }) {
       types.push(type)
       throw new Error('a bug of the listener')
     },
   })
-  edge.database.failing = { status: 'error', code: 'QUORUM_UNMET' }
+  server.database.failing = { status: 'error', code: 'QUORUM_UNMET' }
   const watched = db.bucket('watched').get('k')
-  await until(() => edge.database.seen.length > 1)
-  edge.database.failing = undefined
+  await until(() => server.database.seen.length > 1)
+  server.database.failing = undefined
   await watched
   unsubscribe('rotunda:call', listen)
   const found = seen.find((one) => (one as { bucket?: string }).bucket === 'watched')
@@ -406,19 +406,19 @@ test.serial('calls can be watched, and a listener that throws harms nobody', asy
 
 for (const transport of ['websocket', 'http'] as const)
   test.serial(`${transport}: close lets calls finish, ends iterations, and may be repeated`, async (t) => {
-    const { edge, db } = await opened(t, { transport })
+    const { server, db } = await opened(t, { transport })
     const bucket = db.bucket('b')
-    const filler = await connect(urlOf(edge))
+    const filler = await connect(urlOf(server))
     const numbers = Array.from({ length: 1_100 }, (_, index) => `k${index}`)
     await Promise.all(numbers.map((key) => filler.bucket('b').set(key, 1)))
     await filler.close()
     const keys = bucket.keys()
     await keys.next()
-    edge.database.paused = true
+    server.database.paused = true
     const pending = bucket.get('k')
     const closed = Promise.all([db.close(), db[Symbol.asyncDispose]()])
     t.is((await rejection(bucket.get('k'))).code, 'CLOSED')
-    edge.database.resume()
+    server.database.resume()
     t.false((await pending).found)
     await closed
     const rest = async (): Promise<void> => {
@@ -442,13 +442,13 @@ async function run(lines: string): Promise<string> {
 }
 
 test.serial('an idle client does not keep a process alive, and a pending call does', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const silent = await TcpProxy.to(edge.port)
+  const server = await TestServer.during(t)
+  const silent = await TcpProxy.to(server.port)
   t.teardown(() => silent.close())
   silent.freeze()
   const started = performance.now()
   const out = await run(`
-    const db = await connect(['${urlOf(edge)}', '${silent.url}'], { timeoutMs: 60_000 })
+    const db = await connect(['${urlOf(server)}', '${silent.url}'], { timeoutMs: 60_000 })
     process.stdout.write(String((await db.bucket('b').get('k')).found))
     open('${await nobody()}').bucket('b').get('k', { timeoutMs: 200 }).catch(({ code }) => process.stdout.write(' ' + code))`)
   t.is(out, 'false UNREACHABLE 0')
@@ -458,8 +458,8 @@ test.serial('an idle client does not keep a process alive, and a pending call do
 test.serial(
   'a closed client leaves no timer or socket; nothing is printed or left unhandled when nodes go',
   async (t) => {
-    const edge = await HttpEdge.during(t)
-    const proxy = await TcpProxy.to(edge.port)
+    const server = await TestServer.during(t)
+    const proxy = await TcpProxy.to(server.port)
     t.teardown(() => proxy.close())
     const ended = run(`
     const db = await connect('${proxy.url}', { direct: false })
@@ -468,11 +468,11 @@ test.serial(
     await new Promise(setImmediate)
     const left = process.getActiveResourcesInfo().filter((one) => one !== 'PipeWrap')
     process.stdout.write('left: ' + left)`)
-    await until(() => edge.database.seen.length > 10)
+    await until(() => server.database.seen.length > 10)
     proxy.cut()
-    const seen = edge.database.seen.length
-    await until(() => edge.database.seen.length > seen)
-    await edge.put('/v1/kv/b/k', '1')
+    const seen = server.database.seen.length
+    await until(() => server.database.seen.length > seen)
+    await server.put('/v1/kv/b/k', '1')
     t.is(await ended, 'left:  0')
   },
 )

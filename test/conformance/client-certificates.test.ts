@@ -5,14 +5,14 @@ import { request } from 'node:https'
 import { connect, type TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { type ClientTls, connect as connectClient } from '../../src/client/node.js'
-import { hashOf } from '../../src/edges/access.js'
-import type { ApiOptions } from '../../src/edges/api.js'
 import { RenewedCertificate } from '../../src/io/certificate.js'
 import { type TokenRecord, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { hashOf } from '../../src/server/access.js'
+import type { ApiOptions } from '../../src/server/api.js'
 import { until } from '../cluster/until.js'
 import { Certificates, type Pair } from '../model/certificates.js'
-import { HttpEdge } from '../model/http-edge.js'
 import { MemoryDatabase } from '../model/memory-database.js'
+import { TestServer } from '../model/test-server.js'
 
 const made = new Certificates((remove) => test.after.always(remove))
 const others = new Certificates((remove) => test.after.always(remove))
@@ -26,14 +26,14 @@ const ended = made.make('ended', { days: 0 })
 const stranger = others.make('carts')
 const alone = others.authority
 
-async function edgeWith(
+async function serverWith(
   t: ExecutionContext,
   options: Partial<ApiOptions> = {},
   database?: MemoryDatabase,
   clientAuthorities = made.authority.certificate,
-): Promise<HttpEdge> {
+): Promise<TestServer> {
   const certificate = await RenewedCertificate.load({ ...node, clientAuthorities }, QUIET)
-  return HttpEdge.during(t, { certificate, requireClientCertificate: true, ...options }, database)
+  return TestServer.during(t, { certificate, requireClientCertificate: true, ...options }, database)
 }
 
 function tlsOf(shown: Pair | undefined): ClientTls {
@@ -47,12 +47,12 @@ interface Said {
 }
 
 async function ask(
-  edge: HttpEdge,
+  server: TestServer,
   shown: Pair | undefined,
   path = '/v1/kv/b/k',
   headers = {},
 ): Promise<Said> {
-  const options = { port: edge.port, host: '127.0.0.1', path, headers, agent: false, ...tlsOf(shown) }
+  const options = { port: server.port, host: '127.0.0.1', path, headers, agent: false, ...tlsOf(shown) }
   const [response] = await once(request(options as object).end(), 'response')
   const text = (await response.toArray()).join('')
   const { error } = text.startsWith('{') ? JSON.parse(text) : { error: undefined }
@@ -68,20 +68,20 @@ const REFUSED: readonly (readonly [Pair | undefined, RegExp])[] = [
 ]
 
 test('who shows no good certificate is told why, at once, and may still ask for health', async (t) => {
-  const edge = await edgeWith(t)
-  t.is((await ask(edge, carts)).status, 404)
+  const server = await serverWith(t)
+  t.is((await ask(server, carts)).status, 404)
   for (const [shown, message] of REFUSED) {
-    const refused = await ask(edge, shown)
+    const refused = await ask(server, shown)
     t.is(refused.status, 401)
     t.regex(refused.message, message)
-    t.is((await ask(edge, shown, '/health/ready')).status, 200)
-    t.is((await ask(edge, shown, '/v1/nothing')).status, 401)
+    t.is((await ask(server, shown, '/health/ready')).status, 200)
+    t.is((await ask(server, shown, '/v1/nothing')).status, 401)
   }
 })
 
 test('the client library, by WebSocket and by HTTP', async (t) => {
-  const edge = await edgeWith(t)
-  const url = `https://127.0.0.1:${edge.port}`
+  const server = await serverWith(t)
+  const url = `https://127.0.0.1:${server.port}`
   for (const transport of ['websocket', 'http'] as const) {
     let asked = 0
     const tls = () => {
@@ -109,10 +109,10 @@ test('the client library, by WebSocket and by HTTP', async (t) => {
 })
 
 test('a certificate whose key is another one fails calls, and not the program', async (t) => {
-  const edge = await edgeWith(t)
+  const server = await serverWith(t)
   const tls = { ...tlsOf(carts), key: readFileSync(node.key) }
   for (const transport of ['websocket', 'http'] as const) {
-    const url = `https://127.0.0.1:${edge.port}`
+    const url = `https://127.0.0.1:${server.port}`
     const opening = connectClient(url, { tls, transport, timeoutMs: 500 })
     t.regex((await t.throwsAsync<Error>(opening)).message, /key values mismatch/)
   }
@@ -125,10 +125,10 @@ function grant(name: string, more: Partial<TokenRecord> = {}): TokenRecord {
 
 test('a certificate opens the connection; what its name may do has to be said, and a token goes before it', async (t) => {
   const database = new MemoryDatabase()
-  const edge = await edgeWith(t, { requireAuth: true }, database)
-  const status = async (path: string, headers = {}) => (await ask(edge, carts, path, headers)).status
+  const server = await serverWith(t, { requireAuth: true }, database)
+  const status = async (path: string, headers = {}) => (await ask(server, carts, path, headers)).status
   t.is(await status('/v1/kv/shop-a/k'), 401)
-  t.regex((await ask(edge, carts)).message, /^The certificate has no scopes here/)
+  t.regex((await ask(server, carts)).message, /^The certificate has no scopes here/)
   const token = `rotunda_${'x'.repeat(43)}`
   const all = grant('root', { hash: hashOf(token), grants: [{ scope: 'admin', prefix: '' }] })
   // A token of this name is none for the certificate.
@@ -140,24 +140,24 @@ test('a certificate opens the connection; what its name may do has to be said, a
   t.is(await status('/v1/cluster'), 200)
   t.is(await status('/v1/tokens'), 403)
   t.is(await status('/v1/kv/elsewhere/k', { authorization: `Bearer ${token}` }), 404)
-  t.is((await ask(edge, stranger, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
-  t.is((await ask(edge, undefined, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
+  t.is((await ask(server, stranger, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
+  t.is((await ask(server, undefined, '/v1/kv/b/k', { authorization: `Bearer ${token}` })).status, 401)
   database.tokenBook = new TokenSet([grant('carts', { byCertificate: true, endsMs: 2 }), all])
   t.is(await status('/v1/kv/shop-a/k'), 401)
 })
 
 test('where none is demanded, tokens do as well; a certificate that is not good opens nothing', async (t) => {
-  const edge = await edgeWith(t, { requireClientCertificate: false })
-  t.is((await ask(edge, undefined)).status, 404)
-  t.is((await ask(edge, carts)).status, 404)
-  t.is((await ask(edge, stranger)).status, 401)
+  const server = await serverWith(t, { requireClientCertificate: false })
+  t.is((await ask(server, undefined)).status, 404)
+  t.is((await ask(server, carts)).status, 404)
+  t.is((await ask(server, stranger)).status, 401)
 })
 
 test('the name of a certificate: its common name, else the first other one, and none where it is open to doubt', async (t) => {
   const database = new MemoryDatabase()
   const names = ['carts', 'spiffe://shop/carts', 'carts.shop.example', 'admin']
   database.tokenBook = new TokenSet(names.map((name) => grant(name, { byCertificate: true })))
-  const edge = await edgeWith(t, { requireAuth: true }, database)
+  const server = await serverWith(t, { requireAuth: true }, database)
   const cases: readonly (readonly [string, string, number])[] = [
     ['/CN=carts', 'subjectAltName=DNS:localhost', 404],
     ['/O=Shop', 'subjectAltName=URI:spiffe://shop/carts', 404],
@@ -169,13 +169,13 @@ test('the name of a certificate: its common name, else the first other one, and 
   ]
   for (const [index, [subject, extensions, status]] of cases.entries()) {
     const shown = made.make(`case-${index}`, { subject, extensions })
-    t.is((await ask(edge, shown, '/v1/kv/shop-a/k')).status, status, subject)
+    t.is((await ask(server, shown, '/v1/kv/shop-a/k')).status, status, subject)
   }
 })
 
 /** The session of a connection that has asked for something, to begin another one with. */
-async function sessionOf(edge: HttpEdge, options: object): Promise<readonly [TLSSocket, Buffer, string]> {
-  const socket = connect({ port: edge.port, host: '127.0.0.1', ...tlsOf(carts), ...options } as object)
+async function sessionOf(server: TestServer, options: object): Promise<readonly [TLSSocket, Buffer, string]> {
+  const socket = connect({ port: server.port, host: '127.0.0.1', ...tlsOf(carts), ...options } as object)
   const session = once(socket, 'session')
   socket.write('GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n')
   const [answer] = await once(socket, 'data')
@@ -186,21 +186,21 @@ async function sessionOf(edge: HttpEdge, options: object): Promise<readonly [TLS
 test('a session that is taken up again, and authorities that change under running clients', async (t) => {
   const file = made.path('clients.pem')
   copyFileSync(made.authority.certificate, file)
-  const edge = await edgeWith(t, {}, undefined, file)
+  const server = await serverWith(t, {}, undefined, file)
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
-    const [first, session, status] = await sessionOf(edge, { maxVersion })
+    const [first, session, status] = await sessionOf(server, { maxVersion })
     t.is(status, '404')
-    const [second, , again] = await sessionOf(edge, { maxVersion, session })
+    const [second, , again] = await sessionOf(server, { maxVersion, session })
     t.true(second.isSessionReused())
     t.is(again, '404')
     first.destroy()
     second.destroy()
   }
-  const [open, session] = await sessionOf(edge, {})
+  const [open, session] = await sessionOf(server, {})
   copyFileSync(others.authority.certificate, file)
-  await until('the others are in force', async () => (await ask(edge, stranger)).status === 404, 20_000)
-  t.is((await ask(edge, carts)).status, 401)
-  const [late, , status] = await sessionOf(edge, { session })
+  await until('the others are in force', async () => (await ask(server, stranger)).status === 404, 20_000)
+  t.is((await ask(server, carts)).status, 401)
+  const [late, , status] = await sessionOf(server, { session })
   t.is(status, '401')
   open.destroy()
   late.destroy()

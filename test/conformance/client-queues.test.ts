@@ -9,7 +9,7 @@ import type { Fields } from '../../src/client/target.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { startNode } from '../../src/index.js'
 import { limits } from '../../src/limits.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 import { connected, opened, rejection, until } from './client-world.js'
 
 const times = <T>(length: number, make: (index: number) => T): T[] =>
@@ -27,7 +27,7 @@ const outcomes = (calls: Promise<unknown>[]): Promise<string[]> =>
 
 /** A client in this process, whose requests `refuse` may answer with the code of an error. */
 async function refusing(t: ExecutionContext, refuse: (fields: Fields, underWay: number) => string | false) {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   let underWay = 0
   const targets = new LocalTargets((fields, answer) => {
     const code = refuse(fields, underWay)
@@ -40,7 +40,7 @@ async function refusing(t: ExecutionContext, refuse: (fields: Fields, underWay: 
         ...(code === 'OVERLOADED' && { retryAfterSeconds: 600 }),
       })
     underWay++
-    edge.api.perform(fields, (reply) => {
+    server.api.perform(fields, (reply) => {
       underWay--
       answer(reply)
     })
@@ -50,7 +50,7 @@ async function refusing(t: ExecutionContext, refuse: (fields: Fields, underWay: 
 
 for (const transport of ['websocket', 'http', 'in-process'] as const) {
   test.serial(`${transport}: parallel updates of a key all count, and share writes`, async (t) => {
-    const { edge, db } = await opened(t, { transport })
+    const { server, db } = await opened(t, { transport })
     const keys = ['ü', Buffer.from('ü')]
     const updates = await Promise.all(
       times(500, (index) => db.bucket<number>('b').update(keys[index % 2]!, increment)),
@@ -60,7 +60,7 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
       times(500, increment),
     )
     t.is((await db.bucket('b').get('ü')).value, 500)
-    t.true(edge.database.seen.length < 250)
+    t.true(server.database.seen.length < 250)
   })
 }
 
@@ -251,11 +251,11 @@ test.serial('a set that meets the sibling cap is tried again', async (t) => {
 })
 
 test.serial('close lets queued writes finish', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const updates = outcomes(times(5, () => db.bucket<number>('b').update('k', increment)))
   await db.close()
   t.deepEqual(new Set(await updates), new Set(['ok']))
-  t.is(String((await edge.get('/v1/kv/b/k')).body), '5')
+  t.is(String((await server.get('/v1/kv/b/k')).body), '5')
 })
 
 test.serial('a burst waits for its turn, with one listener on its signal', async (t) => {
@@ -279,13 +279,13 @@ test.serial('a burst slows down to what the node takes', async (t) => {
 })
 
 test.serial('a call that gets no turn in time is never sent', async (t) => {
-  const { edge, db } = await opened(t, { transport: 'in-process' })
+  const { server, db } = await opened(t, { transport: 'in-process' })
   const bucket = db.bucket('b')
-  edge.database.paused = true
+  server.database.paused = true
   const reads = times(1_100, () => bucket.get('other'))
   const error = await rejection(bucket.set('k', 1, { timeoutMs: 20 }))
   t.like(error, { code: 'TIMEOUT', isIndeterminate: false, isRetryable: true })
-  edge.database.resume()
+  server.database.resume()
   await Promise.all(reads)
   t.false((await bucket.get('k')).found)
 })

@@ -8,8 +8,8 @@ import { type ClientEvent, connect, open, union } from '../../src/client/node.js
 import { nodePlatform } from '../../src/client/node-platform.js'
 import type { Platform, PlatformSocket } from '../../src/client/platform.js'
 import { ERRORS } from '../../src/errors.js'
-import { HttpEdge } from '../model/http-edge.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
+import { TestServer } from '../model/test-server.js'
 import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 /** A client's clock that moves only when the test says so. */
@@ -44,8 +44,8 @@ async function behindProxies(
   count: number,
   transport: 'http' | 'websocket' = 'websocket',
 ) {
-  const edge = await HttpEdge.during(t)
-  const proxies = await Promise.all(Array.from({ length: count }, () => TcpProxy.to(edge.port)))
+  const server = await TestServer.during(t)
+  const proxies = await Promise.all(Array.from({ length: count }, () => TcpProxy.to(server.port)))
   const clock = manualClock()
   const sockets: PlatformSocket[] = []
   const events: ClientEvent[] = []
@@ -76,7 +76,7 @@ async function behindProxies(
     await bucket.get('k')
     await until(() => told('connected') === sockets.length)
   }
-  return { edge, proxies, clock, sockets, bucket, told, warm, dialled: () => sockets.length + fetches }
+  return { server, proxies, clock, sockets, bucket, told, warm, dialled: () => sockets.length + fetches }
 }
 
 test('the client retries the errors that the table calls retryable', (t) => {
@@ -88,7 +88,7 @@ test('the client retries the errors that the table calls retryable', (t) => {
 
 for (const transport of ['websocket', 'http', 'in-process'] as const) {
   test(`${transport}: odd arguments are refused, and take no slot`, async (t) => {
-    const { edge, db } = await opened(t, { transport, maxPending: 1 })
+    const { server, db } = await opened(t, { transport, maxPending: 1 })
     const bucket = db.bucket('b')
     for (const odd of [42, true, undefined, null, {}, ['a'], Number.NaN, 1n] as never[])
       for (const call of [
@@ -108,27 +108,27 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
       () => bucket.getMany('k' as never),
     ])
       t.is((await rejection(call())).code, 'BAD_PARAM')
-    t.deepEqual(edge.database.seen, [])
+    t.deepEqual(server.database.seen, [])
     t.false((await bucket.get('k')).found)
   })
 }
 
 test('a call that throws on its way out gives its slot back', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const openSocket = (): never => {
     throw new Error('no sockets here')
   }
-  const db = openedOn(t, { openSocket }, urlOf(edge), { maxPending: 1 })
+  const db = openedOn(t, { openSocket }, urlOf(server), { maxPending: 1 })
   for (const key of 'ab') t.is((await rejection(db.bucket('b').get(key))).message, 'no sockets here')
 })
 
 test('what is no URL, a near miss of an option and a path for a certificate are refused at once', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   for (const url of [undefined, null, 7400, '7400', true, {}, [undefined], 'http://undefined:7400'])
     t.throws(() => open(url as never), { instanceOf: TypeError, message: /is no URL of a node/ })
-  await t.throwsAsync(connect(urlOf(edge), { timeout: 5 } as never), { message: /did you mean timeoutMs/ })
-  t.throws(() => open(urlOf(edge), { transport: 'https' as never }), { message: /'websocket' or 'http'/ })
-  t.throws(() => open(urlOf(edge), { tls: { ca: ['certs/ca.pem'] } }), {
+  await t.throwsAsync(connect(urlOf(server), { timeout: 5 } as never), { message: /did you mean timeoutMs/ })
+  t.throws(() => open(urlOf(server), { transport: 'https' as never }), { message: /'websocket' or 'http'/ })
+  t.throws(() => open(urlOf(server), { tls: { ca: ['certs/ca.pem'] } }), {
     message: /tls.ca takes the content/,
   })
   t.throws(() => db.bucket('b', { mrege: union } as never), { message: /did you mean merge/ })
@@ -138,7 +138,7 @@ test('what is no URL, a near miss of an option and a path for a certificate are 
     await t.throwsAsync(bucket.set('k', 1, { [name]: 5 }), {
       message: `there is no option ${name}; did you mean ttlMs?`,
     })
-  t.deepEqual(edge.database.seen, [])
+  t.deepEqual(server.database.seen, [])
   await bucket.set('k', 1, { r: 1, requestId: 7, ttl: undefined } as never)
   await bucket.put('k', 2, { ...(await bucket.get('k')), expiresAt: new Date() } as never)
   t.is((await bucket.get('k')).value, 2)
@@ -146,12 +146,12 @@ test('what is no URL, a near miss of an option and a path for a certificate are 
 
 for (const transport of ['websocket', 'http'] as const) {
   test(`${transport}: an answer that came while the program computed beats the time limit`, async (t) => {
-    const { edge, clock, bucket, warm } = await behindProxies(t, 1, transport)
+    const { server, clock, bucket, warm } = await behindProxies(t, 1, transport)
     await warm()
-    edge.database.paused = true
+    server.database.paused = true
     const calls = Promise.all([bucket.set('k', 1), bucket.get('k')])
-    await until(() => edge.database.waiting === 2)
-    edge.database.resume()
+    await until(() => server.database.waiting === 2)
+    server.database.resume()
     clock.pass(6_000)
     await t.notThrowsAsync(calls)
   })
@@ -197,7 +197,7 @@ test('an idle link is kept alive; after a freeze, a write waits for a link that 
 
 for (const closer of ['node', 'proxy'])
   test(`a write left unanswered by the 1001 of a ${closer}`, async (t) => {
-    const { edge, clock, sockets, bucket, warm, told } = await behindProxies(t, 1)
+    const { server, clock, sockets, bucket, warm, told } = await behindProxies(t, 1)
     await warm()
     let isSent = false
     sockets[0]!.send = () => {
@@ -205,7 +205,7 @@ for (const closer of ['node', 'proxy'])
     }
     const failed = rejection(bucket.set('k', 1))
     await until(() => isSent)
-    if (closer === 'node') await edge.close(60_000)
+    if (closer === 'node') await server.close(60_000)
     else sockets[0]!.closed(1001, 'proxy restarting')
     await until(() => told('disconnected') > 0)
     clock.pass(5_000)
@@ -243,24 +243,24 @@ for (const [status, body] of [
   })
 
 test('http: nodes mark their answers, and earlier builds are known without the mark', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const unmarked: Platform['fetch'] = async (url, request) => {
     const { body, status, headers } = await fetch(url, request)
     t.is(headers.get('Rotunda-Api'), '1')
     return new Response(body, { status, headers: [...headers].filter(([name]) => name !== 'rotunda-api') })
   }
-  const bucket = openedOn(t, { fetch: unmarked }, urlOf(edge), { transport: 'http' }).bucket<number>('b')
+  const bucket = openedOn(t, { fetch: unmarked }, urlOf(server), { transport: 'http' }).bucket<number>('b')
   for (const expected of [1, 2]) t.is((await bucket.update('k', (count = 0) => count + 1)).value, expected)
   t.is((await bucket.keys().next()).value, 'k')
   await bucket.delete('k')
-  const astray = openedOn(t, {}, `${urlOf(edge)}/prefix`, { transport: 'http' })
+  const astray = openedOn(t, {}, `${urlOf(server)}/prefix`, { transport: 'http' })
   t.regex((await rejection(astray.bucket('b').get('k'))).message, /at this path/)
 })
 
 test('etag is the same by every way, and changes with every write', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket<number[]>('b', { merge: union })
-  const byHttp = (await connected(t, urlOf(edge), { transport: 'http' })).bucket('b')
+  const byHttp = (await connected(t, urlOf(server), { transport: 'http' })).bucket('b')
   const etags = new Set<unknown>()
   for (const write of [
     () => bucket.set('k', [1]),
@@ -276,7 +276,7 @@ test('etag is the same by every way, and changes with every write', async (t) =>
 })
 
 test('Cloudflare Workers: no random values at load, no cache option, no waiting for another request', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   let isLoading = true
   const worker: Partial<Platform> = {
     isolatesRequests: true,
@@ -287,7 +287,7 @@ test('Cloudflare Workers: no random values at load, no cache option, no waiting 
       return fetch(url, request)
     },
   }
-  const bucket = openedOn(t, worker, urlOf(edge), { transport: 'http' }).bucket('b')
+  const bucket = openedOn(t, worker, urlOf(server), { transport: 'http' }).bucket('b')
   isLoading = false
   const aborter = new AbortController()
   const stuck = rejection(bucket.update('k', () => new Promise(() => {}), { signal: aborter.signal }))

@@ -6,7 +6,7 @@ import { nodePlatform } from '../../src/client/node-platform.js'
 import { openOn } from '../../src/client/open.js'
 import type { Platform } from '../../src/client/platform.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 
 export function urlOf({ port }: { readonly port: number }): string {
   return `http://127.0.0.1:${port}`
@@ -32,15 +32,15 @@ export async function opened(
   t: ExecutionContext,
   { transport, ...options }: Omit<ClientOptions, 'transport'> & { readonly transport?: Transport } = {},
 ) {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   if (transport !== 'in-process')
     return {
-      edge,
-      db: await connected(t, urlOf(edge), transport === undefined ? options : { ...options, transport }),
+      server,
+      db: await connected(t, urlOf(server), transport === undefined ? options : { ...options, transport }),
     }
-  const db = new Client(nodePlatform, new LocalTargets(edge.api.perform), { ...PATIENT, ...options })
+  const db = new Client(nodePlatform, new LocalTargets(server.api.perform), { ...PATIENT, ...options })
   t.teardown(() => db.close())
-  return { edge, db }
+  return { server, db }
 }
 
 /** A client upon a platform of which the test changes something. */

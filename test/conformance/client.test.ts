@@ -9,7 +9,7 @@ import {
   type SiblingsError,
   union,
 } from '../../src/client/node.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 import { connected, opened, rejection, urlOf } from './client-world.js'
 
 type Cart = Readonly<Record<string, number>>
@@ -44,10 +44,10 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
   })
 
   test(`${transport}: set after set leaves one version, each in one request`, async (t) => {
-    const { edge, db } = await opened(t, { transport })
+    const { server, db } = await opened(t, { transport })
     const bucket = db.bucket<number>('b')
     for (const value of [1, 2, 3]) await bucket.set('k', value)
-    t.is(edge.database.seen.length, 3)
+    t.is(server.database.seen.length, 3)
     const { versions } = await bucket.versions('k')
     t.deepEqual(
       versions.map(({ value }) => value),
@@ -94,54 +94,54 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
 
 for (const transport of ['websocket', 'http'] as const) {
   test(`${transport}: keys come in pages, at most two ahead, and go on at another node`, async (t) => {
-    const { edge, db: filler } = await opened(t)
-    const other = await HttpEdge.during(t, {}, edge.database)
+    const { server, db: filler } = await opened(t)
+    const other = await TestServer.during(t, {}, server.database)
     const numbers = Array.from({ length: 1_200 }, (_, index) => `k${String(index).padStart(4, '0')}`)
     await Promise.all(numbers.map((key) => filler.bucket('b').set(key, 1)))
-    const db = await connected(t, [urlOf(other), urlOf(edge)], { transport, direct: false })
+    const db = await connected(t, [urlOf(other), urlOf(server)], { transport, direct: false })
     const bucket = db.bucket('b')
-    edge.database.seen.length = 0
+    server.database.seen.length = 0
     const keys: string[] = []
     for await (const key of bucket.keys()) {
       keys.push(key)
       if (keys.length !== 400) continue
-      t.true(edge.database.seen.length <= 2)
+      t.true(server.database.seen.length <= 2)
       await other.close(0)
     }
     t.deepEqual(keys, numbers)
-    edge.database.seen.length = 0
+    server.database.seen.length = 0
     for await (const key of bucket.keys()) if (key === 'k0001') break
-    t.true(edge.database.seen.length <= 2)
+    t.true(server.database.seen.length <= 2)
     t.deepEqual(await keysOf(db.bucket('empty').keys()), [])
   })
 }
 
 test('put demands a context', async (t) => {
-  const { db, edge } = await opened(t)
+  const { db, server } = await opened(t)
   // @ts-expect-error: a program without types
   t.regex((await rejection(db.bucket('b').put('k', 1))).message, /put takes \{ context \}/)
   // @ts-expect-error: the same
   t.regex((await rejection(db.bucket('b').put('k', 1, {}))).message, /put takes \{ context \}/)
-  t.deepEqual(edge.database.seen, [])
+  t.deepEqual(server.database.seen, [])
 })
 
 test('update calls its function once, whatever becomes of the write, and each update is a write of its own', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket<number>('b')
   await bucket.set('k', 1)
   let calls = 0
   const change = (count = 0): number => {
     calls++
-    edge.database.failing = { status: 'error', code: 'QUORUM_UNMET' }
+    server.database.failing = { status: 'error', code: 'QUORUM_UNMET' }
     setTimeout(() => {
-      edge.database.failing = undefined
+      server.database.failing = undefined
     }, 30)
     return count + 1
   }
   t.is((await bucket.update('k', change)).value, 2)
   t.is(calls, 1)
   t.is((await bucket.update('k', async (count = 0) => count + 1)).value, 3)
-  const operations = edge.database.seen.flatMap((one) =>
+  const operations = server.database.seen.flatMap((one) =>
     'operation' in one ? Buffer.from(one.operation!).toString() : [],
   )
   t.is(new Set(operations).size, 3)
@@ -159,7 +159,7 @@ const refused: readonly (readonly [what: string, value: unknown, message: RegExp
 ]
 
 test('JSON refuses what would come back different, with the path to it, and leaves out undefined members', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const bucket = db.bucket('b')
   for (const [what, value, message] of refused) {
     const error = await rejection(bucket.set('k', value))
@@ -169,7 +169,7 @@ test('JSON refuses what would come back different, with the path to it, and leav
   const cyclic: Record<string, unknown> = {}
   cyclic.self = cyclic
   t.regex((await rejection(bucket.set('k', cyclic))).message, /within itself/)
-  t.deepEqual(edge.database.seen, [])
+  t.deepEqual(server.database.seen, [])
   await bucket.set('k', { a: undefined, b: -0 })
   const { value } = await bucket.get('k')
   t.deepEqual(value, { b: -0 })
@@ -198,7 +198,7 @@ test('msgpack keeps what JSON refuses', async (t) => {
 })
 
 test('a codec of one’s own, and bytes that are no value of the bucket: a CodecError with the bytes', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const codec = {
     contentType: 'text/x-number',
     encode: (value: number) => Buffer.from(String(value)),
@@ -206,8 +206,8 @@ test('a codec of one’s own, and bytes that are no value of the bucket: a Codec
   }
   await db.bucket<number>('own', { codec }).set('k', 7)
   t.is((await db.bucket<number>('own', { codec }).get('k')).value, 7)
-  t.is((await edge.get('/v1/kv/own/k')).headers['content-type'], 'text/x-number')
-  await edge.put('/v1/kv/b/k', 'no json', { 'content-type': 'application/json' })
+  t.is((await server.get('/v1/kv/own/k')).headers['content-type'], 'text/x-number')
+  await server.put('/v1/kv/b/k', 'no json', { 'content-type': 'application/json' })
   const error = (await rejection(db.bucket('b').get('k'))) as CodecError
   t.true(error instanceof CodecError)
   t.is(error.code, 'CODEC')
@@ -216,7 +216,7 @@ test('a codec of one’s own, and bytes that are no value of the bucket: a Codec
 })
 
 test('a schema checks what is read and written, and gives the type', async (t) => {
-  const { edge, db } = await opened(t)
+  const { server, db } = await opened(t)
   const schema = {
     '~standard': {
       version: 1 as const,
@@ -233,7 +233,7 @@ test('a schema checks what is read and written, and gives the type', async (t) =
   t.is(read.found ? read.value.n + 1 : undefined, 2)
   const error = await rejection((bucket as Bucket<unknown>).set('k', { n: 'x' }))
   t.regex(error.message, /b\/k was not written: n: Expected number/)
-  await edge.put('/v1/kv/b/other', '{"n":"x"}')
+  await server.put('/v1/kv/b/other', '{"n":"x"}')
   t.regex((await rejection(bucket.get('other'))).message, /n: Expected number/)
 })
 

@@ -1,13 +1,13 @@
 /** What surrounds a value over HTTP: operation ids, entity tags, contexts, parameters, and how failures are answered. */
 import test from 'ava'
-import { HttpEdge } from '../model/http-edge.js'
 import { MemoryDatabase } from '../model/memory-database.js'
+import { TestServer } from '../model/test-server.js'
 
-let edge: HttpEdge
+let server: TestServer
 test.before(async () => {
-  edge = await HttpEdge.start()
+  server = await TestServer.start()
 })
-test.after.always(() => edge.close())
+test.after.always(() => server.close())
 
 let keys = 0
 /** The path of a key that no other test uses. */
@@ -22,16 +22,16 @@ function context(answer: { headers: Record<string, unknown> }): Record<string, s
 test('the same operation twice is one write', async (t) => {
   const path = fresh()
   const operation = { 'rotunda-operation': 'retry-me!' }
-  t.is((await edge.put(path, 'one', operation)).status, 204)
-  t.is((await edge.put(path, 'one', operation)).status, 204)
-  t.is((await edge.get(path)).status, 200)
-  t.is((await edge.put(path, 'two', { 'rotunda-operation': 'another' })).status, 204)
-  t.is((await edge.get(path)).status, 300)
+  t.is((await server.put(path, 'one', operation)).status, 204)
+  t.is((await server.put(path, 'one', operation)).status, 204)
+  t.is((await server.get(path)).status, 200)
+  t.is((await server.put(path, 'two', { 'rotunda-operation': 'another' })).status, 204)
+  t.is((await server.get(path)).status, 300)
 })
 
 test('one operation that reached two coordinators is shown once, and its context covers both', async (t) => {
-  const here = await HttpEdge.during(t)
-  const there = await HttpEdge.during(t, {}, new MemoryDatabase(Uint8Array.of(9, 9, 9, 9, 9, 9, 9, 9)))
+  const here = await TestServer.during(t)
+  const there = await TestServer.during(t, {}, new MemoryDatabase(Uint8Array.of(9, 9, 9, 9, 9, 9, 9, 9)))
   const path = '/v1/kv/b/k'
   const [bucket, key] = [Buffer.from('b'), Buffer.from('k')]
   const operation = { 'rotunda-operation': 'tried-twice' }
@@ -52,37 +52,37 @@ test('one operation that reached two coordinators is shown once, and its context
 
 test('ETag: the same from every node, another for another state or form; 304 carries the context', async (t) => {
   const path = '/v1/kv/etag/k'
-  await edge.put(path, 'one', { 'content-type': 'text/plain' })
-  const got = await edge.get(path)
+  await server.put(path, 'one', { 'content-type': 'text/plain' })
+  const got = await server.get(path)
   const etag = String(got.headers.etag)
   const [bucket, key] = [Buffer.from('etag'), Buffer.from('k')]
   const object = await new Promise<Uint8Array>((resolve) =>
-    edge.database.get({ bucket, key, deadlineMs: 0 }, (found) => {
+    server.database.get({ bucket, key, deadlineMs: 0 }, (found) => {
       if (found.status === 'ok') resolve(found.object!)
     }),
   )
-  const copy = await HttpEdge.during(t, {}, new MemoryDatabase())
+  const copy = await TestServer.during(t, {}, new MemoryDatabase())
   copy.database.merge(bucket, key, object)
   t.is((await copy.get(path)).headers.etag, etag)
   for (const noneMatch of [etag, `W/${etag}`, `"x", ${etag}`, '*']) {
-    const same = await edge.get(path, { 'if-none-match': noneMatch })
+    const same = await server.get(path, { 'if-none-match': noneMatch })
     t.is(same.status, 304, noneMatch)
     t.is(same.text, '')
     t.deepEqual(context(same), context(got))
     t.is(same.headers.etag, etag)
     t.is(same.headers['cache-control'], 'no-cache')
   }
-  t.is((await edge.send('HEAD', path, { headers: { 'if-none-match': etag } })).status, 304)
-  const listed = await edge.get(`${path}?versions=true`, { 'if-none-match': etag })
+  t.is((await server.send('HEAD', path, { headers: { 'if-none-match': etag } })).status, 304)
+  const listed = await server.get(`${path}?versions=true`, { 'if-none-match': etag })
   t.is(listed.status, 200)
   t.is(
-    (await edge.get(`${path}?versions=true`, { 'if-none-match': String(listed.headers.etag) })).status,
+    (await server.get(`${path}?versions=true`, { 'if-none-match': String(listed.headers.etag) })).status,
     304,
   )
-  await edge.put(path, 'two', context(got))
-  t.is((await edge.get(path, { 'if-none-match': etag })).status, 200)
-  await edge.delete(path)
-  t.is((await edge.get(path, { 'if-none-match': '*' })).status, 404)
+  await server.put(path, 'two', context(got))
+  t.is((await server.get(path, { 'if-none-match': etag })).status, 200)
+  await server.delete(path)
+  t.is((await server.get(path, { 'if-none-match': '*' })).status, 404)
 })
 
 test('conditions on writes are refused and change nothing', async (t) => {
@@ -95,20 +95,20 @@ test('conditions on writes are refused and change nothing', async (t) => {
     'content-range',
   ]
   for (const name of conditions) {
-    t.is((await edge.put(path, 'x', { [name]: '*' })).json.error.code, 'BAD_PARAM', name)
-    t.is((await edge.delete(path, { [name]: '"x"' })).json.error.code, 'BAD_PARAM', name)
+    t.is((await server.put(path, 'x', { [name]: '*' })).json.error.code, 'BAD_PARAM', name)
+    t.is((await server.delete(path, { [name]: '"x"' })).json.error.code, 'BAD_PARAM', name)
   }
-  t.is((await edge.get(path)).headers['rotunda-context'], undefined)
+  t.is((await server.get(path)).headers['rotunda-context'], undefined)
   for (const name of ['if-match', 'if-unmodified-since'])
-    t.is((await edge.get(path, { [name]: '*' })).status, 400)
-  t.is((await edge.get(path, { 'if-modified-since': 'Tue, 14 Nov 2023 22:13:20 GMT' })).status, 404)
+    t.is((await server.get(path, { [name]: '*' })).status, 400)
+  t.is((await server.get(path, { 'if-modified-since': 'Tue, 14 Nov 2023 22:13:20 GMT' })).status, 404)
 })
 
 test('a damaged, forged or foreign context changes nothing', async (t) => {
   const path = fresh()
   const other = fresh()
-  const token = String((await edge.put(path, 'one')).headers['rotunda-context'])
-  const foreign = String((await edge.put(other, 'other')).headers['rotunda-context'])
+  const token = String((await server.put(path, 'one')).headers['rotunda-context'])
+  const foreign = String((await server.put(other, 'other')).headers['rotunda-context'])
   const middle = token.length >> 1
   const damaged = token.slice(0, middle) + (token[middle] === 'A' ? 'B' : 'A') + token.slice(middle + 1)
   for (const bad of [
@@ -123,73 +123,74 @@ test('a damaged, forged or foreign context changes nothing', async (t) => {
     'A'.repeat(50_000),
   ]) {
     t.is(
-      (await edge.put(path, 'two', { 'rotunda-context': bad })).json.error.code,
+      (await server.put(path, 'two', { 'rotunda-context': bad })).json.error.code,
       'BAD_CONTEXT',
       bad.slice(0, 100),
     )
     t.is(
-      (await edge.delete(path, { 'rotunda-context': bad })).json.error.code,
+      (await server.delete(path, { 'rotunda-context': bad })).json.error.code,
       'BAD_CONTEXT',
       bad.slice(0, 100),
     )
   }
   t.is(
-    (await edge.send('PUT', path, { body: 'two', headers: { 'rotunda-context': [token, token] } })).status,
+    (await server.send('PUT', path, { body: 'two', headers: { 'rotunda-context': [token, token] } })).status,
     400,
   )
-  t.like(await edge.get(path), { status: 200, text: 'one' })
+  t.like(await server.get(path), { status: 200, text: 'one' })
 })
 
 test('a starting node that does not know its cluster yet says so, and calls no good token bad', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const put = await edge.put('/v1/kv/b/k', 'one')
-  await edge.put('/v1/kv/b/l', 'one')
-  const { cursor } = (await edge.get('/v1/kv/b?limit=1')).json
-  const { clusterId } = edge.database
-  edge.database.clusterId = ''
+  const server = await TestServer.during(t)
+  const put = await server.put('/v1/kv/b/k', 'one')
+  await server.put('/v1/kv/b/l', 'one')
+  const { cursor } = (await server.get('/v1/kv/b?limit=1')).json
+  const { clusterId } = server.database
+  server.database.clusterId = ''
   for (const early of [
-    await edge.put('/v1/kv/b/k', 'two', context(put)),
-    await edge.delete('/v1/kv/b/k', context(put)),
-    await edge.get(`/v1/kv/b?cursor=${cursor}`),
+    await server.put('/v1/kv/b/k', 'two', context(put)),
+    await server.delete('/v1/kv/b/k', context(put)),
+    await server.get(`/v1/kv/b?cursor=${cursor}`),
   ])
     t.like(early, { status: 503, json: { error: { code: 'NOT_READY' } } })
-  edge.database.clusterId = clusterId
-  t.is((await edge.put('/v1/kv/b/k', 'two', context(put))).status, 204)
-  t.is((await edge.get(`/v1/kv/b?cursor=${cursor}`)).status, 200)
+  server.database.clusterId = clusterId
+  t.is((await server.put('/v1/kv/b/k', 'two', context(put))).status, 204)
+  t.is((await server.get(`/v1/kv/b?cursor=${cursor}`)).status, 200)
 })
 
 test('a context outlives a restart and one rotation of the secret', async (t) => {
   const [old, fresh] = [Buffer.from('old old old old old'), Buffer.from('new new new new new')]
   const database = new MemoryDatabase()
-  const before = await HttpEdge.during(t, { secrets: [old] }, database)
+  const before = await TestServer.during(t, { secrets: [old] }, database)
   const put = await before.put('/v1/kv/b/k', 'one')
   await before.close()
-  const after = await HttpEdge.during(t, { secrets: [fresh, old] }, database)
+  const after = await TestServer.during(t, { secrets: [fresh, old] }, database)
   t.is((await after.put('/v1/kv/b/k', 'two', context(put))).status, 204)
   t.is((await after.get('/v1/kv/b/k')).text, 'two')
   await after.close()
-  const much = await HttpEdge.during(t, { secrets: [fresh] }, database)
+  const much = await TestServer.during(t, { secrets: [fresh] }, database)
   t.is((await much.put('/v1/kv/b/k', 'three', context(put))).json.error.code, 'BAD_CONTEXT')
 })
 
 test('r, w and timeout reach the database; what it refuses is the answer', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const path = fresh()
-  const last = (): Record<string, unknown> => edge.database.seen.at(-1) as unknown as Record<string, unknown>
-  await edge.put(`${path}?w=2&timeout=60000`, 'x')
+  const last = (): Record<string, unknown> =>
+    server.database.seen.at(-1) as unknown as Record<string, unknown>
+  await server.put(`${path}?w=2&timeout=60000`, 'x')
   t.is(last().w, 2)
   t.true(Number(last().deadlineMs) > performance.now() + 30_000)
-  await edge.get(`${path}?r=all`)
+  await server.get(`${path}?r=all`)
   t.is(last().r, 'all')
-  await edge.delete(`${path}?w=one`)
+  await server.delete(`${path}?w=one`)
   t.is(last().w, 'one')
-  await edge.get(path)
+  await server.get(path)
   t.is(last().r, undefined)
-  t.is((await edge.get(`${path}?r=4`)).json.error.code, 'BAD_PARAM')
+  t.is((await server.get(`${path}?r=4`)).json.error.code, 'BAD_PARAM')
 })
 
 test('unknown, doubled and senseless parameters are refused before anything is done', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const path = fresh()
   const gets = [
     '?x=1',
@@ -204,32 +205,32 @@ test('unknown, doubled and senseless parameters are refused before anything is d
     '?r=1&r=1',
     '?return=body',
   ]
-  for (const query of gets) t.is((await edge.get(path + query)).json.error.code, 'BAD_PARAM', query)
+  for (const query of gets) t.is((await server.get(path + query)).json.error.code, 'BAD_PARAM', query)
   for (const query of ['?r=1', '?return=none', '?versions=true', '?x'])
-    t.is((await edge.put(path + query, 'x')).json.error.code, 'BAD_PARAM', query)
+    t.is((await server.put(path + query, 'x')).json.error.code, 'BAD_PARAM', query)
   for (const query of ['?r=1', '?return=body'])
-    t.is((await edge.delete(path + query)).json.error.code, 'BAD_PARAM', query)
-  t.is(edge.database.seen.length, 0)
+    t.is((await server.delete(path + query)).json.error.code, 'BAD_PARAM', query)
+  t.is(server.database.seen.length, 0)
 })
 
 test('chunked bodies are taken', async (t) => {
   const path = fresh()
-  const put = await edge.send('PUT', path, { chunks: ['one ', 'two ', Buffer.from('three')] })
+  const put = await server.send('PUT', path, { chunks: ['one ', 'two ', Buffer.from('three')] })
   t.is(put.status, 204)
-  t.is((await edge.get(path)).text, 'one two three')
+  t.is((await server.get(path)).text, 'one two three')
 })
 
 test('a body on a request that takes none is refused', async (t) => {
   const path = fresh()
   for (const method of ['GET', 'DELETE']) {
-    const answer = await edge.send(method, path, { body: 'x' })
+    const answer = await server.send(method, path, { body: 'x' })
     t.is(answer.json.error.code, 'BAD_PARAM')
   }
-  t.is((await edge.send('DELETE', path, { body: '' })).status, 204)
+  t.is((await server.send('DELETE', path, { body: '' })).status, 204)
 })
 
 test('failures of the database become answers with their numbers', async (t) => {
-  const failing = await HttpEdge.during(t)
+  const failing = await TestServer.during(t)
   failing.database.failing = {
     status: 'error',
     code: 'QUORUM_UNMET',
@@ -258,14 +259,14 @@ test('failures of the database become answers with their numbers', async (t) => 
 })
 
 test('an answer given within the call is like any other', async (t) => {
-  const immediate = await HttpEdge.during(t)
+  const immediate = await TestServer.during(t)
   immediate.database.immediate = true
   t.is((await immediate.put('/v1/kv/b/k', 'x')).status, 204)
   t.is((await immediate.get('/v1/kv/b/k')).text, 'x')
 })
 
 test('a bug is a 500 that is logged under the id that it names, and the next request is served', async (t) => {
-  const broken = await HttpEdge.during(t)
+  const broken = await TestServer.during(t)
   broken.database.get = () => {
     throw new Error('a bug on the way in')
   }
@@ -288,10 +289,10 @@ test('a bug is a 500 that is logged under the id that it names, and the next req
 
 test('a value above the sibling cap is a 409, a deletion never is', async (t) => {
   const path = fresh()
-  for (let number = 0; number < 128; number++) await edge.put(path, String(number))
-  t.is((await edge.put(path, 'one too many')).json.error.code, 'TOO_MANY_SIBLINGS')
-  const all = await edge.get(path)
+  for (let number = 0; number < 128; number++) await server.put(path, String(number))
+  t.is((await server.put(path, 'one too many')).json.error.code, 'TOO_MANY_SIBLINGS')
+  const all = await server.get(path)
   t.is(all.json.versions.length, 128)
-  t.is((await edge.delete(path)).status, 204)
-  t.is((await edge.get(path)).status, 404)
+  t.is((await server.delete(path)).status, 204)
+  t.is((await server.get(path)).status, 404)
 })

@@ -4,8 +4,8 @@ import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { type CopiedRow, decodePage, encodeRows } from '../../src/wire/copied-rows.js'
 import { rowsByRange } from '../model/backup-objects.js'
-import { HttpEdge } from '../model/http-edge.js'
 import { AWAY } from '../model/memory-database.js'
+import { TestServer } from '../model/test-server.js'
 
 const PAGE = '/v1/cluster/backup'
 const TAKE = '/v1/cluster/restore'
@@ -13,10 +13,10 @@ const inOrder = (rows: readonly CopiedRow[]) =>
   [...rows].sort((one, other) => Buffer.compare(one.rowKey, other.rowKey))
 
 test('a page shows rows of a range, or digests of them; restored elsewhere they are the same', async (t) => {
-  const [edge, other] = [await HttpEdge.during(t), await HttpEdge.during(t)]
-  for (let key = 0; key < 30; key++) await edge.put(`/v1/kv/b/k${key}`, `value ${key}`)
-  await edge.delete('/v1/kv/b/k3')
-  const page = await edge.get(PAGE)
+  const [server, other] = [await TestServer.during(t), await TestServer.during(t)]
+  for (let key = 0; key < 30; key++) await server.put(`/v1/kv/b/k${key}`, `value ${key}`)
+  await server.delete('/v1/kv/b/k3')
+  const page = await server.get(PAGE)
   t.is(page.status, 200)
   t.is(page.headers['content-type'], 'application/octet-stream')
   t.is(page.headers['cache-control'], 'no-store')
@@ -25,14 +25,14 @@ test('a page shows rows of a range, or digests of them; restored elsewhere they 
     [rows.length, ring, next.length, incomplete, digests],
     [30, '0123456789abcdef', 0, false, false],
   )
-  const half = decodePage((await edge.get(`${PAGE}?of=rows&from=0000&to=8000`)).body).rows
+  const half = decodePage((await server.get(`${PAGE}?of=rows&from=0000&to=8000`)).body).rows
   t.deepEqual(
     half.map(({ rowKey }) => rowKey),
     rows.map(({ rowKey }) => rowKey).filter((rowKey) => rowKey[0]! < 0x80),
   )
-  const digested = decodePage((await edge.get(`${PAGE}?of=digests`)).body)
+  const digested = decodePage((await server.get(`${PAGE}?of=digests`)).body)
   t.true(digested.digests && digested.rows.every(({ object }) => object.length === 16))
-  t.is(decodePage((await edge.get(`${PAGE}?of=kept`)).body).rows.length, 0)
+  t.is(decodePage((await server.get(`${PAGE}?of=kept`)).body).rows.length, 0)
 
   const taken = await other.send('POST', TAKE, { body: encodeRows(rows) })
   t.deepEqual([taken.status, taken.json], [200, { written: 30, known: 0, held: 0, failed: 0 }])
@@ -42,17 +42,17 @@ test('a page shows rows of a range, or digests of them; restored elsewhere they 
 })
 
 test('what a member remembered, and what is allowed, reach the node', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const body = encodeRows([])
-  await edge.send('POST', `${TAKE}?history=00112233aabbccdd&rounds=12&reaped=allow`, { body })
-  await edge.send('POST', TAKE, { body })
-  t.like(edge.database.restores[0]!, {
+  await server.send('POST', `${TAKE}?history=00112233aabbccdd&rounds=12&reaped=allow`, { body })
+  await server.send('POST', TAKE, { body })
+  t.like(server.database.restores[0]!, {
     mark: { history: '00112233aabbccdd', rounds: 12 },
     allowReaped: true,
     rows: [],
   })
-  t.like(edge.database.restores[1]!, { mark: undefined, allowReaped: false })
-  t.deepEqual((await edge.get('/v1/cluster')).json.reapHistory, {
+  t.like(server.database.restores[1]!, { mark: undefined, allowReaped: false })
+  t.deepEqual((await server.get('/v1/cluster')).json.reapHistory, {
     history: '00112233aabbccdd',
     rounds: 3,
     fromFoundation: true,
@@ -60,10 +60,10 @@ test('what a member remembered, and what is allowed, reach the node', async (t) 
 })
 
 test('requests name the member that is meant, and answers the one that gave them', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const [own, other] = [edge.database.nodeId, 'ab'.repeat(16)]
+  const server = await TestServer.during(t)
+  const [own, other] = [server.database.nodeId, 'ab'.repeat(16)]
   const given = async (method: 'GET' | 'POST', path: string) => {
-    const { status, headers } = await edge.send(method, path, method === 'POST' ? { body: '' } : {})
+    const { status, headers } = await server.send(method, path, method === 'POST' ? { body: '' } : {})
     return [status, headers['rotunda-member']]
   }
   const requests = [
@@ -74,19 +74,19 @@ test('requests name the member that is meant, and answers the one that gave them
   for (const [method, path] of requests) {
     t.deepEqual(await given(method, path), [200, own], path)
     t.deepEqual(await given(method, `${path}?member=${own}`), [200, own], path)
-    t.deepEqual(edge.database.passedOn, [], path)
+    t.deepEqual(server.database.passedOn, [], path)
     t.deepEqual(await given(method, `${path}?timeout=700&member=${other}`), [200, other], path)
-    t.like(edge.database.passedOn.pop()!, { member: other }, path)
+    t.like(server.database.passedOn.pop()!, { member: other }, path)
     for (const wrong of ['', 'n1', other.toUpperCase(), `${other}0`])
       t.is((await given(method, `${path}?member=${wrong}`))[0], 400, `${path} ${wrong}`)
   }
-  t.is((await edge.get(`/v1/cluster?member=${other}`)).json.self, other)
-  const away = await edge.get(`${PAGE}?member=${AWAY}`)
+  t.is((await server.get(`/v1/cluster?member=${other}`)).json.self, other)
+  const away = await server.get(`${PAGE}?member=${AWAY}`)
   t.deepEqual([away.status, away.json.error.code, away.headers['retry-after']], [503, 'NOT_PASSED_ON', '1'])
 })
 
 test('what is no batch of rows is refused as a whole, and changes nothing', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const [one, two] = inOrder(rowsByRange(60).flat()) as [CopiedRow, CopiedRow]
   const far = makeRowKey(Buffer.from('b'), Buffer.from('k'))
   far[0]! ^= 1
@@ -103,26 +103,26 @@ test('what is no batch of rows is refused as a whole, and changes nothing', asyn
     'no object': encodeRows([{ ...one, object: new Uint8Array(0) }]),
   }
   for (const [what, body] of Object.entries(bodies)) {
-    const answer = await edge.send('POST', TAKE, { body })
+    const answer = await server.send('POST', TAKE, { body })
     t.deepEqual([answer.status, answer.json.error.code], [400, 'BAD_PARAM'], what)
   }
-  t.deepEqual(edge.database.restores, [])
+  t.deepEqual(server.database.restores, [])
 })
 
 test('more than a request takes is refused by its head', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const headers = { 'content-length': String(limits.restoredBytes + 1), expect: '100-continue' }
-  const answer = await edge.send('POST', TAKE, { headers })
+  const answer = await server.send('POST', TAKE, { headers })
   t.deepEqual([answer.status, answer.json.error.code], [413, 'TOO_LARGE'])
 })
 
 test('unknown and senseless parameters are refused', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   for (const query of ['of=all', 'from=0', 'from=zz', 'to=ABCD', `from=${'00'.repeat(1300)}`, 'x=1'])
-    t.is((await edge.get(`${PAGE}?${query}`)).status, 400, query.slice(0, 20))
+    t.is((await server.get(`${PAGE}?${query}`)).status, 400, query.slice(0, 20))
   const half = ['history=00112233aabbccdd', 'rounds=1', 'history=1&rounds=1', 'reaped=yes']
   for (const query of half)
-    t.is((await edge.send('POST', `${TAKE}?${query}`, { body: '' })).status, 400, query)
-  t.is((await edge.send('POST', PAGE, { body: '' })).status, 405)
-  t.is((await edge.get(TAKE)).status, 405)
+    t.is((await server.send('POST', `${TAKE}?${query}`, { body: '' })).status, 400, query)
+  t.is((await server.send('POST', PAGE, { body: '' })).status, 405)
+  t.is((await server.get(TAKE)).status, 405)
 })

@@ -1,27 +1,27 @@
 /** Changes of the whole cluster over HTTP, and plans of any change: what is asked of the node, what is answered, what is refused. */
 import test from 'ava'
-import { ROUTES } from '../../src/edges/http/routes/index.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { ROUTES } from '../../src/server/http/routes/index.js'
+import { TestServer } from '../model/test-server.js'
 
-let edge: HttpEdge
+let server: TestServer
 test.before(async () => {
-  edge = await HttpEdge.start()
+  server = await TestServer.start()
 })
-test.after.always(() => edge.close())
+test.after.always(() => server.close())
 
 function asked(): object {
-  const { deadlineMs, ...request } = edge.database.changes.at(-1)!
+  const { deadlineMs, ...request } = server.database.changes.at(-1)!
   return { ...request, hasDeadline: Number.isFinite(deadlineMs) }
 }
 
 test.serial('a split takes the number of partitions, or none; a change of N takes the number', async (t) => {
-  const split = await edge.post('/v1/cluster/split', '{"partitions":1024}')
+  const split = await server.post('/v1/cluster/split', '{"partitions":1024}')
   t.is(split.status, 200)
   t.deepEqual(split.json, { recorded: true, moving: 0, q: 256, n: 3 })
   t.deepEqual(asked(), { kind: 'split', partitions: 1024, hasDeadline: true })
-  t.is((await edge.post('/v1/cluster/split', '{}')).status, 200)
+  t.is((await server.post('/v1/cluster/split', '{}')).status, 200)
   t.deepEqual(asked(), { kind: 'split', partitions: undefined, hasDeadline: true })
-  t.is((await edge.post('/v1/cluster/copies', '{"copies":5}')).status, 200)
+  t.is((await server.post('/v1/cluster/copies', '{"copies":5}')).status, 200)
   t.deepEqual(asked(), { kind: 'copies', copies: 5, hasDeadline: true })
 })
 
@@ -33,7 +33,7 @@ test.serial('a change of a member names it, and says what is to be', async (t) =
     ['weight', { member: 'n1', weight: 2.5 }],
     ['zone', { member: 'n1', zone: '' }],
   ] as const) {
-    t.is((await edge.post(`/v1/cluster/${kind}`, JSON.stringify(body))).status, 200, kind)
+    t.is((await server.post(`/v1/cluster/${kind}`, JSON.stringify(body))).status, 200, kind)
     t.deepEqual(asked(), { kind, ...body, hasDeadline: true })
   }
 })
@@ -45,21 +45,21 @@ test.serial('whatever changes the cluster or a bucket refuses pages of other ori
       ['POST', 'PUT', 'DELETE'].includes(method) && !path.includes('{key}') && needs !== 'operator',
   )
   t.true(routes.length > 8)
-  const { length } = edge.database.changes
+  const { length } = server.database.changes
   for (const { method, path } of routes) {
     const target = path.replace('{bucket}', 'b')
     for (const origin of ['https://evil.example', 'null', 'http://127.0.0.1.evil.example']) {
       // As a form of any page may send it.
       const headers = { origin, 'content-type': 'text/plain' }
-      const { status, json } = await edge.send(method, target, { body: '{"member":"n1"}', headers })
+      const { status, json } = await server.send(method, target, { body: '{"member":"n1"}', headers })
       t.is(status, 403, `${method} ${target}`)
       t.is(json.error.code, 'FORBIDDEN')
     }
   }
-  t.is(edge.database.changes.length, length)
-  const own = { origin: `http://127.0.0.1:${edge.port}` }
+  t.is(server.database.changes.length, length)
+  const own = { origin: `http://127.0.0.1:${server.port}` }
   const leave = { body: '{"member":"n1"}', headers: own }
-  t.is((await edge.send('POST', '/v1/cluster/leave', leave)).status, 200)
+  t.is((await server.send('POST', '/v1/cluster/leave', leave)).status, 200)
 })
 
 for (const [path, body, about] of [
@@ -81,7 +81,7 @@ for (const [path, body, about] of [
   ['copies', '{"copies":null}', /copies is a whole number/],
 ] as const)
   test(`${path} does not take ${body === '' ? 'an empty body' : body}`, async (t) => {
-    const { status, json } = await edge.post(`/v1/cluster/${path}`, body)
+    const { status, json } = await server.post(`/v1/cluster/${path}`, body)
     t.is(status, 400)
     t.regex(json.error.message, about)
   })
@@ -89,9 +89,9 @@ for (const [path, body, about] of [
 test.serial(
   'a plan says what would move, in partitions and bytes, and how the members would be loaded',
   async (t) => {
-    const { status, json } = await edge.get('/v1/cluster/plan?change=join&member=n%204&weight=2.5&zone=a')
+    const { status, json } = await server.get('/v1/cluster/plan?change=join&member=n%204&weight=2.5&zone=a')
     t.is(status, 200)
-    t.deepEqual(edge.database.plans.at(-1), { kind: 'join', member: 'n 4', weight: 2.5, zone: 'a' })
+    t.deepEqual(server.database.plans.at(-1), { kind: 'join', member: 'n 4', weight: 2.5, zone: 'a' })
     t.deepEqual(json, {
       change: 'join',
       q: { before: 256, after: 256 },
@@ -116,10 +116,10 @@ test.serial(
       ['change=split&partitions=64', { kind: 'split', partitions: 64 }],
       ['change=copies&copies=5', { kind: 'copies', copies: 5 }],
     ] as const) {
-      t.is((await edge.get(`/v1/cluster/plan?${query}`)).status, 200, query)
-      t.deepEqual(edge.database.plans.at(-1), wanted)
+      t.is((await server.get(`/v1/cluster/plan?${query}`)).status, 200, query)
+      t.deepEqual(server.database.plans.at(-1), wanted)
     }
-    t.is((await edge.head('/v1/cluster/plan?change=split')).status, 200)
+    t.is((await server.head('/v1/cluster/plan?change=split')).status, 200)
   },
 )
 
@@ -137,7 +137,7 @@ for (const [query, about] of [
   ['change=leave&member=n1&colour=red', /colour/],
 ] as const)
   test(`no plan for ${query === '' ? 'nothing' : query}`, async (t) => {
-    const { status, json } = await edge.get(`/v1/cluster/plan?${query}`)
+    const { status, json } = await server.get(`/v1/cluster/plan?${query}`)
     t.is(status, 400)
     t.regex(json.error.message, about)
   })

@@ -1,13 +1,13 @@
 /** What no well-meaning client sends. Every answer is JSON, none is believed to belong to another request, and nothing ends the process. */
 import test from 'ava'
 import fc from 'fast-check'
-import { codeOf, HttpEdge, statusOf } from '../model/http-edge.js'
+import { codeOf, statusOf, TestServer } from '../model/test-server.js'
 
-let edge: HttpEdge
+let server: TestServer
 test.before(async () => {
-  edge = await HttpEdge.start()
+  server = await TestServer.start()
 })
-test.after.always(() => edge.close())
+test.after.always(() => server.close())
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n'
 const CHUNKED = `PUT /v1/kv/b/k ${HEAD}Transfer-Encoding: chunked\r\n`
@@ -159,7 +159,7 @@ const REFUSED: readonly [name: string, bytes: string, status: number, code: stri
 
 for (const [name, bytes, status, code] of REFUSED) {
   test(`${name}: ${status} ${code}`, async (t) => {
-    const received = await edge.exchangeBytes(bytes)
+    const received = await server.exchangeBytes(bytes)
     t.is(statusOf(received), status, received.slice(0, 200))
     t.is(jsonBody(received).error.code, code)
     t.regex(received, /^Content-Type: application\/json\r$/m)
@@ -170,27 +170,27 @@ for (const [name, bytes, status, code] of REFUSED) {
 }
 
 test('an upgrade that nobody offers is an ordinary request', async (t) => {
-  const received = await edge.exchangeBytes(
+  const received = await server.exchangeBytes(
     `GET /health/live ${HEAD.replace('close', 'upgrade, close')}Upgrade: websocket\r\n\r\n`,
   )
   t.is(statusOf(received), 200)
 })
 
 test('HTTP/1.0 with a Host is served, and the connection closed', async (t) => {
-  const received = await edge.exchangeBytes('GET /health/live HTTP/1.0\r\nHost: localhost\r\n\r\n')
+  const received = await server.exchangeBytes('GET /health/live HTTP/1.0\r\nHost: localhost\r\n\r\n')
   t.is(statusOf(received), 200)
   t.true(received.endsWith('{"live":true}'))
 })
 
 test('none of it has reached the database, nor been logged as a bug', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   await Promise.all(REFUSED.map(([, bytes]) => own.exchangeBytes(bytes)))
   t.deepEqual(own.database.seen, [])
   t.deepEqual(own.log, [])
 })
 
 test('garbage behind a request that is being worked on does not answer for it', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   own.database.paused = true
   const connection = await own.connect()
   connection.write('PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx')
@@ -209,7 +209,7 @@ test('garbage behind a request that is being worked on does not answer for it', 
 })
 
 test('garbage takes no answer from those before it, though the last of them is ready first', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   const get = (key: string): string => `GET /v1/kv/b/${key} HTTP/1.1\r\nHost: localhost\r\n\r\n`
   const received = await own.exchangeBytes(`${get('absent')}${get('%ff')}garbage\r\n\r\n`)
   t.deepEqual(
@@ -219,7 +219,7 @@ test('garbage takes no answer from those before it, though the last of them is r
 })
 
 test('requests in a row on one connection are answered in their order', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   const put = (value: string): string =>
     `PUT /v1/kv/b/${value} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${value.length}\r\n\r\n${value}`
   const get = (key: string): string => `GET /v1/kv/b/${key} HTTP/1.1\r\nHost: localhost\r\n\r\n`
@@ -235,7 +235,7 @@ test('requests in a row on one connection are answered in their order', async (t
 })
 
 test('a refused body of known length is thrown away, and the connection goes on', async (t) => {
-  const connection = await edge.connect()
+  const connection = await server.connect()
   const body = Buffer.alloc(2 * 1024 * 1024, 'v')
   connection.write(`PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n`)
   connection.write(body)
@@ -248,7 +248,7 @@ test('a refused body of known length is thrown away, and the connection goes on'
 })
 
 test('a refused body without end is cut off, after its answer', async (t) => {
-  const own = await HttpEdge.during(t, { bounds: { lingerBytes: 1 << 20 } })
+  const own = await TestServer.during(t, { bounds: { lingerBytes: 1 << 20 } })
   for (const framing of ['Content-Length: 99999999999', 'Transfer-Encoding: chunked']) {
     const connection = await own.connect()
     connection.write(`PUT /v1/kv/b/%ff HTTP/1.1\r\nHost: localhost\r\n${framing}\r\n\r\n`)
@@ -267,7 +267,7 @@ test('a refused body without end is cut off, after its answer', async (t) => {
 })
 
 test('a refused body that stops coming is given up', async (t) => {
-  const own = await HttpEdge.during(t, { bounds: { lingerMs: 50 } })
+  const own = await TestServer.during(t, { bounds: { lingerMs: 50 } })
   const received = await own.exchangeBytes(
     'PUT /v1/kv/b/%ff HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n123',
   )
@@ -277,18 +277,18 @@ test('a refused body that stops coming is given up', async (t) => {
 test('100-continue: asked for only when the body will be taken', async (t) => {
   const expect = (length: number): string =>
     `PUT /v1/kv/b/k ${HEAD}Expect: 100-continue\r\nContent-Length: ${length}\r\n\r\n`
-  const connection = await edge.connect()
+  const connection = await server.connect()
   connection.write(expect(5))
   await connection.until((received) => received.startsWith('HTTP/1.1 100 Continue\r\n\r\n'))
   connection.write('hello')
   t.regex(await connection.untilClosed(), /\r\n\r\nHTTP\/1\.1 204 /)
-  const refused = await edge.exchangeBytes(expect(5_000_000))
+  const refused = await server.exchangeBytes(expect(5_000_000))
   t.is(statusOf(refused), 413)
   t.false(refused.includes('100 Continue'))
 })
 
 test('a client that goes away while it is worked on harms nobody', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   own.database.paused = true
   const gone = [
     'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx',
@@ -367,7 +367,7 @@ const mutated = fc
   })
 
 test('no bytes from any client end the process, pollute a prototype or keep anything held', async (t) => {
-  const own = await HttpEdge.during(t, {
+  const own = await TestServer.during(t, {
     bounds: { headTimeoutMs: 3_000, requestTimeoutMs: 5_000, requestTimeoutCheckMs: 100, lingerMs: 20 },
   })
   const garbage = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes).toString('latin1'))

@@ -1,11 +1,11 @@
 /** A node with more clients than it can serve: who is refused, when, with what words, and what that leaves behind. */
 import test from 'ava'
-import { codeOf, HttpEdge, type RawConnection, statusOf } from '../model/http-edge.js'
+import { codeOf, type RawConnection, statusOf, TestServer } from '../model/test-server.js'
 
 const HELD = 'rotunda_http_connections_waiting'
 
-async function untilWaiting(edge: HttpEdge, requests: number): Promise<void> {
-  while (edge.database.waiting < requests) await new Promise((resolve) => setImmediate(resolve))
+async function untilWaiting(server: TestServer, requests: number): Promise<void> {
+  while (server.database.waiting < requests) await new Promise((resolve) => setImmediate(resolve))
 }
 
 function sleep(ms: number): Promise<void> {
@@ -25,14 +25,14 @@ const metrics = (connection: RawConnection): Promise<string> =>
 test.serial(
   'what is shed is refused by its head, before any of its body was sent, and changes nothing',
   async (t) => {
-    const edge = await HttpEdge.during(t)
-    const { database } = edge
-    t.is((await edge.put('/v1/kv/b/k', 'before')).status, 204)
-    const connections = [await edge.connect(), await edge.connect(), await edge.connect()] as const
+    const server = await TestServer.during(t)
+    const { database } = server
+    t.is((await server.put('/v1/kv/b/k', 'before')).status, 204)
+    const connections = [await server.connect(), await server.connect(), await server.connect()] as const
     database.requestLimit = 1
     database.paused = true
     connections[0].write('GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n')
-    await untilWaiting(edge, 1)
+    await untilWaiting(server, 1)
     const head = 'PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\n'
     const refused = await ask(connections[1], head, '}}')
     t.is(statusOf(refused), 503)
@@ -54,41 +54,41 @@ test.serial(
     connections[1].write('after!')
     const later = await ask(connections[1], 'GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n', 'before')
     t.is(statusOf(later), 200)
-    t.deepEqual(edge.log, [])
+    t.deepEqual(server.log, [])
   },
 )
 
 test.serial('pages about the node are not shed', async (t) => {
-  const edge = await HttpEdge.during(t, { bounds: { connectionPatienceMs: 0 } })
-  edge.database.requestLimit = 0
-  t.is((await edge.get('/v1/kv/b/k')).json.error.code, 'OVERLOADED')
+  const server = await TestServer.during(t, { bounds: { acceptWaitMs: 0 } })
+  server.database.requestLimit = 0
+  t.is((await server.get('/v1/kv/b/k')).json.error.code, 'OVERLOADED')
   for (const path of ['/health/live', '/health/ready', '/metrics', '/v1/cluster'])
-    t.is((await edge.get(path)).status, 200, path)
+    t.is((await server.get(path)).status, 200, path)
 })
 
 test.serial('a body that comes slowly holds no place', async (t) => {
-  const edge = await HttpEdge.during(t)
-  edge.database.requestLimit = 1
-  const slow = await edge.connect()
+  const server = await TestServer.during(t)
+  server.database.requestLimit = 1
+  const slow = await server.connect()
   slow.write('PUT /v1/kv/b/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n12345')
   await sleep(50)
-  t.is((await edge.put('/v1/kv/b/k', 'x')).status, 204)
+  t.is((await server.put('/v1/kv/b/k', 'x')).status, 204)
   slow.write('67890')
   t.is(statusOf(await slow.until((received) => received.includes('\r\n\r\n'))), 204)
-  t.is((await edge.get('/v1/kv/b/slow')).text, '1234567890')
+  t.is((await server.get('/v1/kv/b/slow')).text, '1234567890')
 })
 
 test.serial(
   'while there is no place a new connection waits unread, and is read when there is one',
   async (t) => {
-    const edge = await HttpEdge.during(t, { bounds: { connectionPatienceMs: 60_000 } })
-    const { database } = edge
-    const [busy, watching] = [await edge.connect(), await edge.connect()]
+    const server = await TestServer.during(t, { bounds: { acceptWaitMs: 60_000 } })
+    const { database } = server
+    const [busy, watching] = [await server.connect(), await server.connect()]
     database.requestLimit = 1
     database.paused = true
     busy.write('GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n')
-    await untilWaiting(edge, 1)
-    const late = [await edge.connect(), await edge.connect()]
+    await untilWaiting(server, 1)
+    const late = [await server.connect(), await server.connect()]
     for (const connection of late) connection.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
     await sleep(200)
     t.true((await metrics(watching)).includes(`${HELD} 2\n`))
@@ -104,14 +104,14 @@ test.serial(
 )
 
 test.serial('nobody waits unread for longer than a moment: then they are told', async (t) => {
-  const edge = await HttpEdge.during(t, { bounds: { connectionPatienceMs: 100 } })
-  const { database } = edge
+  const server = await TestServer.during(t, { bounds: { acceptWaitMs: 100 } })
+  const { database } = server
   database.requestLimit = 1
   database.paused = true
-  const busy = edge.get('/v1/kv/b/k')
-  await untilWaiting(edge, 1)
+  const busy = server.get('/v1/kv/b/k')
+  await untilWaiting(server, 1)
   const startMs = performance.now()
-  const many = await Promise.all(Array.from({ length: 150 }, () => edge.get('/v1/kv/b/late')))
+  const many = await Promise.all(Array.from({ length: 150 }, () => server.get('/v1/kv/b/late')))
   t.true(performance.now() - startMs >= 100)
   t.true(many.every(({ status, json }) => status === 503 && json.error.code === 'OVERLOADED'))
   database.resume()
@@ -119,18 +119,18 @@ test.serial('nobody waits unread for longer than a moment: then they are told', 
 })
 
 test.serial('a connection that ends while it waits is forgotten, and a closing edge reads all', async (t) => {
-  const edge = await HttpEdge.during(t, { bounds: { connectionPatienceMs: 60_000 } })
-  const { database } = edge
+  const server = await TestServer.during(t, { bounds: { acceptWaitMs: 60_000 } })
+  const { database } = server
   database.requestLimit = 1
   database.paused = true
-  const busy = edge.get('/v1/kv/b/k')
-  await untilWaiting(edge, 1)
-  const gone = await edge.connect()
-  const stays = await edge.connect()
+  const busy = server.get('/v1/kv/b/k')
+  await untilWaiting(server, 1)
+  const gone = await server.connect()
+  const stays = await server.connect()
   stays.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
   gone.destroy()
   await sleep(50)
-  const closed = edge.close(5_000)
+  const closed = server.close(5_000)
   await sleep(100)
   database.resume()
   t.is((await busy).status, 404)

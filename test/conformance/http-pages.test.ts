@@ -1,15 +1,15 @@
 /** The pages about the node: cluster, ring, explain, metrics, health, the OpenAPI document; and what is not there. */
 import test from 'ava'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 
-let edge: HttpEdge
+let server: TestServer
 test.before(async () => {
-  edge = await HttpEdge.start()
+  server = await TestServer.start()
 })
-test.after.always(() => edge.close())
+test.after.always(() => server.close())
 
 test('the cluster and its ring', async (t) => {
-  const cluster = await edge.get('/v1/cluster')
+  const cluster = await server.get('/v1/cluster')
   t.is(cluster.headers['content-type'], 'application/json')
   t.like(cluster.json, {
     n: 3,
@@ -27,18 +27,20 @@ test('the cluster and its ring', async (t) => {
   t.like(cluster.json.refused, [{ name: 'n9', why: 'no-common-version', reason: 'n9 is too new for n1' }])
   t.deepEqual(cluster.json.members[0].speaks, { wire: [1, 2], storage: [1, 1] })
   t.like(cluster.json.members, [{ name: 'n1', status: 'member', liveness: 'self', weight: 1 }])
-  const ring = await edge.get('/v1/cluster/ring')
+  const ring = await server.get('/v1/cluster/ring')
   t.is(ring.json.partitions.length, ring.json.q)
   t.deepEqual(ring.json.partitions[0], [0])
   t.is(ring.json.hashRule.algorithm, 'md5')
-  for (const path of ['/v1/cluster', '/v1/cluster/ring']) t.is((await edge.get(`${path}?x=1`)).status, 400)
+  for (const path of ['/v1/cluster', '/v1/cluster/ring']) t.is((await server.get(`${path}?x=1`)).status, 400)
 })
 
 test('explain tells of versions, tombstones and clocks, and shows no value', async (t) => {
-  const put = await edge.put('/v1/kv/b/explained', 'a secret value', { 'content-type': 'text/plain' })
-  await edge.delete('/v1/kv/b/explained')
-  await edge.put('/v1/kv/b/explained', 'again', { 'rotunda-context': String(put.headers['rotunda-context']) })
-  const explained = await edge.get('/v1/explain/b/explained')
+  const put = await server.put('/v1/kv/b/explained', 'a secret value', { 'content-type': 'text/plain' })
+  await server.delete('/v1/kv/b/explained')
+  await server.put('/v1/kv/b/explained', 'again', {
+    'rotunda-context': String(put.headers['rotunda-context']),
+  })
+  const explained = await server.get('/v1/explain/b/explained')
   t.is(explained.status, 200)
   t.like(explained.json, { bucket: 'b', key: 'explained' })
   t.regex(explained.json.hash, /^[0-9a-f]{16}$/)
@@ -50,13 +52,13 @@ test('explain tells of versions, tombstones and clocks, and shows no value', asy
   t.is(replica.tombstones.length, 1)
   t.is(replica.clock[0].contiguous, 3)
   t.false(explained.text.includes('again'))
-  const missing = await edge.get('/v1/explain/b/never')
+  const missing = await server.get('/v1/explain/b/never')
   t.like(missing.json.replicas, [{ answer: 'missing', versions: [], tombstones: [], clock: [] }])
-  t.is((await edge.get('/v1/explain/b/k?r=1')).json.error.code, 'BAD_PARAM')
+  t.is((await server.get('/v1/explain/b/k?r=1')).json.error.code, 'BAD_PARAM')
 })
 
 test('metrics are in Prometheus’ form and count what was asked', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   await own.put('/v1/kv/b/k', 'x')
   await own.get('/v1/kv/b/k')
   await own.get('/v1/kv/b/%ff')
@@ -92,7 +94,7 @@ test('metrics are in Prometheus’ form and count what was asked', async (t) => 
 })
 
 test('alive, and ready as the node says', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   t.deepEqual((await own.get('/health/live')).json, { live: true })
   t.deepEqual((await own.get('/health/ready')).json, { ready: true })
   t.is((await own.send('HEAD', '/health/ready')).status, 200)
@@ -112,7 +114,7 @@ test('alive, and ready as the node says', async (t) => {
 })
 
 test('the OpenAPI document is served', async (t) => {
-  const document = await edge.get('/openapi.json')
+  const document = await server.get('/openapi.json')
   t.is(document.headers['content-type'], 'application/json')
   t.like(document.json, { openapi: '3.1.0', info: { version: '0.0.0-test' } })
 })
@@ -140,19 +142,19 @@ test('what does not exist is a 404, whatever the method; known paths say what th
   ]
   for (const path of absent) {
     for (const method of ['GET', 'POST', 'PUT', 'DELETE', ...(path === '/' ? [] : ['OPTIONS'])]) {
-      const answer = await edge.send(method, path, { body: '' })
+      const answer = await server.send(method, path, { body: '' })
       t.is(answer.status, 404, `${method} ${path}`)
       t.is(answer.json.error.code, 'NOT_FOUND')
       t.is(answer.headers['content-type'], 'application/json')
     }
   }
   for (const method of ['POST', 'PATCH', 'OPTIONS', 'PROPFIND', 'PURGE', 'SEARCH', 'TRACE']) {
-    const answer = await edge.send(method, '/v1/kv/b/k', {})
+    const answer = await server.send(method, '/v1/kv/b/k', {})
     t.is(answer.status, 405, method)
     t.is(answer.headers.allow, 'GET, HEAD, PUT, DELETE')
     t.is(answer.json.error.code, 'METHOD_NOT_ALLOWED')
   }
-  t.is((await edge.send('PUT', '/v1/cluster', { body: '{}' })).headers.allow, 'GET, HEAD')
+  t.is((await server.send('PUT', '/v1/cluster', { body: '{}' })).headers.allow, 'GET, HEAD')
 })
 
 test('no answer speaks of other origins', async (t) => {
@@ -164,7 +166,7 @@ test('no answer speaks of other origins', async (t) => {
     ['GET', '/metrics'],
     ['OPTIONS', '/v1/cluster/join'],
   ] as const) {
-    const { headers } = await edge.send(method, path, { headers: origin })
+    const { headers } = await server.send(method, path, { headers: origin })
     t.deepEqual(
       Object.keys(headers).filter((name) => name.startsWith('access-control')),
       [],
@@ -174,7 +176,7 @@ test('no answer speaks of other origins', async (t) => {
 })
 
 test('whatever answers GET answers HEAD, with the same head and no body', async (t) => {
-  const own = await HttpEdge.during(t)
+  const own = await TestServer.during(t)
   await own.put('/v1/kv/b/k', 'value')
   for (const { method, path } of own.api.routes) {
     if (method !== 'GET') continue

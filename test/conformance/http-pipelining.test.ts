@@ -1,7 +1,7 @@
 /** Requests that a client sends one behind the other without waiting: carried out in their order, answered in their order. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\n'
 const put = (key: string, value: string): string =>
@@ -16,8 +16,8 @@ function answersIn(received: string): string[] {
     .map((answer) => `${answer.slice(9, 12)} ${answer.slice(answer.indexOf('\r\n\r\n') + 4)}`.trim())
 }
 
-async function answers(edge: HttpEdge, requests: string, count: number): Promise<string[]> {
-  const connection = await edge.connect()
+async function answers(server: TestServer, requests: string, count: number): Promise<string[]> {
+  const connection = await server.connect()
   connection.write(requests)
   await connection.until((received) => answersIn(received).length >= count && /\r\n\r\n/.test(received))
   connection.destroy()
@@ -29,8 +29,8 @@ async function turn(times = 20): Promise<void> {
 }
 
 test('what a write has written, the read behind it shows; and the read before it does not', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const received = await answers(edge, get('k') + put('k', 'v') + get('k') + get('k'), 4)
+  const server = await TestServer.during(t)
+  const received = await answers(server, get('k') + put('k', 'v') + get('k') + get('k'), 4)
   t.deepEqual(
     received.map((answer) => answer.slice(0, 5)),
     ['404 {', '204', '200 v', '200 v'],
@@ -38,17 +38,17 @@ test('what a write has written, the read behind it shows; and the read before it
 })
 
 test('a write waits for all that came before it, and what comes after waits for it; reads go on beside reads', async (t) => {
-  const edge = await HttpEdge.during(t)
-  edge.database.paused = true
-  const connection = await edge.connect()
+  const server = await TestServer.during(t)
+  server.database.paused = true
+  const connection = await server.connect()
   connection.write(get('a') + get('b') + put('c', 'v') + get('d') + get('e') + put('f', 'v'))
   await turn()
-  t.is(edge.database.waiting, 2, 'both reads')
+  t.is(server.database.waiting, 2, 'both reads')
   const step = async (expected: number): Promise<void> => {
-    edge.database.resume()
-    edge.database.paused = true
+    server.database.resume()
+    server.database.paused = true
     await turn()
-    t.is(edge.database.waiting, expected)
+    t.is(server.database.waiting, expected)
   }
   await step(1)
   await step(2)
@@ -56,32 +56,32 @@ test('a write waits for all that came before it, and what comes after waits for 
   await step(0)
   t.is(answersIn(connection.received).length, 6)
   t.deepEqual(
-    edge.database.seen.map((request) => ('key' in request ? Buffer.from(request.key).toString() : '')),
+    server.database.seen.map((request) => ('key' in request ? Buffer.from(request.key).toString() : '')),
     ['a', 'b', 'c', 'd', 'e', 'f'],
   )
 })
 
 test('on other connections nobody waits', async (t) => {
-  const edge = await HttpEdge.during(t)
-  edge.database.paused = true
-  const [one, two] = [await edge.connect(), await edge.connect()]
+  const server = await TestServer.during(t)
+  server.database.paused = true
+  const [one, two] = [await server.connect(), await server.connect()]
   one.write(put('a', 'v'))
   two.write(get('a'))
   await turn()
-  t.is(edge.database.waiting, 2)
+  t.is(server.database.waiting, 2)
 })
 
 test('more than may wait are refused, and the others answered', async (t) => {
-  const edge = await HttpEdge.during(t)
-  edge.database.paused = true
-  const connection = await edge.connect()
+  const server = await TestServer.during(t)
+  server.database.paused = true
+  const connection = await server.connect()
   const beyond = 20
   const all = 1 + limits.pipelinedRequests + beyond
   connection.write(put('k', 'v').repeat(all))
   await turn(200)
-  t.is(edge.database.waiting, 1)
-  edge.database.paused = false
-  edge.database.resume()
+  t.is(server.database.waiting, 1)
+  server.database.paused = false
+  server.database.resume()
   await connection.until((received) => answersIn(received).length === all)
   const statuses = answersIn(connection.received).map((answer) => answer.slice(0, 3))
   t.is(statuses.filter((status) => status === '503').length, beyond)
@@ -89,16 +89,16 @@ test('more than may wait are refused, and the others answered', async (t) => {
 })
 
 test('a connection that is cut leaves what waited on it undone', async (t) => {
-  const edge = await HttpEdge.during(t)
-  edge.database.paused = true
-  const connection = await edge.connect()
+  const server = await TestServer.during(t)
+  server.database.paused = true
+  const connection = await server.connect()
   connection.write(put('a', 'v') + put('b', 'v'))
   await turn()
   // An ordinary end would only say that nothing more is asked.
   connection.socket.resetAndDestroy()
   await turn()
-  edge.database.resume()
+  server.database.resume()
   await turn()
-  t.is(edge.database.seen.length, 1)
-  t.is((await edge.get('/v1/kv/b/b')).status, 404)
+  t.is(server.database.seen.length, 1)
+  t.is((await server.get('/v1/kv/b/b')).status, 404)
 })

@@ -1,12 +1,12 @@
 /** Values over HTTP, by the contract: what a client may rely on for GET, HEAD, PUT and DELETE of one key. */
 import test from 'ava'
-import { HttpEdge } from '../model/http-edge.js'
+import { TestServer } from '../model/test-server.js'
 
-let edge: HttpEdge
+let server: TestServer
 test.before(async () => {
-  edge = await HttpEdge.start()
+  server = await TestServer.start()
 })
-test.after.always(() => edge.close())
+test.after.always(() => server.close())
 
 let keys = 0
 /** The path of a key that no other test uses. */
@@ -21,7 +21,7 @@ function context(answer: { headers: Record<string, unknown> }): Record<string, s
 test('a put and a get: bytes, type, encoding and meta come back', async (t) => {
   const path = fresh()
   const bytes = Buffer.from([0, 1, 2, 255, 13, 10, 0])
-  const put = await edge.put(path, bytes, {
+  const put = await server.put(path, bytes, {
     'content-type': 'image/x-odd; charset="q"',
     'content-encoding': 'gzip',
     'Rotunda-Meta-Author': 'me, myself',
@@ -30,7 +30,7 @@ test('a put and a get: bytes, type, encoding and meta come back', async (t) => {
   t.is(put.status, 204)
   t.is(put.text, '')
   t.truthy(put.headers['rotunda-context'])
-  const got = await edge.get(path)
+  const got = await server.get(path)
   t.is(got.status, 200)
   t.deepEqual(got.body, bytes)
   t.like(got.headers, {
@@ -52,39 +52,39 @@ test('a put and a get: bytes, type, encoding and meta come back', async (t) => {
 
 test('without a content type it is a stream of octets; an odd one is kept as it is', async (t) => {
   const path = fresh()
-  const put = await edge.put(path, 'x')
-  t.is((await edge.get(path)).headers['content-type'], 'application/octet-stream')
-  await edge.put(path, 'x', { ...context(put), 'content-type': 'no type at all' })
-  t.is((await edge.get(path)).headers['content-type'], 'no type at all')
+  const put = await server.put(path, 'x')
+  t.is((await server.get(path)).headers['content-type'], 'application/octet-stream')
+  await server.put(path, 'x', { ...context(put), 'content-type': 'no type at all' })
+  t.is((await server.get(path)).headers['content-type'], 'no type at all')
 })
 
 test('empty values are values', async (t) => {
   const path = fresh()
-  t.is((await edge.put(path, '')).status, 204)
-  const got = await edge.get(path)
+  t.is((await server.put(path, '')).status, 204)
+  const got = await server.get(path)
   t.like(got, { status: 200, text: '' })
   t.is(got.headers['content-length'], '0')
 })
 
 test('HEAD is GET without the body', async (t) => {
   const path = fresh()
-  t.is((await edge.send('HEAD', path)).status, 404)
-  await edge.put(path, 'hello', { 'content-type': 'text/plain' })
-  const got = await edge.get(path)
-  const head = await edge.send('HEAD', path)
+  t.is((await server.send('HEAD', path)).status, 404)
+  await server.put(path, 'hello', { 'content-type': 'text/plain' })
+  const got = await server.get(path)
+  const head = await server.send('HEAD', path)
   t.is(head.text, '')
   t.is(head.status, 200)
   const { date: _a, ...ofHead } = head.headers
   const { date: _b, ...ofGet } = got.headers
   t.deepEqual(ofHead, ofGet)
-  await edge.put(path, 'blind')
-  const several = await edge.send('HEAD', path)
+  await server.put(path, 'blind')
+  const several = await server.send('HEAD', path)
   t.is(several.status, 300)
-  t.is(several.headers['content-length'], String((await edge.get(path)).body.length))
+  t.is(several.headers['content-length'], String((await server.get(path)).body.length))
 })
 
 test('a key that was never there is a 404 without a context', async (t) => {
-  const got = await edge.get(fresh())
+  const got = await server.get(fresh())
   t.is(got.status, 404)
   t.is(got.json.error.code, 'NOT_FOUND')
   t.is(got.headers['rotunda-context'], undefined)
@@ -92,9 +92,9 @@ test('a key that was never there is a 404 without a context', async (t) => {
 
 test('two blind puts are siblings; a put with the context of both leaves one', async (t) => {
   const path = fresh()
-  await edge.put(path, 'one', { 'content-type': 'text/plain', 'rotunda-meta-n': '1' })
-  await edge.put(path, 'two', { 'content-type': 'text/html', 'content-encoding': 'br' })
-  const both = await edge.get(path)
+  await server.put(path, 'one', { 'content-type': 'text/plain', 'rotunda-meta-n': '1' })
+  await server.put(path, 'two', { 'content-type': 'text/html', 'content-encoding': 'br' })
+  const both = await server.get(path)
   t.is(both.status, 300)
   t.is(both.headers['content-type'], 'application/json')
   t.like(both.json, { bucket: 'values', key: path.slice('/v1/kv/values/'.length) })
@@ -111,24 +111,24 @@ test('two blind puts are siblings; a put with the context of both leaves one', a
   for (const { writtenAt } of both.json.versions) t.is(new Date(writtenAt).toISOString(), writtenAt)
   for (const name of ['cache-control', 'vary', 'x-content-type-options', 'content-security-policy', 'etag'])
     t.truthy(both.headers[name], name)
-  t.is((await edge.put(path, 'merged', context(both))).status, 204)
-  t.like(await edge.get(path), { status: 200, text: 'merged' })
+  t.is((await server.put(path, 'merged', context(both))).status, 204)
+  t.like(await server.get(path), { status: 200, text: 'merged' })
 })
 
 test('the context of a blind put does not cover the put before it', async (t) => {
   const path = fresh()
-  await edge.put(path, 'one')
-  const second = await edge.put(path, 'two')
-  await edge.put(path, 'three', context(second))
-  const left = (await edge.get(path)).json.versions.map(({ value }: { value: string }) => atob(value))
+  await server.put(path, 'one')
+  const second = await server.put(path, 'two')
+  await server.put(path, 'three', context(second))
+  const left = (await server.get(path)).json.versions.map(({ value }: { value: string }) => atob(value))
   t.deepEqual(left.sort(), ['one', 'three'])
 })
 
 test('several versions as multipart/mixed, each with its own headers', async (t) => {
   const path = fresh()
-  await edge.put(path, 'one', { 'content-type': 'text/plain', 'rotunda-meta-n': '1' })
-  await edge.put(path, '\r\n--two--\r\n', { 'content-type': 'text/html' })
-  const got = await edge.get(path, { accept: 'multipart/mixed' })
+  await server.put(path, 'one', { 'content-type': 'text/plain', 'rotunda-meta-n': '1' })
+  await server.put(path, '\r\n--two--\r\n', { 'content-type': 'text/html' })
+  const got = await server.get(path, { accept: 'multipart/mixed' })
   t.is(got.status, 300)
   const boundary = /^multipart\/mixed; boundary="([^"]+)"$/.exec(String(got.headers['content-type']))![1]!
   const [preamble, first, second, end] = got.text.split(`--${boundary}`)
@@ -139,21 +139,21 @@ test('several versions as multipart/mixed, each with its own headers', async (t)
     /^\r\nContent-Type: text\/plain\r\nRotunda-Meta-n: 1\r\nLast-Modified: [^\r]+ GMT\r\n\r\none\r\n$/,
   )
   t.regex(second!, /^\r\nContent-Type: text\/html\r\nLast-Modified: [^\r]+ GMT\r\n\r\n\r\n--two--\r\n\r\n$/)
-  t.is((await edge.put(path, 'merged', context(got))).status, 204)
-  t.is((await edge.get(path, { accept: 'multipart/mixed' })).text, 'merged')
+  t.is((await server.put(path, 'merged', context(got))).status, 204)
+  t.is((await server.get(path, { accept: 'multipart/mixed' })).text, 'merged')
 })
 
 test('?versions=true lists a single version, tombstones included', async (t) => {
   const path = fresh()
-  const put = await edge.put(path, 'one')
-  await edge.delete(path)
-  const deleted = await edge.get(`${path}?versions=true`)
+  const put = await server.put(path, 'one')
+  await server.delete(path)
+  const deleted = await server.get(`${path}?versions=true`)
   t.is(deleted.status, 404)
   t.is(deleted.json.error.code, 'NOT_FOUND')
   t.like(deleted.json.versions, [{ deleted: true }])
-  await edge.put(path, 'two', context(put))
+  await server.put(path, 'two', context(put))
   for (const accept of ['application/json', '*/*', 'text/plain']) {
-    const listed = await edge.get(`${path}?versions=true`, { accept })
+    const listed = await server.get(`${path}?versions=true`, { accept })
     t.is(listed.status, 200)
     t.is(listed.json.versions.length, 2)
     t.is(atob(listed.json.versions[0].value), 'two')
@@ -161,79 +161,79 @@ test('?versions=true lists a single version, tombstones included', async (t) => 
     t.false('value' in listed.json.versions[1])
   }
   t.is(
-    (await edge.get(`${path}?versions=true`, { accept: 'multipart/mixed' })).text.match(
+    (await server.get(`${path}?versions=true`, { accept: 'multipart/mixed' })).text.match(
       /Rotunda-Deleted: true/g,
     )?.length,
     1,
   )
-  t.is((await edge.get(path)).text, 'two')
-  t.is((await edge.get(`${path}?versions=false`)).text, 'two')
-  await edge.put(path, 'three')
-  t.is((await edge.get(`${path}?versions=true`)).status, 300)
+  t.is((await server.get(path)).text, 'two')
+  t.is((await server.get(`${path}?versions=false`)).text, 'two')
+  await server.put(path, 'three')
+  t.is((await server.get(`${path}?versions=true`)).status, 300)
 })
 
 test('DELETE with a context removes what that has seen, and no more', async (t) => {
   const path = fresh()
-  const first = await edge.put(path, 'one')
-  await edge.put(path, 'two')
-  const deleted = await edge.delete(path, context(first))
+  const first = await server.put(path, 'one')
+  await server.put(path, 'two')
+  const deleted = await server.delete(path, context(first))
   t.is(deleted.status, 204)
   t.truthy(deleted.headers['rotunda-context'])
-  t.like(await edge.get(path), { status: 200, text: 'two' })
+  t.like(await server.get(path), { status: 200, text: 'two' })
 })
 
 test('DELETE without a context removes what is there now', async (t) => {
   const path = fresh()
-  await edge.put(path, 'one')
-  await edge.put(path, 'two')
-  t.is((await edge.delete(path)).status, 204)
-  const gone = await edge.get(path)
+  await server.put(path, 'one')
+  await server.put(path, 'two')
+  t.is((await server.delete(path)).status, 204)
+  const gone = await server.get(path)
   t.is(gone.status, 404)
   t.truthy(gone.headers['rotunda-context'])
 })
 
 test('DELETE is idempotent: where nothing is live it is a 204 and writes nothing', async (t) => {
   const path = fresh()
-  t.is((await edge.delete(path)).status, 204)
-  t.is((await edge.get(path)).headers['rotunda-context'], undefined)
-  await edge.put(path, 'one')
-  const once = await edge.delete(path)
-  const before = await edge.get(`${path}?versions=true`)
-  t.is((await edge.delete(path)).status, 204)
-  t.is((await edge.delete(path, context(once))).status, 204)
-  t.deepEqual((await edge.get(`${path}?versions=true`)).json.versions, before.json.versions)
+  t.is((await server.delete(path)).status, 204)
+  t.is((await server.get(path)).headers['rotunda-context'], undefined)
+  await server.put(path, 'one')
+  const once = await server.delete(path)
+  const before = await server.get(`${path}?versions=true`)
+  t.is((await server.delete(path)).status, 204)
+  t.is((await server.delete(path, context(once))).status, 204)
+  t.deepEqual((await server.get(`${path}?versions=true`)).json.versions, before.json.versions)
 })
 
 test('a put concurrent with a delete stays', async (t) => {
   const path = fresh()
-  const put = await edge.put(path, 'one')
-  await edge.delete(path, context(put))
-  await edge.put(path, 'two', context(put))
-  t.like(await edge.get(path), { status: 200, text: 'two' })
+  const put = await server.put(path, 'one')
+  await server.delete(path, context(put))
+  await server.put(path, 'two', context(put))
+  t.like(await server.get(path), { status: 200, text: 'two' })
 })
 
 test('return=body shows the merged result as GET does, with the context that covers it', async (t) => {
   const path = fresh()
-  const one = await edge.put(`${path}?return=body`, 'one', { 'content-type': 'text/plain' })
+  const one = await server.put(`${path}?return=body`, 'one', { 'content-type': 'text/plain' })
   t.like(one, { status: 200, text: 'one' })
   const { date: _a, ...ofPut } = one.headers
-  const { date: _b, ...ofGet } = (await edge.get(path)).headers
+  const { date: _b, ...ofGet } = (await server.get(path)).headers
   t.deepEqual(ofPut, ofGet)
-  const two = await edge.put(`${path}?return=body`, 'two')
+  const two = await server.put(`${path}?return=body`, 'two')
   t.is(two.status, 300)
   t.is(two.json.versions.length, 2)
-  await edge.put(path, 'merged', context(two))
-  t.is((await edge.get(path)).text, 'merged')
-  const parts = await edge.put(`${path}?return=body`, 'more', { accept: 'multipart/mixed' })
+  await server.put(path, 'merged', context(two))
+  t.is((await server.get(path)).text, 'merged')
+  const parts = await server.put(`${path}?return=body`, 'more', { accept: 'multipart/mixed' })
   t.regex(String(parts.headers['content-type']), /^multipart\/mixed/)
 })
 
 test('return=body after the result was deleted already is a plain 204', async (t) => {
   const path = fresh()
   const operation = { 'rotunda-operation': 'op-1' }
-  await edge.put(path, 'one', operation)
-  await edge.delete(path)
-  const again = await edge.put(`${path}?return=body`, 'one', operation)
+  await server.put(path, 'one', operation)
+  await server.delete(path)
+  const again = await server.put(`${path}?return=body`, 'one', operation)
   t.is(again.status, 204)
-  t.is((await edge.get(path)).status, 404)
+  t.is((await server.get(path)).status, 404)
 })

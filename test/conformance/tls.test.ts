@@ -8,11 +8,11 @@ import { connect, type TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
 import { connect as connectClient } from '../../src/client/node.js'
-import type { ApiOptions } from '../../src/edges/api.js'
 import { RenewedCertificate } from '../../src/io/certificate.js'
+import type { ApiOptions } from '../../src/server/api.js'
 import { until } from '../cluster/until.js'
 import { Certificates } from '../model/certificates.js'
-import { codeOf, HttpEdge, RawConnection, statusOf } from '../model/http-edge.js'
+import { codeOf, RawConnection, statusOf, TestServer } from '../model/test-server.js'
 
 const made = new Certificates((remove) => test.after.always(remove))
 const pair = made.make('node')
@@ -20,18 +20,18 @@ const ca = readFileSync(made.authority.certificate)
 const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
 const GET = 'GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n'
 
-async function edgeWith(t: ExecutionContext, options: Partial<ApiOptions> = {}): Promise<HttpEdge> {
-  return HttpEdge.during(t, { certificate: await RenewedCertificate.load(pair, QUIET), ...options })
+async function serverWith(t: ExecutionContext, options: Partial<ApiOptions> = {}): Promise<TestServer> {
+  return TestServer.during(t, { certificate: await RenewedCertificate.load(pair, QUIET), ...options })
 }
 
-async function secured({ port }: HttpEdge, options = {}): Promise<TLSSocket> {
+async function secured({ port }: TestServer, options = {}): Promise<TLSSocket> {
   const socket = connect({ port, host: '127.0.0.1', ca, ...options })
   await once(socket, 'secureConnect')
   return socket
 }
 
 /** One request on a connection of its own. */
-async function statusAt({ port }: HttpEdge, path: string): Promise<number> {
+async function statusAt({ port }: TestServer, path: string): Promise<number> {
   const sent = request({ port, host: '127.0.0.1', ca, path, agent: false }).end()
   const [response] = await once(sent, 'response')
   response.resume()
@@ -39,7 +39,7 @@ async function statusAt({ port }: HttpEdge, path: string): Promise<number> {
 }
 
 /** All that a client gets that writes these bytes without TLS. */
-async function inTheClear({ port }: HttpEdge, bytes: string | Uint8Array): Promise<string> {
+async function inTheClear({ port }: TestServer, bytes: string | Uint8Array): Promise<string> {
   const connection = await RawConnection.open(port)
   connection.write(bytes)
   return connection.untilClosed()
@@ -47,22 +47,22 @@ async function inTheClear({ port }: HttpEdge, bytes: string | Uint8Array): Promi
 
 /** The first bytes that a client of TLS sends. */
 async function clientHello(): Promise<Buffer> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const client = connect({ port: (server.address() as AddressInfo).port, host: '127.0.0.1' })
+  const upstream = createServer().listen(0, '127.0.0.1')
+  await once(upstream, 'listening')
+  const client = connect({ port: (upstream.address() as AddressInfo).port, host: '127.0.0.1' })
   client.on('error', () => {})
-  const [socket] = await once(server, 'connection')
+  const [socket] = await once(upstream, 'connection')
   const [hello] = await once(socket, 'data')
   socket.on('error', () => {})
   client.destroy()
-  server.close()
+  upstream.close()
   return hello
 }
 
 test('requests and WebSockets', async (t) => {
-  const edge = await edgeWith(t)
-  t.is(await statusAt(edge, '/v1/kv/b/nothing'), 404)
-  const socket = new WebSocket(`wss://127.0.0.1:${edge.port}/v1/ws`, 'rotunda.v1.json', { ca })
+  const server = await serverWith(t)
+  t.is(await statusAt(server, '/v1/kv/b/nothing'), 404)
+  const socket = new WebSocket(`wss://127.0.0.1:${server.port}/v1/ws`, 'rotunda.v1.json', { ca })
   const [hello] = await once(socket, 'message')
   t.is(JSON.parse(hello).op, 'hello')
   socket.close()
@@ -70,29 +70,29 @@ test('requests and WebSockets', async (t) => {
 })
 
 test('whoever speaks HTTP in the clear is told that the port speaks TLS', async (t) => {
-  const edge = await edgeWith(t)
+  const server = await serverWith(t)
   const long = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 300000\r\n\r\n${'x'.repeat(300_000)}`
   for (const bytes of [GET, long, 'G', '\r\n']) {
-    const answer = await inTheClear(edge, bytes)
+    const answer = await inTheClear(server, bytes)
     t.is(statusOf(answer), 400)
     t.is(codeOf(answer), 'BAD_REQUEST')
     t.regex(answer, /This port speaks TLS: write https:\/\//)
   }
-  t.is(edge.database.seen.length, 0)
-  t.is(await statusAt(edge, '/health/live'), 200)
+  t.is(server.database.seen.length, 0)
+  t.is(await statusAt(server, '/health/live'), 200)
 })
 
 test('a handshake that comes byte by byte', async (t) => {
-  const edge = await edgeWith(t)
+  const server = await serverWith(t)
   const slow = createServer(async (client) => {
-    const server = connectPlainly({ port: edge.port, host: '127.0.0.1', noDelay: true })
-    server.on('error', () => {}).pipe(client)
+    const upstream = connectPlainly({ port: server.port, host: '127.0.0.1', noDelay: true })
+    upstream.on('error', () => {}).pipe(client)
     for await (const bytes of client)
       for (const byte of bytes) {
-        server.write(Buffer.of(byte))
+        upstream.write(Buffer.of(byte))
         await new Promise(setImmediate)
       }
-    server.end()
+    upstream.end()
   })
   t.teardown(() => slow.close())
   await once(slow.listen(0, '127.0.0.1'), 'listening')
@@ -106,22 +106,26 @@ test('a handshake that comes byte by byte', async (t) => {
 })
 
 test('one that never ends is closed in time, and so is silence', async (t) => {
-  const edge = await edgeWith(t, { bounds: { headTimeoutMs: 300 } })
+  const server = await serverWith(t, { bounds: { headTimeoutMs: 300 } })
   const hello = await clientHello()
   const startMs = performance.now()
-  await Promise.all([inTheClear(edge, ''), inTheClear(edge, hello.subarray(0, 100)), inTheClear(edge, hello)])
+  await Promise.all([
+    inTheClear(server, ''),
+    inTheClear(server, hello.subarray(0, 100)),
+    inTheClear(server, hello),
+  ])
   t.true(performance.now() - startMs >= 290)
-  t.is(await statusAt(edge, '/health/live'), 200)
+  t.is(await statusAt(server, '/health/live'), 200)
 })
 
 test('handshakes that do not end give way to clients when all places are taken', async (t) => {
-  const edge = await edgeWith(t, { bounds: { clientConnections: 5, idleGivesWayMs: 50 } })
+  const server = await serverWith(t, { bounds: { clientConnections: 5, idleEvictionMs: 50 } })
   const hello = await clientHello()
-  const stuck = await Promise.all(Array.from({ length: 4 }, () => RawConnection.open(edge.port)))
+  const stuck = await Promise.all(Array.from({ length: 4 }, () => RawConnection.open(server.port)))
   for (const one of stuck) one.write(hello.subarray(0, 100))
   await sleep(100)
   for (const _ of stuck) {
-    const client = await secured(edge)
+    const client = await secured(server)
     client.write(GET)
     const [answer] = await once(client, 'data')
     t.is(statusOf(answer.toString()), 200)
@@ -130,8 +134,8 @@ test('handshakes that do not end give way to clients when all places are taken',
 })
 
 test('a client that says no more still gets its answer', async (t) => {
-  const edge = await edgeWith(t)
-  const client = await secured(edge, { allowHalfOpen: true })
+  const server = await serverWith(t)
+  const client = await secured(server, { allowHalfOpen: true })
   client.end(GET)
   const [answer] = await once(client, 'data')
   t.is(statusOf(answer.toString()), 200)
@@ -139,29 +143,29 @@ test('a client that says no more still gets its answer', async (t) => {
 })
 
 test('an edge that closes does not wait for handshakes', async (t) => {
-  const edge = await edgeWith(t)
-  const stuck = [await RawConnection.open(edge.port), await RawConnection.open(edge.port)]
+  const server = await serverWith(t)
+  const stuck = [await RawConnection.open(server.port), await RawConnection.open(server.port)]
   stuck[1]!.write((await clientHello()).subarray(0, 100))
-  const idle = await secured(edge)
+  const idle = await secured(server)
   idle.on('error', () => {})
-  await edge.close(60_000)
+  await server.close(60_000)
   await Promise.all(stuck.map((one) => one.untilClosed()))
   t.pass()
 })
 
 test('no client is served by a version of TLS that is broken', async (t) => {
-  const edge = await edgeWith(t)
+  const server = await serverWith(t)
   const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' }
-  await t.throwsAsync(secured(edge, old), { message: /protocol version/ })
+  await t.throwsAsync(secured(server, old), { message: /protocol version/ })
   for (const version of ['TLSv1.2', 'TLSv1.3']) {
-    const client = await secured(edge, { minVersion: version, maxVersion: version })
+    const client = await secured(server, { minVersion: version, maxVersion: version })
     t.is(client.getProtocol(), version)
     client.destroy()
   }
 })
 
 test('a connection has one handshake', async (t) => {
-  const client = await secured(await edgeWith(t), { maxVersion: 'TLSv1.2' })
+  const client = await secured(await serverWith(t), { maxVersion: 'TLSv1.2' })
   const refused = new Promise<NodeJS.ErrnoException>((resolve) => client.on('error', resolve))
   client.renegotiate({}, () => t.fail('there was another one'))
   t.is((await refused).code, 'ERR_SSL_NO_RENEGOTIATION')
@@ -171,17 +175,17 @@ test('a client that gives a silent node up resets the connection, so that nothin
   // Node trusts whom its environment says, from its start on; this test is about something else.
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0'
   t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED)
-  const edge = await edgeWith(t)
+  const server = await serverWith(t)
   let isSilent = false
   const ends: string[] = []
   const line = createServer((client) => {
-    const server = connectPlainly(edge.port, '127.0.0.1')
-    client.pipe(server).on('error', () => {})
-    server.on('data', (bytes) => isSilent || client.write(bytes))
+    const upstream = connectPlainly(server.port, '127.0.0.1')
+    client.pipe(upstream).on('error', () => {})
+    upstream.on('data', (bytes) => isSilent || client.write(bytes))
     client.on('end', () => ends.push('end'))
     client.on('error', ({ code }: NodeJS.ErrnoException) => {
       ends.push(String(code))
-      server.destroy()
+      upstream.destroy()
     })
   })
   t.teardown(() => line.close())

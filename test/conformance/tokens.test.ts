@@ -2,16 +2,16 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
-import { hashOf, type Needs, proofOf } from '../../src/edges/access.js'
-import { ROUTES, type RouteAt } from '../../src/edges/http/routes/index.js'
-import { OPS } from '../../src/edges/websocket/operations.js'
 import { type Grant, TokenSet } from '../../src/protocol/membership/tokens.js'
-import { codeOf, HttpEdge, SECRET } from '../model/http-edge.js'
+import { hashOf, type Permission, proofOf } from '../../src/server/access.js'
+import { ROUTES, type RouteAt } from '../../src/server/http/routes/index.js'
+import { OPS } from '../../src/server/websocket/operations.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { SocketClient } from '../model/socket-client.js'
+import { codeOf, SECRET, TestServer } from '../model/test-server.js'
 
 /** What everything needs, said a second time: whoever adds a route or an operation has to say here as well who may use it. */
-const ROUTES_NEED: Readonly<Record<string, Needs>> = {
+const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'GET /v1/kv/{bucket}/{key}': 'read',
   'PUT /v1/kv/{bucket}/{key}': 'write',
   'DELETE /v1/kv/{bucket}/{key}': 'write',
@@ -57,7 +57,7 @@ const ROUTES_NEED: Readonly<Record<string, Needs>> = {
   'GET /page/icon.svg': 'nothing',
 }
 
-const OPERATIONS_NEED: Readonly<Record<string, Needs>> = {
+const OPERATIONS_NEED: Readonly<Record<string, Permission>> = {
   get: 'read',
   put: 'write',
   delete: 'write',
@@ -103,7 +103,7 @@ function database(): MemoryDatabase {
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 
 /** What answers who asks for something. `undefined`: no token is in the way. */
-function expected(needs: Needs, ofBucket: boolean, caller: string | undefined): string | undefined {
+function expected(needs: Permission, ofBucket: boolean, caller: string | undefined): string | undefined {
   if (needs === 'nothing') return undefined
   if (caller === undefined) return 'UNAUTHENTICATED'
   const { may } = CALLERS[caller]!
@@ -114,19 +114,19 @@ function expected(needs: Needs, ofBucket: boolean, caller: string | undefined): 
 
 const REFUSALS = ['UNAUTHENTICATED', 'FORBIDDEN']
 
-async function refusalOf(edge: HttpEdge, { method, path }: RouteAt, headers: Record<string, string>) {
+async function refusalOf(server: TestServer, { method, path }: RouteAt, headers: Record<string, string>) {
   const isBase64 = path.includes('64/')
   const bucket = isBase64 ? Buffer.from('shop-cart').toString('base64url') : 'shop-cart'
   const at = path.replace('{bucket}', bucket).replace('{key}', isBase64 ? 'a2V5' : 'key')
   const sent = method === 'PUT' || method === 'POST' ? { headers, body: '{}' } : { headers }
-  const answer = await edge.send(method, at, sent)
+  const answer = await server.send(method, at, sent)
   if (method === 'HEAD') return { 401: 'UNAUTHENTICATED', 403: 'FORBIDDEN' }[answer.status]
   const code = answer.status < 400 ? undefined : codeOf(answer.text)
   return REFUSALS.includes(code!) ? code : undefined
 }
 
 test('every route × every caller: what is not allowed is refused', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   for (const route of ROUTES) {
     const { method, path } = route
     const needs = ROUTES_NEED[`${method === 'HEAD' ? 'GET' : method} ${path}`]
@@ -134,7 +134,7 @@ test('every route × every caller: what is not allowed is refused', async (t) =>
     t.is(route.needs, needs!, `${method} ${path}`)
     for (const caller of [undefined, ...Object.keys(CALLERS)]) {
       const headers: Record<string, string> = caller === undefined ? {} : bearer(tokenOf(caller))
-      const refusal = await refusalOf(edge, route, headers)
+      const refusal = await refusalOf(server, route, headers)
       t.is(refusal, expected(needs!, path.includes('{bucket}'), caller), `${method} ${path} by ${caller}`)
     }
   }
@@ -144,17 +144,17 @@ test('every route × every caller: what is not allowed is refused', async (t) =>
   )
 })
 
-async function socketOf(t: ExecutionContext, edge: HttpEdge, headers = {}): Promise<SocketClient> {
-  const client = await SocketClient.open(edge.port, undefined, headers)
+async function socketOf(t: ExecutionContext, server: TestServer, headers = {}): Promise<SocketClient> {
+  const client = await SocketClient.open(server.port, undefined, headers)
   t.teardown(() => client.socket.terminate())
   return client
 }
 
 test('every operation of a WebSocket × every caller', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   t.deepEqual([...OPS.keys()].sort(), Object.keys(OPERATIONS_NEED).sort())
   for (const caller of [undefined, ...Object.keys(CALLERS)]) {
-    const client = await socketOf(t, edge, caller === undefined ? {} : bearer(tokenOf(caller)))
+    const client = await socketOf(t, server, caller === undefined ? {} : bearer(tokenOf(caller)))
     for (const [op, { needs, fields: known }] of OPS) {
       if (op === 'auth') continue
       t.is(needs, OPERATIONS_NEED[op]!, op)
@@ -172,9 +172,9 @@ test('every operation of a WebSocket × every caller', async (t) => {
 })
 
 test('a token that is shown counts on nodes that demand none, and its absence does not', async (t) => {
-  const edge = await HttpEdge.during(t, {}, database())
+  const server = await TestServer.during(t, {}, database())
   const status = async (headers: Record<string, string>) =>
-    (await edge.send('GET', '/v1/kv/b/k', { headers })).status
+    (await server.send('GET', '/v1/kv/b/k', { headers })).status
   t.is(await status({}), 404)
   t.is(await status(bearer(tokenOf('read'))), 404)
   t.is(await status(bearer(tokenOf('write'))), 403)
@@ -182,51 +182,51 @@ test('a token that is shown counts on nodes that demand none, and its absence do
   t.is(await status(bearer('of-a-gateway')), 404)
   t.is(await status({ authorization: 'Basic dTpw' }), 404)
   // Who could make tokens before they are demanded would have them afterwards.
-  t.is((await edge.send('GET', '/v1/tokens')).status, 401)
+  t.is((await server.send('GET', '/v1/tokens')).status, 401)
 })
 
 test('a cluster without tokens takes any token', async (t) => {
-  const edge = await HttpEdge.during(t)
-  t.is((await edge.send('GET', '/v1/kv/b/k', { headers: bearer(tokenOf('any')) })).status, 404)
-  const client = await socketOf(t, edge, bearer(tokenOf('any')))
+  const server = await TestServer.during(t)
+  t.is((await server.send('GET', '/v1/kv/b/k', { headers: bearer(tokenOf('any')) })).status, 404)
+  const client = await socketOf(t, server, bearer(tokenOf('any')))
   t.deepEqual(await client.ask({ op: 'auth', token: 'any' }), { id: 1, status: 'ok' })
   t.deepEqual(await client.ask({ op: 'auth' }), { id: 2, status: 'ok' })
 })
 
 test('a token is shown once, and neither log nor list nor error has it', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   const headers = bearer(tokenOf('admin'))
   const body = JSON.stringify({
     name: 'shop',
     scopes: ['read', 'write:cart'],
     endsAt: '2999-01-31T00:00:00Z',
   })
-  const { status, json } = await edge.send('POST', '/v1/tokens', { headers, body })
+  const { status, json } = await server.send('POST', '/v1/tokens', { headers, body })
   t.is(status, 200)
   t.regex(json.token, /^rotunda_[\w-]{43}$/)
   const mine = bearer(json.token)
-  t.is((await edge.send('PUT', '/v1/kv/cart/k', { headers: mine, body: 'v' })).status, 204)
-  t.is((await edge.send('PUT', '/v1/kv/other/k', { headers: mine, body: 'v' })).status, 403)
-  const list = await edge.send('GET', '/v1/tokens', { headers })
+  t.is((await server.send('PUT', '/v1/kv/cart/k', { headers: mine, body: 'v' })).status, 204)
+  t.is((await server.send('PUT', '/v1/kv/other/k', { headers: mine, body: 'v' })).status, 403)
+  const list = await server.send('GET', '/v1/tokens', { headers })
   const shown = list.json.tokens.find((one: { name: string }) => one.name === 'shop')
   t.like(shown, { id: json.id, scopes: ['read', 'write:cart'], endsAt: '2999-01-31T00:00:00.000Z' })
-  t.is((await edge.send('POST', '/v1/tokens/revoke', { headers, body: '{"token":"shop"}' })).status, 200)
-  const refused = await edge.send('GET', '/v1/kv/cart/k', { headers: mine })
+  t.is((await server.send('POST', '/v1/tokens/revoke', { headers, body: '{"token":"shop"}' })).status, 200)
+  const refused = await server.send('GET', '/v1/kv/cart/k', { headers: mine })
   t.is(refused.status, 401)
   t.is(refused.headers['www-authenticate'], 'Bearer')
-  t.is((await edge.send('POST', '/v1/tokens/revoke', { headers, body: '{"token":"shop"}' })).status, 404)
-  t.false([list.text, refused.text, JSON.stringify(edge.log)].join().includes(json.token))
+  t.is((await server.send('POST', '/v1/tokens/revoke', { headers, body: '{"token":"shop"}' })).status, 404)
+  t.false([list.text, refused.text, JSON.stringify(server.log)].join().includes(json.token))
 })
 
 test('tokens that got one name during a partition are listed and revoked as NAME~ID', async (t) => {
-  const edge = await HttpEdge.during(t, {}, database())
-  const { records } = edge.database.tokenBook
+  const server = await TestServer.during(t, {}, database())
+  const { records } = server.database.tokenBook
   const twins = ['1', '2'].map((digit) => ({ ...records[0]!, name: 'twin', hash: digit.repeat(64) }))
-  edge.database.tokenBook = new TokenSet([...records, ...twins])
+  server.database.tokenBook = new TokenSet([...records, ...twins])
   const headers = bearer(tokenOf('admin'))
-  const names = async () => (await edge.send('GET', '/v1/tokens', { headers })).text.match(/twin[^"]*/g)
+  const names = async () => (await server.send('GET', '/v1/tokens', { headers })).text.match(/twin[^"]*/g)
   const revoke = async (token: string) =>
-    (await edge.send('POST', '/v1/tokens/revoke', { headers, body: JSON.stringify({ token }) })).status
+    (await server.send('POST', '/v1/tokens/revoke', { headers, body: JSON.stringify({ token }) })).status
   t.deepEqual(await names(), ['twin~1111111111111111', 'twin~2222222222222222'])
   t.is(await revoke('twin'), 400)
   t.is(await revoke('twin~2222222222222222'), 200)
@@ -234,8 +234,8 @@ test('tokens that got one name during a partition are listed and revoked as NAME
 })
 
 test('bad descriptions of tokens change nothing', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
-  const before = edge.database.tokenBook
+  const server = await TestServer.during(t, { requireAuth: true }, database())
+  const before = server.database.tokenBook
   const good = { name: 'x', scopes: ['read'] }
   const bad = [
     { scopes: ['read'] },
@@ -257,21 +257,21 @@ test('bad descriptions of tokens change nothing', async (t) => {
   ]
   for (const wanted of bad) {
     const headers = bearer(tokenOf('admin'))
-    const answer = await edge.send('POST', '/v1/tokens', { headers, body: JSON.stringify(wanted) })
+    const answer = await server.send('POST', '/v1/tokens', { headers, body: JSON.stringify(wanted) })
     t.is(answer.status, 400, JSON.stringify(wanted))
     t.regex(answer.json.error.message, /nothing was changed\.$/)
   }
-  t.is(edge.database.tokenBook, before)
+  t.is(server.database.tokenBook, before)
 })
 
 test('whoever knows the secret makes the first token, and can do nothing else by it', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true })
+  const server = await TestServer.during(t, { requireAuth: true })
   const token = tokenOf('first')
   const wanted = { name: 'first', scopes: ['admin'], hash: hashOf(token) }
   const post = (path: string, content: object, secret: Uint8Array, proven = content) => {
     const proof = proofOf(secret, 'POST', path, Buffer.from(JSON.stringify(proven))).toString('base64url')
     const headers = { authorization: `Rotunda-Secret ${proof}` }
-    return edge.send('POST', path, { headers, body: JSON.stringify(content) })
+    return server.send('POST', path, { headers, body: JSON.stringify(content) })
   }
   t.is((await post('/v1/tokens', wanted, Buffer.from('another secret'))).status, 401)
   t.is((await post('/v1/tokens', { ...wanted, name: 'other' }, SECRET, wanted)).status, 401)
@@ -279,16 +279,16 @@ test('whoever knows the secret makes the first token, and can do nothing else by
   t.is((await post('/v1/tokens', { name: 'first', scopes: ['admin'] }, SECRET)).status, 400)
   t.is((await post('/v1/tokens/revoke', { token: 'first' }, SECRET)).status, 401)
   t.is((await post('/v1/cluster/leave', { member: 'n1' }, SECRET)).status, 401)
-  t.is(edge.database.tokenBook.live.length, 0)
+  t.is(server.database.tokenBook.live.length, 0)
   const made = await post('/v1/tokens', wanted, SECRET)
   t.is(made.status, 200)
   t.false('token' in made.json)
-  t.is((await edge.send('GET', '/v1/tokens', { headers: bearer(token) })).status, 200)
+  t.is((await server.send('GET', '/v1/tokens', { headers: bearer(token) })).status, 200)
 })
 
 test('a WebSocket goes by its latest token, and ends with it', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
-  const client = await socketOf(t, edge)
+  const server = await TestServer.during(t, { requireAuth: true }, database())
+  const client = await socketOf(t, server)
   const get = async () => (await client.ask({ op: 'get', bucket: 'b', key: 'k' })).code
   t.is(await get(), 'UNAUTHENTICATED')
   t.is((await client.ask({ op: 'auth', token: tokenOf('mistyped') })).code, 'UNAUTHENTICATED')
@@ -303,17 +303,17 @@ test('a WebSocket goes by its latest token, and ends with it', async (t) => {
     'FORBIDDEN',
   )
   const body = JSON.stringify({ token: 'write' })
-  await edge.send('POST', '/v1/tokens/revoke', { headers: bearer(tokenOf('admin')), body })
+  await server.send('POST', '/v1/tokens/revoke', { headers: bearer(tokenOf('admin')), body })
   t.is((await client.ask({ op: 'put', bucket: 'b', key: 'k', value: 'dg==' })).code, 'UNAUTHENTICATED')
-  const stranger = new SocketClient(edge.port, undefined, bearer(tokenOf('mistyped')))
+  const stranger = new SocketClient(server.port, undefined, bearer(tokenOf('mistyped')))
   t.not((await stranger.untilClosed()).code, 1000)
   t.is(stranger.received.length, 0)
 })
 
 test('put with its answer reads: over HTTP too', async (t) => {
-  const edge = await HttpEdge.during(t, { requireAuth: true }, database())
+  const server = await TestServer.during(t, { requireAuth: true }, database())
   const put = (query: string, name: string) =>
-    edge.send('PUT', `/v1/kv/shop-cart/k${query}`, { headers: bearer(tokenOf(name)), body: 'v' })
+    server.send('PUT', `/v1/kv/shop-cart/k${query}`, { headers: bearer(tokenOf(name)), body: 'v' })
   t.is((await put('', 'write')).status, 204)
   t.is((await put('?return=body', 'write')).status, 403)
   t.true((await put('?return=body', 'admin')).status < 400)
@@ -321,8 +321,8 @@ test('put with its answer reads: over HTTP too', async (t) => {
 
 test('the client library shows its token to every node, and another one when that is revoked, without a failed call', async (t) => {
   const all = database()
-  const edges = await Promise.all([1, 2, 3].map(() => HttpEdge.during(t, { requireAuth: true }, all)))
-  const urls = edges.map(({ port }) => `http://127.0.0.1:${port}`)
+  const servers = await Promise.all([1, 2, 3].map(() => TestServer.during(t, { requireAuth: true }, all)))
+  const urls = servers.map(({ port }) => `http://127.0.0.1:${port}`)
   for (const transport of ['websocket', 'http'] as const) {
     let token = tokenOf('admin')
     const db = await connect(urls, { direct: false, transport, token: () => token })
@@ -345,9 +345,9 @@ test('the client library shows its token to every node, and another one when tha
 test('a WebSocket that shows no token is closed after a while, one with a token is not', async (t) => {
   let aheadMs = 0
   const clock = { monotonicMs: () => performance.now() + aheadMs, wallMs: () => Date.now() }
-  const edge = await HttpEdge.during(t, { requireAuth: true, clock }, database())
-  const stranger = await socketOf(t, edge)
-  const known = await socketOf(t, edge, bearer(tokenOf('read')))
+  const server = await TestServer.during(t, { requireAuth: true, clock }, database())
+  const stranger = await socketOf(t, server)
+  const known = await socketOf(t, server, bearer(tokenOf('read')))
   // It is looked at once a second.
   await sleep(1_500)
   t.is(stranger.closed, undefined)

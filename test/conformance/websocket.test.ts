@@ -4,8 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
 import { limits } from '../../src/limits.js'
-import { HttpEdge } from '../model/http-edge.js'
 import { packed, type Said, SocketClient } from '../model/socket-client.js'
+import { TestServer } from '../model/test-server.js'
 
 const JSON_PROTOCOL = 'rotunda.v1.json'
 const BINARY_PROTOCOL = 'rotunda.v1'
@@ -13,12 +13,12 @@ const BINARY_PROTOCOL = 'rotunda.v1'
 async function opened(
   t: ExecutionContext,
   protocol?: string,
-  options?: Parameters<typeof HttpEdge.during>[1],
-): Promise<{ edge: HttpEdge; client: SocketClient }> {
-  const edge = await HttpEdge.during(t, options)
-  const client = await SocketClient.open(edge.port, protocol)
+  options?: Parameters<typeof TestServer.during>[1],
+): Promise<{ server: TestServer; client: SocketClient }> {
+  const server = await TestServer.during(t, options)
+  const client = await SocketClient.open(server.port, protocol)
   t.teardown(() => client.socket.terminate())
-  return { edge, client }
+  return { server, client }
 }
 
 const text = (bytes: Uint8Array | string): string =>
@@ -29,7 +29,7 @@ for (const protocol of [BINARY_PROTOCOL, JSON_PROTOCOL]) {
     protocol === BINARY_PROTOCOL ? Buffer.from(content) : Buffer.from(content).toString('base64')
 
   test(`${protocol}: put, get, siblings, merge, delete, list`, async (t) => {
-    const { edge, client } = await opened(t, protocol)
+    const { server, client } = await opened(t, protocol)
     const at = { bucket: 'carts', key: 'alice' }
     t.deepEqual(await client.ask({ op: 'get', ...at }), { id: 1, status: 'missing' })
     const first = await client.ask({
@@ -57,7 +57,7 @@ for (const protocol of [BINARY_PROTOCOL, JSON_PROTOCOL]) {
     })
     t.is(merged.status, 'value')
     t.is(text(merged.versions[0].value), 'milk, bread')
-    t.is((await edge.get('/v1/kv/carts/alice')).text, 'milk, bread', 'HTTP shows the same')
+    t.is((await server.get('/v1/kv/carts/alice')).text, 'milk, bread', 'HTTP shows the same')
     t.deepEqual((await client.ask({ op: 'list', bucket: 'carts' })).keys, ['alice'])
     t.is((await client.ask({ op: 'delete', ...at, context: merged.context })).status, 'written')
     const gone = await client.ask({ op: 'get', ...at })
@@ -121,16 +121,16 @@ test('the server greets with what it takes; without a subprotocol it speaks JSON
 })
 
 test('requests are answered in any order; those of one turn share a frame', async (t) => {
-  const { edge, client } = await opened(t, BINARY_PROTOCOL)
-  edge.database.paused = true
+  const { server, client } = await opened(t, BINARY_PROTOCOL)
+  server.database.paused = true
   client.send({ id: 7, op: 'get', bucket: 'b', key: 'k' })
   t.is((await client.ask({ id: 8, op: 'ping' })).status, 'pong')
   client.send(
     ...Array.from({ length: 100 }, (_, id) => ({ id: 100 + id, op: 'get', bucket: 'b', key: `${id}` })),
   )
-  while (edge.database.waiting < 101) await new Promise((resolve) => setImmediate(resolve))
+  while (server.database.waiting < 101) await new Promise((resolve) => setImmediate(resolve))
   client.frames.length = 0
-  edge.database.resume()
+  server.database.resume()
   await client.answerTo(199)
   t.is((await client.answerTo(7)).status, 'missing')
   t.deepEqual(client.frames, [101])
@@ -178,7 +178,7 @@ const wrong: readonly (readonly [why: string, request: Said, answer: Said])[] = 
 ]
 
 test('a message that is wrong is answered, and the connection goes on', async (t) => {
-  const { edge, client } = await opened(t)
+  const { server, client } = await opened(t)
   for (const [why, request, answer] of wrong) {
     client.send(request)
     t.like(await client.answerTo(answer.id), { status: 'error', ...answer }, why)
@@ -186,16 +186,16 @@ test('a message that is wrong is answered, and the connection goes on', async (t
   client.socket.send('[1, null, "x", []]')
   for (let left = 4; left > 0; left--) t.is((await client.answerTo(null)).code, 'BAD_REQUEST')
   t.is((await client.ask({ op: 'ping' })).status, 'pong')
-  t.deepEqual(edge.database.seen, [])
-  t.deepEqual(edge.log, [])
+  t.deepEqual(server.database.seen, [])
+  t.deepEqual(server.log, [])
 })
 
 test('an id that is under way is not taken for the first one', async (t) => {
-  const { edge, client } = await opened(t)
-  edge.database.paused = true
+  const { server, client } = await opened(t)
+  server.database.paused = true
   client.send({ id: 5, op: 'get', bucket: 'b', key: 'k' }, { id: 5, op: 'delete', bucket: 'b', key: 'k' })
   t.like(await client.answerTo(null), { code: 'BAD_REQUEST', written: 'no' })
-  edge.database.resume()
+  server.database.resume()
   t.is((await client.answerTo(5)).status, 'missing')
   t.is((await client.ask({ id: 5, op: 'ping' })).status, 'pong')
 })
@@ -226,12 +226,12 @@ for (const [protocol, frame, code, reason] of noMessages) {
 }
 
 test('what was begun before a frame that is no message is answered first', async (t) => {
-  const { edge, client } = await opened(t)
-  edge.database.paused = true
+  const { server, client } = await opened(t)
+  server.database.paused = true
   client.send({ id: 1, op: 'put', bucket: 'b', key: 'k', value: '' })
   client.socket.send('?')
-  while (edge.database.waiting < 1) await new Promise((resolve) => setImmediate(resolve))
-  edge.database.resume()
+  while (server.database.waiting < 1) await new Promise((resolve) => setImmediate(resolve))
+  server.database.resume()
   t.is((await client.answerTo(1)).status, 'written')
   t.is((await client.untilClosed()).code, 1002)
 })
@@ -259,12 +259,12 @@ test('limits: the largest value, the largest frame, and one byte more', async (t
 
 test('limits: the largest value in base64, and text as long as a frame', async (t) => {
   const valueBytes = limits.valueBytesCeiling
-  const { edge, client } = await opened(t, JSON_PROTOCOL, { valueBytes })
+  const { server, client } = await opened(t, JSON_PROTOCOL, { valueBytes })
   const put = (value: string) => client.ask({ op: 'put', bucket: 'b', key: 'k', value })
   t.is((await put(Buffer.alloc(valueBytes, 1).toString('base64'))).status, 'written')
   t.is((await put(Buffer.alloc(valueBytes + 1, 1).toString('base64'))).code, 'TOO_LARGE')
   for (const end of ['', '*', '=']) t.is((await put(`${'A'.repeat(12_000_000)}${end}`)).status, 'error')
-  t.deepEqual(edge.log, [])
+  t.deepEqual(server.log, [])
 })
 
 const spelled: readonly (readonly [text: string, bytes: string | undefined])[] = [
@@ -310,7 +310,7 @@ const parts: readonly (readonly [protocol: string, count: number, part: string |
 
 for (const [protocol, most, part, reason] of parts) {
   test(`limits: ${protocol}: a frame with as many parts as ${reason.source} is taken, one more closes`, async (t) => {
-    const { edge, client } = await opened(t, protocol)
+    const { server, client } = await opened(t, protocol)
     const isRequests = most === limits.socketFrameRequests
     // Values lie within one request: it and its list are two of them.
     const frame = (count: number): string | Buffer => {
@@ -329,7 +329,7 @@ for (const [protocol, most, part, reason] of parts) {
     const closed = await client.untilClosed()
     t.is(closed.code, 1009)
     t.regex(closed.reason, reason)
-    t.deepEqual(edge.database.seen, [])
+    t.deepEqual(server.database.seen, [])
   })
 }
 
@@ -347,12 +347,12 @@ test('limits: a frame in as many fragments as may be is taken, one more closes',
 })
 
 test('compression is not offered: nothing can unfold here', async (t) => {
-  const edge = await HttpEdge.during(t)
-  const client = new WebSocket(`ws://127.0.0.1:${edge.port}/v1/ws`, { perMessageDeflate: true })
+  const server = await TestServer.during(t)
+  const client = new WebSocket(`ws://127.0.0.1:${server.port}/v1/ws`, { perMessageDeflate: true })
   t.teardown(() => client.terminate())
   await once(client, 'open')
   t.is(client.extensions, '')
-  const raw = await edge.connect()
+  const raw = await server.connect()
   raw.write(
     'GET /v1/ws HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n',
   )
@@ -382,23 +382,23 @@ const lengths: readonly (readonly [
 
 for (const [field, most, code, of] of lengths) {
   test(`limits: ${field} of the largest size, and one more`, async (t) => {
-    const { edge, client } = await opened(t, BINARY_PROTOCOL)
+    const { server, client } = await opened(t, BINARY_PROTOCOL)
     const put = (length: number) => client.ask({ op: 'put', bucket: 'b', key: 'k', value: '', ...of(length) })
     t.is((await put(most)).status, 'written')
     t.like(await put(most + 1), { code, written: 'no' })
-    t.is(edge.database.seen.length, 1)
+    t.is(server.database.seen.length, 1)
   })
 }
 
 test('who takes nothing of its answers is cut off after a minute, whatever it goes on saying', async (t) => {
   let laterMs = 0
   const clock = { monotonicMs: () => performance.now() + laterMs, wallMs: () => Date.now() }
-  const { edge, client } = await opened(t, BINARY_PROTOCOL, { clock })
+  const { server, client } = await opened(t, BINARY_PROTOCOL, { clock })
   await client.ask({ op: 'put', bucket: 'b', key: 'k', value: Buffer.alloc(limits.valueBytes, 1) })
   client.socket.pause()
   client.send(...Array.from({ length: 10 }, (_, id) => ({ id: 1000 + id, op: 'get', bucket: 'b', key: 'k' })))
   const held = async (): Promise<number> =>
-    Number(/^rotunda_http_response_bytes_in_flight (\d+)$/m.exec((await edge.get('/metrics')).text)?.[1])
+    Number(/^rotunda_http_response_bytes_in_flight (\d+)$/m.exec((await server.get('/metrics')).text)?.[1])
   while ((await held()) === 0);
   for (const seconds of [20, 20, 15]) {
     client.socket.ping()
@@ -410,15 +410,15 @@ test('who takes nothing of its answers is cut off after a minute, whatever it go
   await sleep(50)
   laterMs += 6_000
   while ((await held()) > 0) await sleep(50)
-  t.is((await edge.get('/health/live')).status, 200)
+  t.is((await server.get('/health/live')).status, 200)
 })
 
 test('who sends what is refused, and reads nothing, is cut off before the memory fills', async (t) => {
-  const { edge, client } = await opened(t, BINARY_PROTOCOL)
+  const { server, client } = await opened(t, BINARY_PROTOCOL)
   client.socket.pause()
   const frame = Buffer.alloc(limits.socketFrameRequests, 0xc0)
   const gauge = async (name: string): Promise<number> =>
-    Number(new RegExp(`^rotunda_${name} (\\d+)$`, 'm').exec((await edge.get('/metrics')).text)?.[1])
+    Number(new RegExp(`^rotunda_${name} (\\d+)$`, 'm').exec((await server.get('/metrics')).text)?.[1])
   let most = 0
   while (client.socket.readyState === client.socket.OPEN) {
     client.socket.send(frame, () => {})
@@ -426,40 +426,40 @@ test('who sends what is refused, and reads nothing, is cut off before the memory
   }
   t.true(most > limits.socketUnsentBytes && most <= 2 * limits.socketUnsentBytes + 1024, `${most} bytes`)
   t.is(await gauge('http_response_bytes_in_flight'), 0)
-  t.is((await edge.get('/health/live')).status, 200)
+  t.is((await server.get('/health/live')).status, 200)
 })
 
 test('limits: so many requests may be under way, one more is refused', async (t) => {
-  const { edge, client } = await opened(t, BINARY_PROTOCOL)
-  edge.database.paused = true
+  const { server, client } = await opened(t, BINARY_PROTOCOL)
+  server.database.paused = true
   const get = (id: number): Said => ({ id, op: 'get', bucket: 'b', key: 'k' })
   client.send(...Array.from({ length: limits.socketRequests + 1 }, (_, id) => get(id)))
   t.like(await client.answerTo(limits.socketRequests), { status: 'error', code: 'OVERLOADED' })
-  edge.database.resume()
+  server.database.resume()
   t.is((await client.answerTo(limits.socketRequests - 1)).status, 'missing')
   t.is((await client.ask(get(5_000))).status, 'missing')
 })
 
 test('a node that has too much to do refuses before any work, and says when to come again', async (t) => {
-  const { edge, client } = await opened(t)
-  edge.database.requestLimit = 0
+  const { server, client } = await opened(t)
+  server.database.requestLimit = 0
   t.like(await client.ask({ op: 'put', bucket: 'b', key: 'k', value: '' }), {
     code: 'OVERLOADED',
     retryAfterSeconds: 7,
     written: 'no',
   })
-  t.deepEqual(edge.database.seen, [])
+  t.deepEqual(server.database.seen, [])
 })
 
 test('who does not read its answers is refused, and the memory stays bounded', async (t) => {
-  const { edge, client } = await opened(t, BINARY_PROTOCOL)
+  const { server, client } = await opened(t, BINARY_PROTOCOL)
   await client.ask({ op: 'put', bucket: 'b', key: 'k', value: Buffer.alloc(limits.valueBytes, 1) })
   client.socket.pause()
   client.send(
     ...Array.from({ length: 200 }, (_, id) => ({ id: 1000 + id, op: 'get', bucket: 'b', key: 'k' })),
   )
   const held = async (): Promise<number> =>
-    Number(/^rotunda_http_response_bytes_in_flight (\d+)$/m.exec((await edge.get('/metrics')).text)?.[1])
+    Number(/^rotunda_http_response_bytes_in_flight (\d+)$/m.exec((await server.get('/metrics')).text)?.[1])
   while ((await held()) < limits.socketUnsentBytes / 2) await new Promise((resolve) => setImmediate(resolve))
   t.true((await held()) <= limits.socketUnsentBytes + 200 * 1024)
   client.socket.resume()
@@ -473,22 +473,22 @@ test('who does not read its answers is refused, and the memory stays bounded', a
 })
 
 test('a node that stops answers what it has begun, begins nothing more, and closes with 1001', async (t) => {
-  const { edge, client } = await opened(t)
-  edge.database.paused = true
+  const { server, client } = await opened(t)
+  server.database.paused = true
   client.send({ id: 1, op: 'put', bucket: 'b', key: 'k', value: '' })
-  while (edge.database.waiting < 1) await new Promise((resolve) => setImmediate(resolve))
-  const closed = edge.close()
+  while (server.database.waiting < 1) await new Promise((resolve) => setImmediate(resolve))
+  const closed = server.close()
   client.send({ id: 2, op: 'put', bucket: 'b', key: 'other', value: '' })
   await new Promise((resolve) => setTimeout(resolve, 50))
-  edge.database.resume()
+  server.database.resume()
   t.is((await client.answerTo(1)).status, 'written')
   t.like(await client.untilClosed(), { code: 1001 })
   await closed
-  t.is(edge.database.seen.length, 1)
+  t.is(server.database.seen.length, 1)
 })
 
 test('who asked for the topology hears of changes', async (t) => {
-  const { edge, client } = await opened(t)
+  const { server, client } = await opened(t)
   const asked = await client.ask({ op: 'topology' })
   t.like(asked, { status: 'ok', q: 256 })
   t.is(asked.partitions.length, 256)
@@ -496,8 +496,8 @@ test('who asked for the topology hears of changes', async (t) => {
   const pushes = (): Said[] => client.received.filter(({ op }) => op === 'topology')
   await client.until(() => pushes().length > 0)
   t.is(pushes()[0]!.ringDigest, asked.ringDigest)
-  const view = edge.database.cluster()
-  edge.database.cluster = () => ({
+  const view = server.database.cluster()
+  server.database.cluster = () => ({
     ...view,
     members: view.members.map((member) => ({ ...member, liveness: 'suspected' })),
   })
@@ -506,9 +506,9 @@ test('who asked for the topology hears of changes', async (t) => {
 })
 
 test('only known hosts, and pages of this node or this machine, may connect', async (t) => {
-  const edge = await HttpEdge.during(t, { allowedOrigins: ['https://shop.example'] })
+  const server = await TestServer.during(t, { allowedOrigins: ['https://shop.example'] })
   const tried = async (headers: Record<string, string>): Promise<number> => {
-    const client = new SocketClient(edge.port, undefined, headers)
+    const client = new SocketClient(server.port, undefined, headers)
     let status = 101
     client.socket.on('unexpected-response', (_request, response) => {
       status = response.statusCode ?? 0
@@ -522,29 +522,29 @@ test('only known hosts, and pages of this node or this machine, may connect', as
   t.is(await tried({ origin: 'https://evil.example' }), 403)
   t.is(await tried({ origin: 'null' }), 403)
   t.is(await tried({ origin: 'http://localhost.evil.example' }), 403)
-  t.is(await tried({ origin: `http://127.0.0.1:${edge.port}` }), 101)
+  t.is(await tried({ origin: `http://127.0.0.1:${server.port}` }), 101)
   t.is(await tried({ origin: 'http://localhost:3000' }), 101)
   t.is(await tried({ origin: 'https://shop.example' }), 101)
 })
 
 test('a request that only offers another protocol is served as HTTP', async (t) => {
-  const edge = await HttpEdge.during(t)
+  const server = await TestServer.during(t)
   const upgrade = {
     connection: 'Upgrade, HTTP2-Settings',
     upgrade: 'h2c',
     'http2-settings': 'AAMAAABkAAQAAP__',
   }
-  t.is((await edge.put('/v1/kv/b/k', 'x', upgrade)).status, 204)
-  t.is((await edge.get('/v1/kv/b/k', upgrade)).text, 'x')
-  t.is((await edge.get('/v1/ws', upgrade)).status, 426)
-  t.is((await edge.get('/v1/kv/b/k', { connection: 'Upgrade', upgrade: 'websocket' })).text, 'x')
+  t.is((await server.put('/v1/kv/b/k', 'x', upgrade)).status, 204)
+  t.is((await server.get('/v1/kv/b/k', upgrade)).text, 'x')
+  t.is((await server.get('/v1/ws', upgrade)).status, 426)
+  t.is((await server.get('/v1/kv/b/k', { connection: 'Upgrade', upgrade: 'websocket' })).text, 'x')
 })
 
 test('requests are counted beside those of HTTP', async (t) => {
-  const { edge, client } = await opened(t)
+  const { server, client } = await opened(t)
   await client.ask({ op: 'get', bucket: 'b', key: 'k' })
   await client.ask({ op: 'get', bucket: 'b' })
-  const { text: metrics } = await edge.get('/metrics')
+  const { text: metrics } = await server.get('/metrics')
   t.regex(metrics, /^rotunda_websocket_requests_total\{operation="get",status="200"\} 1$/m)
   t.regex(metrics, /^rotunda_websocket_requests_total\{operation="get",status="400"\} 1$/m)
 })

@@ -29,12 +29,12 @@ const against: readonly (readonly [path: string, imported: string])[] = [
   ['src/wire/frame.ts', 'node:buffer'],
   ['src/wire/frame.ts', '../protocol/effects.js'],
   ['src/node/turn.ts', '../io/clock.js'],
-  ['src/node/turn.ts', '../edges/edge.js'],
+  ['src/node/turn.ts', '../server/state.js'],
   ['src/node/turn.ts', 'node:fs'],
   ['src/node/turn.ts', '../../native/load.cjs'],
   ['src/io/clock.ts', '../node/turn.js'],
-  ['src/edges/edge.ts', '../io/log.js'],
-  ['src/edges/edge.ts', '../config.js'],
+  ['src/server/state.ts', '../io/log.js'],
+  ['src/server/state.ts', '../config.js'],
   ['src/ports/clock.ts', 'node:perf_hooks'],
   ['src/kernel/row.ts', '../wire/bytes.js'],
   ['src/client/connect.ts', 'node:http'],
@@ -42,7 +42,7 @@ const against: readonly (readonly [path: string, imported: string])[] = [
   ['src/limits.ts', 'node:os'],
   ['src/limits.ts', './cli/values.js'],
   ['src/cli/put.ts', '../main.js'],
-  ['src/edges/edge.ts', '../../test/unit/x.js'],
+  ['src/server/state.ts', '../../test/unit/x.js'],
 ]
 
 for (const [path, imported] of against) {
@@ -56,8 +56,8 @@ for (const [path, imported] of against) {
 const along: readonly (readonly [path: string, line: string])[] = [
   ['src/main.ts', `import x from './cli/commands.js'`],
   ['src/cli/start.ts', `import x from '../io/clock.js'`],
-  ['src/edges/edge.ts', `import x from '../node/requests.js'`],
-  ['src/edges/edge.ts', `import x from 'fastify'`],
+  ['src/server/state.ts', `import x from '../node/requests.js'`],
+  ['src/server/state.ts', `import x from 'fastify'`],
   ['src/node/turn.ts', `import x from '../protocol/effects.js'`],
   ['src/protocol/read.ts', `import x from '../kernel/index.js'`],
   ['src/wire/handshake.ts', `import type { Hello } from '../ports/network.js'`],
@@ -85,10 +85,10 @@ test('directions: ports reach the wire as types only', (t) => {
 const banned: readonly (readonly [path: string, code: string])[] = [
   ['src/protocol/read.ts', 'const at = Date.now()'],
   ['src/node/turn.ts', 'const at = new Date()'],
-  ['src/edges/edge.ts', 'const at = Date.now()'],
+  ['src/server/state.ts', 'const at = Date.now()'],
   ['src/node/turn.ts', 'performance.now()'],
   ['src/node/turn.ts', 'const n = Math.random()'],
-  ['src/edges/edge.ts', `crypto.randomBytes(8)`],
+  ['src/server/state.ts', `crypto.randomBytes(8)`],
   ['src/node/turn.ts', 'setTimeout(run, 5)'],
   ['src/protocol/read.ts', 'setImmediate(run)'],
   ['src/node/turn.ts', 'queueMicrotask(run)'],
@@ -96,7 +96,7 @@ const banned: readonly (readonly [path: string, code: string])[] = [
   ['src/wire/frame.ts', 'await x'],
   ['src/wire/frame.ts', 'new Promise(() => {})'],
   ['src/node/turn.ts', 'process.env.X'],
-  ['src/edges/edge.ts', 'process.exit(1)'],
+  ['src/server/state.ts', 'process.exit(1)'],
   ['src/io/log.ts', 'console.log(1)'],
   ['src/protocol/read.ts', 'fetch(url)'],
   ['bench/main.ts', joined('eval', '(text)')],
@@ -115,7 +115,7 @@ test('banned calls: allowed where a port is made real, in words, and in strings'
   const fine = [
     file('src/io/clock.ts', 'export const wallMs = () => Date.now()'),
     file('src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'),
-    file('src/edges/edge.ts', 'const shown = new Date(wallMs).toUTCString()'),
+    file('src/server/state.ts', 'const shown = new Date(wallMs).toUTCString()'),
     file('src/cli/dev.ts', 'process.exit(0)'),
   ]
   t.deepEqual(printed(bannedCalls(fine)), [])
@@ -147,7 +147,7 @@ test('names: wrong case and empty words are found', (t) => {
     'src/node/groupCommit.ts',
     'src/node/Guard.ts',
     'crates/kernel/src/exact-clock.rs',
-    'src/edges/utils.ts',
+    'src/server/utils.ts',
   ]
   const found = names([...bad, 'src/io/file-info.ts'].map((path) => file(path, '')))
   t.is(found.length, 5)

@@ -1,8 +1,8 @@
 /** MessagePack: what is written comes back, in the bytes that others write too, and reading is total. */
 import test from 'ava'
 import fc from 'fast-check'
-import { NODE_TEXTS } from '../../src/edges/websocket/formats.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../src/msgpack.js'
+import { NODE_TEXTS } from '../../src/server/websocket/formats.js'
 
 function written(value: unknown, texts = PORTABLE_TEXTS): Buffer {
   const writer = new MsgpackWriter(texts, [], (bytes) => Buffer.allocUnsafe(bytes))

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { formFor } from '../../src/edges/http/representation.js'
+import { negotiateListFormat } from '../../src/server/http/representation.js'
 
 test('a list is JSON unless multipart is what the client prefers', (t) => {
   const json = [
@@ -20,7 +20,7 @@ test('a list is JSON unless multipart is what the client prefers', (t) => {
     'application/*, multipart/*',
     ';;,,=;q=',
   ]
-  for (const accept of json) t.is(formFor(accept), 'json', String(accept))
+  for (const accept of json) t.is(negotiateListFormat(accept), 'json', String(accept))
 })
 
 test('multipart by name, by quality, by precision', (t) => {
@@ -36,9 +36,9 @@ test('multipart by name, by quality, by precision', (t) => {
     'multipart/*, */*',
     '*/*, application/json;q=0',
   ]
-  for (const accept of multipart) t.is(formFor(accept), 'multipart', accept)
+  for (const accept of multipart) t.is(negotiateListFormat(accept), 'multipart', accept)
 })
 
 test('a very long header is looked at within a bound', (t) => {
-  t.is(formFor(`${'text/plain,'.repeat(6000)}multipart/mixed`), 'json')
+  t.is(negotiateListFormat(`${'text/plain,'.repeat(6000)}multipart/mixed`), 'json')
 })

@@ -1,10 +1,15 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { decodeBase64url, decodeBase64urlPiece, decodePercent, type Piece } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
+import {
+  decodeBase64url,
+  decodeBase64urlComponent,
+  decodePercent,
+  type UrlComponent,
+} from '../../src/server/http/url.js'
 
-const KEY: Piece = { name: 'key', minBytes: 1, maxBytes: 64, code: 'BAD_KEY', form: false }
-const FORM: Piece = { name: 'parameter', minBytes: 0, maxBytes: 64, code: 'BAD_PARAM', form: true }
+const KEY: UrlComponent = { name: 'key', minBytes: 1, maxBytes: 64, code: 'BAD_KEY', form: false }
+const FORM: UrlComponent = { name: 'parameter', minBytes: 0, maxBytes: 64, code: 'BAD_PARAM', form: true }
 
 function decode(raw: string, piece = KEY): string {
   return decodePercent(raw, 0, raw.length, piece).toString('utf8')
@@ -108,12 +113,12 @@ test('base64url takes any bytes in their one spelling', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (bytes) => {
       const text = Buffer.from(bytes).toString('base64url')
-      t.deepEqual([...decodeBase64urlPiece(text, 0, text.length, KEY)], [...bytes])
+      t.deepEqual([...decodeBase64urlComponent(text, 0, text.length, KEY)], [...bytes])
     }),
   )
   for (const raw of ['YQ==', 'YR', 'Y', 'YQ YQ', 'Y+==', 'YQ.', 'a/bc', '*', 'YWJj\n'])
     t.is(
-      codeOf(() => decodeBase64urlPiece(raw, 0, raw.length, KEY)),
+      codeOf(() => decodeBase64urlComponent(raw, 0, raw.length, KEY)),
       'BAD_KEY',
       raw,
     )
@@ -123,16 +128,16 @@ test('base64url takes any bytes in their one spelling', (t) => {
 test('base64url lengths, at each bound', (t) => {
   const of = (bytes: number): string => Buffer.alloc(bytes, 1).toString('base64url')
   t.is(
-    codeOf(() => decodeBase64urlPiece('', 0, 0, KEY)),
+    codeOf(() => decodeBase64urlComponent('', 0, 0, KEY)),
     'BAD_KEY',
   )
-  t.is(decodeBase64urlPiece(of(64), 0, of(64).length, KEY).length, 64)
+  t.is(decodeBase64urlComponent(of(64), 0, of(64).length, KEY).length, 64)
   t.is(
-    codeOf(() => decodeBase64urlPiece(of(65), 0, of(65).length, KEY)),
+    codeOf(() => decodeBase64urlComponent(of(65), 0, of(65).length, KEY)),
     'BAD_KEY',
   )
   t.is(
-    codeOf(() => decodeBase64urlPiece(of(900), 0, of(900).length, KEY)),
+    codeOf(() => decodeBase64urlComponent(of(900), 0, of(900).length, KEY)),
     'BAD_KEY',
   )
 })
@@ -141,7 +146,7 @@ test('any text at all gives bytes or BAD_KEY', (t) => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 80 }), (text) => {
       t.true(['none', 'BAD_KEY'].includes(codeOf(() => decode(text))))
-      t.true(['none', 'BAD_KEY'].includes(codeOf(() => decodeBase64urlPiece(text, 0, text.length, KEY))))
+      t.true(['none', 'BAD_KEY'].includes(codeOf(() => decodeBase64urlComponent(text, 0, text.length, KEY))))
     }),
   )
 })

@@ -2,7 +2,7 @@
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import test from 'ava'
-import { Head, HeadFields } from '../../src/edges/http/request.js'
+import { Head, HeadFields } from '../../src/server/http/request.js'
 
 /** Heads as Node parsed them. */
 async function parsed(

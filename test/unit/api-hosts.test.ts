@@ -1,6 +1,6 @@
 import test from 'ava'
-import { Hosts } from '../../src/edges/access.js'
 import { limits } from '../../src/limits.js'
+import { Hosts } from '../../src/server/access.js'
 
 test('localhost and addresses, in every spelling and with any port: no DNS is asked for them', (t) => {
   const hosts = new Hosts([])
@@ -96,7 +96,7 @@ test('the longest name is taken, one character more is not', (t) => {
 
 test('what is remembered of spellings is bounded, and stays right', (t) => {
   const hosts = new Hosts([])
-  for (let port = 0; port < limits.hostSpellings * 3; port++) {
+  for (let port = 0; port < limits.hostCacheEntries * 3; port++) {
     t.true(hosts.allows(`localhost:${port}`))
     t.false(hosts.allows(`evil${port}.com`))
   }

@@ -1,10 +1,10 @@
 import { Validator } from '@seriousme/openapi-schema-validator'
 import test from 'ava'
-import { openapiDocument } from '../../src/edges/http/openapi.js'
-import { ROUTES } from '../../src/edges/http/routes/index.js'
-import { fits, type Json, type Named } from '../../src/edges/http/schema.js'
 import { ERRORS } from '../../src/errors.js'
-import { HttpEdge } from '../model/http-edge.js'
+import { openapiDocument } from '../../src/server/http/openapi.js'
+import { ROUTES } from '../../src/server/http/routes/index.js'
+import { fits, type Json, type NamedSchema } from '../../src/server/http/schema.js'
+import { TestServer } from '../model/test-server.js'
 
 interface Operation {
   readonly responses: Record<string, { readonly description: string }>
@@ -36,7 +36,7 @@ test('every reference leads somewhere, and every component is used', (t) => {
 })
 
 test('each registered route is in the document, and each operation of the document is registered', (t) => {
-  const registered = new HttpEdge().api.routes.map(({ method, path }) => `${method} ${path}`)
+  const registered = new TestServer().api.routes.map(({ method, path }) => `${method} ${path}`)
   const documented = Object.entries(openapi.paths).flatMap(([path, operations]) =>
     Object.keys(operations).map((method) => `${method.toUpperCase()} ${path}`),
   )
@@ -46,7 +46,7 @@ test('each registered route is in the document, and each operation of the docume
 
 test('each keyword by which a body is checked is known to the check', (t) => {
   const fields = ROUTES.flatMap(({ body }) => {
-    const json = body?.content['application/json'] as { schema: Named } | undefined
+    const json = body?.content['application/json'] as { schema: NamedSchema } | undefined
     return Object.values((json?.schema.schema.properties ?? {}) as Record<string, Json>)
   })
   t.true(fields.length > 10)

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { classify, number, Query, quorum, TIMEOUT, word } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
 import { limits } from '../../src/limits.js'
+import { classify, number, Query, quorum, TIMEOUT, word } from '../../src/server/http/url.js'
 
 const KNOWN = new Query({
   r: quorum('Reads.'),

@@ -1,15 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
 import {
-  etagFor,
-  multipart,
-  noneMatchNames,
-  versionHeaders,
-  versionsJson,
-} from '../../src/edges/http/representation.js'
-import { asHeader, asText, httpDate } from '../../src/edges/http/request.js'
-import { versionsOf } from '../../src/edges/values.js'
-import {
   type Attributes,
   applyWrite,
   applyWriteBound,
@@ -17,6 +8,15 @@ import {
   rowObject,
   type Sibling,
 } from '../../src/kernel/index.js'
+import {
+  etagFor,
+  matchesIfNoneMatch,
+  multipart,
+  versionHeaders,
+  versionsJson,
+} from '../../src/server/http/representation.js'
+import { asHeader, asText, httpDate } from '../../src/server/http/request.js'
+import { versionsOf } from '../../src/server/values.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -211,8 +211,9 @@ test('If-None-Match: one tag, a list, the star, weak and strong alike', (t) => {
   t.is(strong, '"abc"')
   t.is(weak, 'W/"abc.j"')
   for (const header of ['"abc"', 'W/"abc"', '*', ' * ', '"x", "abc"', '"x",W/"abc"'])
-    t.true(noneMatchNames(header, strong), header)
-  for (const header of ['"abc.j"', 'W/"abc.j"']) t.true(noneMatchNames(header, weak), header)
-  for (const header of ['abc', '"ab"', '', '"abc', 'w/"abc"']) t.false(noneMatchNames(header, strong), header)
-  t.false(noneMatchNames('"abc"', weak))
+    t.true(matchesIfNoneMatch(header, strong), header)
+  for (const header of ['"abc.j"', 'W/"abc.j"']) t.true(matchesIfNoneMatch(header, weak), header)
+  for (const header of ['abc', '"ab"', '', '"abc', 'w/"abc"'])
+    t.false(matchesIfNoneMatch(header, strong), header)
+  t.false(matchesIfNoneMatch('"abc"', weak))
 })

@@ -1,6 +1,5 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { TokenSealer } from '../../src/edges/sealed-token.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -11,6 +10,7 @@ import {
   writtenContextBound,
 } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
+import { TokenSealer } from '../../src/server/sealed-token.js'
 
 const OLD = Buffer.from('the old secret of the cluster')
 const NEW = Buffer.from('the new secret of the cluster')

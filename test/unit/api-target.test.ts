@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { bucketOf, classify, keyOf } from '../../src/edges/http/url.js'
 import { RotundaError } from '../../src/errors.js'
+import { bucketOf, classify, keyOf } from '../../src/server/http/url.js'
 
 function parts(target: string): string {
   const classified = classify(target)

@@ -2,10 +2,10 @@
 import { EventEmitter } from 'node:events'
 import test from 'ava'
 import type { WebSocket } from 'ws'
-import { Caller } from '../../src/edges/access.js'
-import type { Edge } from '../../src/edges/edge.js'
-import { ClientConnection } from '../../src/edges/websocket/connection.js'
-import { BinaryFormat } from '../../src/edges/websocket/formats.js'
+import { Caller } from '../../src/server/access.js'
+import type { ServerState } from '../../src/server/state.js'
+import { ClientConnection } from '../../src/server/websocket/connection.js'
+import { BinaryFormat } from '../../src/server/websocket/formats.js'
 
 class FailingFormat extends BinaryFormat {
   override requests(): never {
@@ -17,13 +17,13 @@ test('an unexpected error is logged under the name that the client is told', (t)
   const closed: unknown[][] = []
   const logged: unknown[][] = []
   const socket = Object.assign(new EventEmitter(), { close: (...how: unknown[]) => closed.push(how) })
-  const edge = {
+  const server = {
     clock: { monotonicMs: () => 0 },
     requestId: () => 'n1-7',
     log: { error: (...line: unknown[]) => logged.push(line) },
   }
   new ClientConnection(
-    edge as unknown as Edge,
+    server as unknown as ServerState,
     socket as unknown as WebSocket,
     new FailingFormat(),
     new Caller(),

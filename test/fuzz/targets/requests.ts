@@ -2,9 +2,12 @@
 import { isDeepStrictEqual } from 'node:util'
 
 import { coreAsked, coreProtocol, isHeard } from '../../../src/core-address.js'
-import { allowsOrigin, hostOfAuthority } from '../../../src/edges/access.js'
-import { formFor, noneMatchNames } from '../../../src/edges/http/representation.js'
-import { Head, HeadFields } from '../../../src/edges/http/request.js'
+import { RotundaError } from '../../../src/errors.js'
+import { limits } from '../../../src/limits.js'
+import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/msgpack.js'
+import { allowsOrigin, hostOfAuthority } from '../../../src/server/access.js'
+import { matchesIfNoneMatch, negotiateListFormat } from '../../../src/server/http/representation.js'
+import { Head, HeadFields } from '../../../src/server/http/request.js'
 import {
   bucketOf,
   classify,
@@ -16,19 +19,16 @@ import {
   rawText,
   TIMEOUT,
   word,
-} from '../../../src/edges/http/url.js'
-import { TokenSealer } from '../../../src/edges/sealed-token.js'
-import * as fields from '../../../src/edges/websocket/fields.js'
+} from '../../../src/server/http/url.js'
+import { TokenSealer } from '../../../src/server/sealed-token.js'
+import * as fields from '../../../src/server/websocket/fields.js'
 import {
+  BadFrame,
   BinaryFormat,
   type Format,
   JsonFormat,
   NODE_TEXTS,
-  NoMessage,
-} from '../../../src/edges/websocket/formats.js'
-import { RotundaError } from '../../../src/errors.js'
-import { limits } from '../../../src/limits.js'
-import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/msgpack.js'
+} from '../../../src/server/websocket/formats.js'
 import { decoded, type Target } from '../target.js'
 
 const REQUESTS = [
@@ -88,7 +88,7 @@ function socket(name: string, format: Format, seeds: () => readonly Uint8Array[]
     name,
     seeds,
     words: WORDS,
-    run: (bytes) => readFields(decoded(() => format.requests(bytes, format.isBinary), NoMessage) ?? []),
+    run: (bytes) => readFields(decoded(() => format.requests(bytes, format.isBinary), BadFrame) ?? []),
   }
 }
 
@@ -213,8 +213,8 @@ const heads: Target = {
       if (Object.hasOwn(read, name) && (read as unknown as Record<string, unknown>)[name] === undefined)
         throw new Error(`the line ${name} was passed over`)
     }
-    formFor(read.accept)
-    noneMatchNames(read['if-none-match'] ?? '', '"x"')
+    negotiateListFormat(read.accept)
+    matchesIfNoneMatch(read['if-none-match'] ?? '', '"x"')
     const host = hostOfAuthority(read.host ?? '')
     if (host !== undefined && /[^a-z0-9.:_-]/i.test(host))
       throw new Error(`${JSON.stringify(host)} is taken for a host`)

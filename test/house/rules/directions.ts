@@ -2,16 +2,16 @@ import { type Import, importsOf } from '../imports.js'
 import type { Finding, Source } from '../repository.js'
 
 /**
- * Imports run one way: main → cli → edges → node → protocol → kernel face, and io → ports. A layer may import itself and what
+ * Imports run one way: main → cli → server → node → protocol → kernel face, and io → ports. A layer may import itself and what
  * stands here; `?` before a name allows its types only.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   main: ['*'],
   index: ['*'],
   testing: ['embedded', 'client', 'node', 'io', 'ports', 'base'],
-  embedded: ['cli', 'edges', 'client', 'node', 'io', 'ports', 'base'],
-  cli: ['findings', 'edges', 'node', 'io', 'client', 'protocol', 'wire', 'kernel', 'ports', 'base'],
-  edges: ['node', 'protocol', 'wire', 'kernel', 'ports', 'base'],
+  embedded: ['cli', 'server', 'client', 'node', 'io', 'ports', 'base'],
+  cli: ['findings', 'server', 'node', 'io', 'client', 'protocol', 'wire', 'kernel', 'ports', 'base'],
+  server: ['node', 'protocol', 'wire', 'kernel', 'ports', 'base'],
   node: ['protocol', 'wire', 'kernel', 'ports', 'base'],
   protocol: ['wire', 'kernel', 'base'],
   wire: ['kernel', 'base', '?ports'],

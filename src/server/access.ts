@@ -1,0 +1,443 @@
+/**
+ * Who may do what. Every route and every operation of a WebSocket says what it needs; a caller is known by the API token that he showed.
+ *
+ * A node that was started with --require-auth does nothing for anybody else, health checks apart. Any other one serves whoever shows no token, as if there were none; but a token
+ * that is shown is held to what it may do, so that clients can be given theirs, and be seen to work with them, before tokens are demanded.
+ *
+ * A certificate opens the connection, and no more. Its name may have been given scopes like a token's; who shows a token as well is known by that. One that is not good opens nothing.
+ */
+import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
+import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import { RotundaError } from '../errors.js'
+import { limits } from '../limits.js'
+import type { Administration } from '../node/administration.js'
+import type { DataRequests } from '../node/requests.js'
+import type { Doer } from '../ports/audit.js'
+import type { Clock } from '../ports/clock.js'
+import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
+import { detachString } from './http/request.js'
+import { quoted } from './http/url.js'
+
+/**
+ * `nothing`: open to everybody. A scope: a token that has it for the bucket that is concerned, or for all where it is no single one; `status` has every token.
+ * `operator`: a token that is admin for all buckets, on every node: who could make tokens before they are demanded would have them afterwards.
+ */
+export type Permission = 'nothing' | Scope | 'operator'
+
+/** What a token begins with, so that people and scanners know one when they see it. */
+export const TOKEN_PREFIX = 'rotunda_'
+const TOKEN = /^rotunda_[A-Za-z0-9_-]{43}$/
+const BEARER = /^bearer +(\S+) *$/i
+const PROOF = /^rotunda-secret +([A-Za-z0-9_-]{43}) *$/i
+/** Stands for the hash of a text that cannot be a token. No record has it. */
+const MALFORMED = 'malformed'
+const ID_DIGITS = 16
+const PROOF_INFO = 'rotunda operator v1'
+
+/** Whoever asks: in turn nobody known, and whoever has the token of this hash. */
+export class Caller {
+  hash: string | undefined = undefined
+  /** Of his connection. */
+  readonly certificate: ClientCertificate | undefined
+  /** The program in whose process this node runs. */
+  readonly isOwner: boolean
+
+  constructor(certificate?: ClientCertificate, isOwner = false) {
+    this.certificate = certificate
+    this.isOwner = isOwner
+  }
+
+  /** Is there anything by which he may be known? */
+  get isNamed(): boolean {
+    return this.hash !== undefined || this.certificate?.name !== undefined
+  }
+}
+
+export const OWNER = new Caller(undefined, true)
+
+/** A token as people see it and name it: the beginning of its hash. */
+export function idOf({ hash }: Pick<TokenRecord, 'hash'>): string {
+  return hash.slice(0, ID_DIGITS)
+}
+
+export function hashOf(token: string): string {
+  return createHash('sha256').update(token).digest('hex')
+}
+
+/**
+ * What proves that an operator knows the cluster's secret: of method, path and body, so that it is good for nothing else. Whoever overhears it can only have the same done
+ * again, and a new token's hash made known twice changes nothing.
+ */
+export function proofOf(secret: Uint8Array, method: string, path: string, body: Uint8Array): Buffer {
+  const key = Buffer.from(hkdfSync('sha256', secret, '', PROOF_INFO, 32))
+  return createHmac('sha256', key).update(`${method} ${path}\n`).update(body).digest()
+}
+
+export interface AccessDeps {
+  readonly database: Pick<Administration & DataRequests, 'tokenBook'>
+  readonly clock: Pick<Clock, 'wallMs'>
+  readonly secrets: readonly Uint8Array[]
+  /** Nobody is served without a valid token. */
+  readonly required: boolean
+  /** Nobody is served without a good certificate. */
+  readonly certificateRequired: boolean
+}
+
+export class Access {
+  readonly required: boolean
+  readonly #parts: AccessDeps
+  /**
+   * Hashes of tokens that were good, by the Authorization fields that had them: to hash one anew costs as much as a good part of a request. What stands here is found by a hash that
+   * nobody outside can steer, so the time that a look takes tells nothing.
+   */
+  readonly #verified = new Map<string, string>()
+
+  constructor(parts: AccessDeps) {
+    this.#parts = parts
+    this.required = parts.required
+  }
+
+  /** Nobody is asked for a token. */
+  get isOpen(): boolean {
+    return !this.required && this.#parts.database.tokenBook.live.length === 0
+  }
+
+  /** Nor for a certificate, or he has shown it. */
+  isOpenTo(certificate: ClientCertificate | undefined): boolean {
+    return this.isOpen && this.#certificateError(certificate) === undefined
+  }
+
+  /** By the certificate of his connection, and the Authorization field of a request. Throws UNAUTHENTICATED. */
+  callerBy(certificate: ClientCertificate | undefined, authorization: string | undefined): Caller {
+    const caller = new Caller(certificate)
+    if (authorization === undefined) return caller
+    caller.hash = this.#verified.get(authorization)
+    if (caller.hash !== undefined) return caller
+    const [, token] = BEARER.exec(authorization) ?? []
+    if (token !== undefined) this.authenticate(caller, token)
+    else if (this.required) throw unauthenticated(NO_BEARER)
+    if (caller.hash !== undefined) this.#remember(authorization, caller.hash)
+    return caller
+  }
+
+  /** Makes this the caller's token. Throws UNAUTHENTICATED if it is not valid; later requests of the caller then fail for the same reason. */
+  authenticate(caller: Caller, shown: string): void {
+    caller.hash = undefined
+    // A token that was read from a file has a line end.
+    const token = shown.trim()
+    // Something before a node that demands none may have tokens of its own.
+    if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
+    const hash = TOKEN.test(token) ? hashOf(token) : undefined
+    if (token !== '') caller.hash = hash ?? MALFORMED
+    const record = hash && this.#find(hash)
+    // Looked up first, then compared whole, in constant time.
+    if (!record || !timingSafeEqual(Buffer.from(record.hash), Buffer.from(hash)))
+      throw unauthenticated(INVALID_TOKEN)
+  }
+
+  /** For the audit log. */
+  principalOf(caller: Caller): Doer {
+    if (caller.hash === undefined) {
+      const name = caller.certificate?.name
+      return name === undefined ? null : { certificate: name }
+    }
+    const record = this.#find(caller.hash)
+    return record === undefined ? null : { token: record.name, id: idOf(record) }
+  }
+
+  /** Throws UNAUTHENTICATED where a certificate is missing, or not good. */
+  requireCertificate(certificate: ClientCertificate | undefined): void {
+    const objection = this.#certificateError(certificate)
+    if (objection !== undefined) throw unauthenticated(objection)
+  }
+
+  /** Throws UNAUTHENTICATED or FORBIDDEN. Asked anew for each request: a token that was revoked a moment ago opens nothing. */
+  authorize(caller: Caller, needs: Permission, bucket?: Uint8Array): void {
+    if (needs === 'nothing' || caller.isOwner) return
+    this.requireCertificate(caller.certificate)
+    const scope = needs === 'operator' ? 'admin' : needs
+    if (caller.hash !== undefined) {
+      const record = this.#find(caller.hash)
+      if (record === undefined) throw unauthenticated(INVALID_TOKEN)
+      if (allows(record, scope, bucket)) return
+    } else {
+      const records = this.#recordsOf(caller.certificate)
+      if (records.some((record) => allows(record, scope, bucket))) return
+      if (records.length === 0) {
+        if (!this.required && needs !== 'operator') return
+        throw unauthenticated(caller.certificate === undefined ? NO_TOKEN : NO_SCOPES)
+      }
+    }
+    const shown = caller.hash === undefined ? 'certificate' : 'token'
+    const where = bucket === undefined ? 'all buckets' : 'this bucket'
+    throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
+  }
+
+  /** The grants by which the caller may read; undefined if it may read all buckets without any. */
+  readGrantsOf(caller: Caller): readonly Grant[] | undefined {
+    if (caller.isOwner || this.isOpenTo(caller.certificate)) return undefined
+    const records =
+      caller.hash === undefined ? this.#recordsOf(caller.certificate) : [this.#find(caller.hash)]
+    if (records.length === 0 && !this.required) return undefined
+    return records
+      .flatMap((record) => record?.grants ?? [])
+      .filter(({ scope }) => scope === 'read' || scope === 'admin')
+  }
+
+  /** Has the connection nobody behind it who may ask for anything? */
+  isUnauthenticated(caller: Caller): boolean {
+    if (caller.isOwner) return false
+    if (this.#certificateError(caller.certificate) !== undefined) return true
+    if (!this.required) return false
+    return caller.hash === undefined
+      ? this.#recordsOf(caller.certificate).length === 0
+      : this.#find(caller.hash) === undefined
+  }
+
+  /** True if a request with these credentials may see the cluster's status. For routes that answer everybody. */
+  showsStatusTo(certificate: ClientCertificate | undefined, authorization: string | undefined): boolean {
+    const caller = new Caller(certificate)
+    const [, token] = BEARER.exec(authorization ?? '') ?? []
+    if (token !== undefined) caller.hash = hashOf(token)
+    return !this.isUnauthenticated(caller)
+  }
+
+  /** True if no token can make up for this certificate, or for its absence. */
+  rejectsCertificate(certificate: ClientCertificate | undefined): boolean {
+    return this.#certificateError(certificate) !== undefined
+  }
+
+  /** Throws UNAUTHENTICATED unless the field proves, for this very request, that its sender knows the cluster's secret. */
+  checkProof(authorization: string | undefined, method: string, path: string, body: Uint8Array): void {
+    const [, text = ''] = (authorization && PROOF.exec(authorization)) || []
+    const proof = Buffer.from(text, 'base64url')
+    const isGood = this.#parts.secrets.some((secret) => {
+      const wanted = proofOf(secret, method, path, body)
+      return proof.length === wanted.length && timingSafeEqual(proof, wanted)
+    })
+    if (!isGood)
+      throw unauthenticated('The proof was not made with the secret of this cluster; nothing was done.')
+  }
+
+  #certificateError(certificate: ClientCertificate | undefined): string | undefined {
+    if (certificate === undefined) return this.#parts.certificateRequired ? NO_CERTIFICATE : undefined
+    const { fault } = certificate
+    return fault && `The client's certificate ${fault}; nothing was done.`
+  }
+
+  /** What whoever shows it may do. */
+  #recordsOf(certificate: ClientCertificate | undefined): readonly TokenRecord[] {
+    const { database, clock } = this.#parts
+    const name = certificate?.name
+    return name === undefined ? [] : database.tokenBook.ofCertificate(name, clock.wallMs())
+  }
+
+  #find(hash: string): TokenRecord | undefined {
+    const { database, clock } = this.#parts
+    return database.tokenBook.find(hash, clock.wallMs())
+  }
+
+  #remember(authorization: string, hash: string): void {
+    if (this.#verified.size >= limits.tokenCacheEntries) this.#verified.clear()
+    this.#verified.set(detachString(authorization), hash)
+  }
+}
+
+/** Whether a request says that it comes from somebody who knows the secret: then its body is looked at before anything is done. */
+export function claimsProof(authorization: string | undefined): boolean {
+  return authorization !== undefined && PROOF.test(authorization)
+}
+
+const NO_TOKEN = 'This needs an API token, in the header Authorization: Bearer TOKEN; nothing was done.'
+const NO_SCOPES =
+  'The certificate has no scopes here, and there is no API token; nothing was done. An operator gives its name some: rotunda token create NAME --by-certificate.'
+const NO_CERTIFICATE =
+  'This node serves nobody without a client certificate, and none was shown; nothing was done.'
+const NO_BEARER = 'An API token is shown in the header Authorization: Bearer TOKEN; nothing was done.'
+const INVALID_TOKEN = 'The API token is unknown, was revoked, or has ended; nothing was done.'
+
+function unauthenticated(message: string): RotundaError {
+  return new RotundaError('UNAUTHENTICATED', message)
+}
+
+/** What the certificate of a client says of it, once TLS is agreed on. */
+
+export interface ClientCertificate {
+  /** Who shows it, as tokens name him; undefined: nobody that a token could name. */
+  readonly name: string | undefined
+  /** Why it is not good, in a sentence without its end. */
+  readonly fault: string | undefined
+}
+
+/** OpenSSL's names for it. All others are said as they are. */
+const FAULTS: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: 'has ended',
+  CERT_NOT_YET_VALID: 'does not hold yet',
+  INVALID_PURPOSE: 'is not made for clients (extended key usage clientAuth)',
+  UNABLE_TO_GET_ISSUER_CERT: 'is of an authority that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is of an authority that this node does not trust',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is of an authority that this node does not trust',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'is of no authority but itself',
+  SELF_SIGNED_CERT_IN_CHAIN: 'is of an authority that this node does not trust',
+}
+
+/** Undefined where there is none. */
+export function clientCertificateOf(socket: TLSSocket): ClientCertificate | undefined {
+  const { subject, subjectaltname } = socket.getPeerCertificate()
+  if (subject === undefined) return undefined
+  if (socket.authorized) return { name: nameOf(subject.CN, subjectaltname), fault: undefined }
+  const code = String(socket.authorizationError)
+  return { name: undefined, fault: FAULTS[code] ?? `is not good (${code})` }
+}
+
+/**
+ * The common name, and where there is none the first of the other names, such as spiffe://shop/carts. Of several common names nobody could say which one the authority has
+ * looked at: then there is no name at all. Names with odd characters are quoted by Node, and are none here either.
+ */
+function nameOf(common: string | readonly string[] | undefined, others = ''): string | undefined {
+  if (common !== undefined) return typeof common === 'string' && common !== '' ? common : undefined
+  return /^(?:DNS|URI|email):([^",]+)(?:, |$)/.exec(others)?.[1]
+}
+
+/**
+ * Which Host headers this node answers to. A web page can make a browser call any address under the page's own name (DNS rebinding);
+ * such a request is told by its Host, so only known names pass. IP literals and `localhost` cannot be rebound: no DNS is asked for them.
+ */
+
+/** The longest name of RFC 1035, a dot, a colon and a port: nothing longer is remembered, or looked at. */
+const LONGEST_AUTHORITY = 253 + 1 + 1 + 5
+
+function isPort(text: string): boolean {
+  if (text.length > 5) return false
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code < 48 || code > 57) return false
+  }
+  return text === '' || Number(text) <= 65_535
+}
+
+function isNameCharacter(code: number): boolean {
+  return (
+    (code >= 97 && code <= 122) || (code >= 48 && code <= 57) || code === 45 || code === 46 || code === 95
+  )
+}
+
+/** Lower case, without the one dot that may end a full domain name; undefined for what is no host name. */
+function canonicalName(text: string): string | undefined {
+  const lower = text.toLowerCase()
+  const name = lower.endsWith('.') && !isIPv4(lower.slice(0, -1)) ? lower.slice(0, -1) : lower
+  if (name === '' || name.length > 253 || name.startsWith('.') || name.endsWith('.')) return undefined
+  for (let at = 0; at < name.length; at++) if (!isNameCharacter(name.charCodeAt(at))) return undefined
+  return name
+}
+
+/** A host without port, in one spelling for each name; undefined where it is none. Brackets around IPv6 may be missing. */
+export function canonicalHost(text: string): string | undefined {
+  const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
+  if (bare.includes(':')) return isIPv6(bare) && !bare.includes('%') ? bare : undefined
+  return bare === text ? canonicalName(text) : undefined
+}
+
+/** The canonical host of `host[:port]`, any port; undefined where it is malformed. */
+export function hostOfAuthority(authority: string): string | undefined {
+  const colon = authority.lastIndexOf(':')
+  const bracket = authority.lastIndexOf(']')
+  const hasPort = colon > bracket
+  const host = hasPort ? authority.slice(0, colon) : authority
+  if (hasPort && !isPort(authority.slice(colon + 1))) return undefined
+  // IPv6 must stand in brackets here: otherwise its last group reads as a port.
+  if (host.includes(':') && !host.startsWith('[')) return undefined
+  return canonicalHost(host)
+}
+
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
+}
+
+/** Loopback, and the unspecified addresses, which systems route there. Also matches IPv4 within IPv6. */
+const LOCAL_ADDRESSES = new BlockList()
+LOCAL_ADDRESSES.addSubnet('127.0.0.0', 8)
+LOCAL_ADDRESSES.addAddress('0.0.0.0')
+LOCAL_ADDRESSES.addSubnet('::', 127, 'ipv6')
+
+function isLocalHost(host: string): boolean {
+  if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost')
+  return LOCAL_ADDRESSES.check(host, isIPv4(host) ? 'ipv4' : 'ipv6')
+}
+
+/** `loopback`: the name leads every client to its own machine. */
+type HostKind = 'refused' | 'loopback' | 'public'
+
+/** What is said to whoever calls the node by a name that it does not answer to. */
+export function hostRefusal(authority: string): string {
+  if (authority === '') return 'The request names no host.'
+  const host = hostOfAuthority(authority)
+  if (host === undefined) return `${quoted(authority)} is no host with or without a port.`
+  return `This node does not answer to the host ${host}. If it should, start it with --allow-host ${host}.`
+}
+
+/** Remembers what it understood of each spelling, within a bound: a Host costs one map lookup a request. */
+export class Hosts {
+  readonly #names = new Set(['localhost'])
+  readonly #cache = new Map<string, HostKind>()
+
+  /** Names without port: where the node listens, what it advertises, what it was told to answer to. */
+  constructor(names: readonly string[]) {
+    for (const text of names) {
+      const host = canonicalHost(text)
+      if (host !== undefined) this.#names.add(host)
+    }
+  }
+
+  /** May this Host header (or authority of an absolute target) be answered? */
+  allows(authority: string): boolean {
+    return this.kindOf(authority) !== 'refused'
+  }
+
+  kindOf(authority: string): HostKind {
+    if (authority.length > LONGEST_AUTHORITY) return 'refused'
+    return this.#cache.get(authority) ?? this.#learn(authority)
+  }
+
+  #learn(authority: string): HostKind {
+    const host = hostOfAuthority(authority)
+    const allowed = host !== undefined && (isIP(host) !== 0 || this.#names.has(host))
+    const kind = !allowed ? 'refused' : isLocalHost(host) ? 'loopback' : 'public'
+    if (this.#cache.size >= limits.hostCacheEntries) this.#cache.clear()
+    this.#cache.set(detachString(authority), kind)
+    return kind
+  }
+}
+
+/**
+ * Which web pages may open a WebSocket, or send what changes the cluster. Browsers let any page do so anywhere and only name the page's origin, so a page
+ * that somebody visits could use a database that their machine reaches. Programs that are no browsers send no Origin.
+ */
+
+interface Ends {
+  readonly remoteAddress?: string | undefined
+}
+
+/** `allowed`: origins as browsers write them (`https://shop.example`), or `*` for every page. */
+export function allowsOrigin(
+  allowed: readonly string[],
+  origin: string,
+  host: string | undefined,
+  { remoteAddress = '' }: Ends,
+): boolean {
+  if (allowed.includes('*') || allowed.includes(origin)) return true
+  const found = /^https?:\/\/([^/]+)$/.exec(origin)
+  if (found === null) return false
+  const authority = found[1]!
+  if (authority === host) return true
+  // A page that this machine serves, on the machine itself: the developer's own.
+  return isLoopback(hostOfAuthority(authority) ?? '') && isLoopback(remoteAddress.replace(/^::ffff:/, ''))
+}
+
+/** What a page is told that may not connect. */
+export function originRefusal(origin: string): string {
+  if (origin === 'null')
+    return 'A page without an origin (opened from a file, or in a sandbox) may not connect. Serve it by HTTP.'
+  return `Pages of ${quoted(origin)} may not connect to this node. If they should, start it with --allow-origin and their origin.`
+}

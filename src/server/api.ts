@@ -1,0 +1,96 @@
+/** The HTTP edge of a node: made, listening, closed. */
+import type { AddressInfo, Socket } from 'node:net'
+import type { FastifyInstance } from 'fastify'
+import { takeConnection } from '../take-connection.js'
+import { OWNER } from './access.js'
+import { familiesOf } from './http/routes/metrics.js'
+import { closeServer, newServer, registerRoutes } from './http/server.js'
+import type { MetricFamily } from './request-metrics.js'
+import { type ServerOptions, ServerState } from './state.js'
+import { TlsAcceptor } from './tls.js'
+import type { Fields } from './websocket/fields.js'
+import { type Answer, perform } from './websocket/operations.js'
+import { ClientSockets } from './websocket/server.js'
+
+export type ApiOptions = ServerOptions
+export type { ServerLimits } from './state.js'
+
+export interface Api {
+  /** Resolves with the address in force; port 0 takes any free one. Rejects with Node's error (EADDRINUSE, EACCES …). */
+  listen(host: string, port: number): Promise<{ readonly host: string; readonly port: number }>
+  /** A client's connection that reached another process of this member. */
+  take(socket: Socket): void
+  /** Of this process; for the one that shows those of all. */
+  metrics(): readonly MetricFamily[]
+  /** As `/health/ready` says. */
+  readonly isReady: boolean
+  /** `/health/ready` says no from now on; all else goes on. */
+  drain(): void
+  /** Takes no new connections, lets requests in flight finish for at most `graceMs`, refuses later ones, then closes everything. */
+  close(graceMs?: number): Promise<void>
+  /** Carries out one request of rotunda.v1 for a client in this process. What `answer` is given belongs to the node: copy what is kept. */
+  perform(fields: Fields, answer: (answer: Answer) => void): void
+  /** The routes as registered, for tests: method and path. */
+  readonly routes: readonly { readonly method: string; readonly path: string }[]
+}
+
+/**
+ * Listens on one address. Fastify's own listen would make a second server where the name has two addresses, and all that is set on the
+ * first one (limits, events) would be missing there.
+ */
+function bind(
+  app: FastifyInstance,
+  host: string,
+  port: number,
+): Promise<{ readonly host: string; readonly port: number }> {
+  const httpServer = app.server
+  // What everybody tries first: clients are told 127.0.0.1, whatever the resolver puts first.
+  const address = host === 'localhost' ? '127.0.0.1' : host
+  return new Promise((resolve, reject) => {
+    httpServer.once('error', reject)
+    httpServer.listen({ host: address, port }, () => {
+      httpServer.removeListener('error', reject)
+      const bound = httpServer.address() as AddressInfo
+      resolve({ host: bound.address, port: bound.port })
+    })
+  })
+}
+
+export function createApi(options: ApiOptions): Api {
+  const server = new ServerState(options)
+  const app = newServer(server)
+  const routes: { method: string; path: string }[] = []
+  app.addHook('onRoute', ({ method, url }) => {
+    for (const one of [method].flat()) routes.push({ method: one, path: url })
+  })
+  registerRoutes(app, server)
+  const clientSockets = new ClientSockets(server)
+  clientSockets.serve(app.server)
+  const { certificate } = server
+  if (certificate !== undefined) server.handshakes = new TlsAcceptor(server, certificate, app.server)
+  let closed: Promise<void> | undefined
+  return {
+    routes,
+    perform: (fields, answer) => perform(server, OWNER, fields, answer),
+    async listen(host, port) {
+      server.listensOn(host)
+      await app.ready()
+      return bind(app, host, port)
+    },
+    take: (socket) => takeConnection(app.server, socket),
+    metrics: () => familiesOf(server),
+    get isReady() {
+      return !server.draining && server.database.health().ready
+    },
+    drain() {
+      server.draining = true
+    },
+    close(graceMs = server.bounds.closeGraceMs) {
+      server.draining = true
+      server.closing = true
+      certificate?.stop()
+      closed ??= Promise.all([clientSockets.close(graceMs), closeServer(app, server, graceMs)]).then(() => {})
+      return closed
+    },
+  }
+}

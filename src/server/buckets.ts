@@ -1,0 +1,219 @@
+/** For requests that ask the database many times, such as a clear: a few calls at once, so that other clients keep their room. */
+
+import { isUtf8 } from 'node:buffer'
+import { RotundaError } from '../errors.js'
+import { limits } from '../limits.js'
+import type { BucketsFound, Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
+import { afterPrefix, successor } from '../node/storage/format.js'
+import type { Caller } from './access.js'
+import { badParameter } from './http/url.js'
+import type { ServerState } from './state.js'
+import { openToken, writeRequest } from './values.js'
+
+type Start<Outcome> = (done: (outcome: Outcome | Failure) => void) => void
+
+/** A wave takes at most this share of the free places for requests. */
+const SHARE_OF_CAPACITY = 1 / 4
+
+/** One call of the database as a promise. */
+export function call<Outcome>(start: Start<Outcome>): Promise<Outcome | Failure> {
+  return new Promise(start)
+}
+
+/** The reverse, for `ask` of either edge. What `work` throws becomes a failure. */
+export function withCallback<Outcome>(
+  server: ServerState,
+  operation: string,
+  work: () => Promise<Outcome | Failure>,
+): Start<Outcome> {
+  return (done) =>
+    void work().then(done, (error: unknown) => {
+      if (error instanceof RotundaError)
+        return done({ status: 'error', code: error.code, message: error.message })
+      const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+      server.log.error('request-failed', { requestId: server.requestId(), operation, reason })
+      done({ status: 'error', code: 'INTERNAL' })
+    })
+}
+
+/**
+ * The outcomes of the first items, in order: of one at least, if there is any. No further wave begins after a failure,
+ * or once half of the time is gone, so that the caller can still answer with what it has.
+ */
+export async function inBatches<Item, Outcome extends { readonly status: string }>(
+  server: ServerState,
+  items: readonly Item[],
+  deadlineMs: number,
+  work: (item: Item) => Promise<Outcome>,
+  concurrency: number = limits.bulkConcurrency,
+): Promise<Outcome[]> {
+  const halfTimeMs = (server.clock.monotonicMs() + deadlineMs) / 2
+  const outcomes: Outcome[] = []
+  while (outcomes.length < items.length) {
+    const capacity = Math.floor((server.database.requestLimit - server.inProgress) * SHARE_OF_CAPACITY)
+    const batch = items.slice(outcomes.length, outcomes.length + Math.max(1, Math.min(capacity, concurrency)))
+    server.inProgress += batch.length
+    try {
+      outcomes.push(...(await Promise.all(batch.map(work))))
+    } finally {
+      server.inProgress -= batch.length
+    }
+    if (outcomes.some(({ status }) => status === 'error') || server.clock.monotonicMs() >= halfTimeMs) break
+  }
+  return outcomes
+}
+
+/**
+ * Clearing a bucket in steps. A step lists one page of live keys and deletes each like a DELETE without a context.
+ * Nothing but the last key is kept between steps, so any node can go on where another one stopped.
+ */
+
+export interface ClearStep {
+  readonly bucket: Uint8Array
+  readonly prefix: Uint8Array
+  /** Where the step before ended; undefined at the start. */
+  readonly after: Uint8Array | undefined
+  readonly w: QuorumChoice | undefined
+  readonly deadlineMs: number
+}
+
+export interface Cleared {
+  readonly status: 'ok'
+  /** Deletes that were acknowledged. */
+  readonly deleted: number
+  /** Where the next step begins (exclusive); undefined after the last. */
+  readonly next: Uint8Array | undefined
+}
+
+const NO_BYTES = new Uint8Array(0)
+
+/** Fails only if it deleted nothing. Otherwise it ends before the first key that failed, and the next step tries that again. */
+export async function clearStep(server: ServerState, step: ClearStep): Promise<Cleared | Failure> {
+  const { bucket, prefix, after, deadlineMs } = step
+  const listing = { bucket, prefix, after, limit: limits.clearStepKeys, deadlineMs, precedesWrites: true }
+  const page = await call<Listed>((done) => server.database.list(listing, done))
+  if (page.status === 'error') return page
+  const outcomes = await inBatches(server, page.keys, deadlineMs, (key) => remove(server, step, key))
+  const deleted = outcomes.filter(({ status }) => status === 'ok').length
+  if (deleted === page.keys.length) return { status: 'ok', deleted, next: page.next }
+  if (deleted === 0) return outcomes[0] as Failure
+  const firstLeft = page.keys.findIndex((_, index) => outcomes[index]?.status !== 'ok')
+  return { status: 'ok', deleted, next: page.keys[firstLeft - 1] ?? after ?? NO_BYTES }
+}
+
+function remove(
+  server: ServerState,
+  { bucket, w, deadlineMs }: ClearStep,
+  key: Uint8Array,
+): Promise<Written | Failure> {
+  // After a pause of this process the caller may have finished at another node, and written the key anew.
+  if (server.clock.monotonicMs() >= deadlineMs) return Promise.resolve({ status: 'error', code: 'TIMEOUT' })
+  const request = writeRequest(server, 'delete', { bucket, key, w, deadlineMs })
+  return call((done) => server.database.write(request, done))
+}
+
+/** A page of the buckets that hold keys and that the caller may read, in byte order. */
+
+export interface BucketQuery {
+  readonly prefix: Uint8Array
+  readonly cursor: string | undefined
+  readonly limit: number
+  readonly deadlineMs: number
+}
+
+export type BucketList = {
+  readonly status: 'ok'
+  readonly buckets: readonly (string | { readonly bucket64: string })[]
+  readonly cursor: string | null
+}
+
+/** Sorts after every name. */
+const END = Buffer.alloc(limits.bucketBytes + 1, 0xff)
+
+/** `caller` is undefined where no token is asked for. Rejects with BAD_PARAM for a wrong cursor. */
+export async function bucketList(
+  server: ServerState,
+  caller: Caller | undefined,
+  query: BucketQuery,
+): Promise<BucketList | Failure> {
+  const { prefix, limit, deadlineMs } = query
+  const found = await readableNames(server, caller, query)
+  if (found.status === 'error') return found
+  const { names } = found
+  const probes = await inBatches(
+    server,
+    names,
+    deadlineMs,
+    (name) => probe(server, name, deadlineMs),
+    limits.bucketProbes,
+  )
+  const buckets = []
+  for (const [index, page] of probes.entries()) {
+    if (page.status === 'error') return page
+    if (page.keys.length === 0 && page.done) continue
+    const name = Buffer.from(names[index]!)
+    buckets.push(isUtf8(name) ? name.toString() : { bucket64: name.toString('base64url') })
+  }
+  const isLast = names.length < limit && probes.length === names.length
+  const next = isLast ? undefined : names[probes.length - 1]
+  return { status: 'ok', buckets, cursor: cursorAt(server, NO_BYTES, prefix, next) }
+}
+
+/** Asks for the ranges of the caller's scopes only. Filtering afterwards would put the names of other buckets into cursors. */
+async function readableNames(
+  server: ServerState,
+  caller: Caller | undefined,
+  { prefix, cursor, limit, deadlineMs }: BucketQuery,
+): Promise<BucketsFound | Failure> {
+  const grants = (caller && server.access.readGrantsOf(caller)) ?? [{ prefix: '', exact: false }]
+  const ranges = grants.map((grant) => {
+    const from = Buffer.from(grant.prefix)
+    return { from, to: grant.exact ? successor(from) : (afterPrefix(from) ?? END) }
+  })
+  const end = afterPrefix(prefix) ?? END
+  let start = cursor ? successor(afterCursor(server, NO_BYTES, prefix, cursor)) : prefix
+  const names: Uint8Array[] = []
+  for (const range of ranges.sort((a, b) => a.from.compare(b.from))) {
+    const from = range.from.compare(start) > 0 ? range.from : start
+    const to = range.to.compare(end) < 0 ? range.to : end
+    if (to.compare(from) <= 0 || names.length === limit) continue
+    const request = { from, to, limit: limit - names.length, deadlineMs }
+    const found = await call<BucketsFound>((done) => server.database.bucketNames(request, done))
+    if (found.status === 'error') return found
+    names.push(...found.names)
+    start = to
+  }
+  return { status: 'ok', names }
+}
+
+/** Looks for a live key, which is usually the first. It gives up after a bounded number of tombstones, with a page that is not done. */
+async function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Promise<Listed | Failure> {
+  for (let limit = 1; ; limit *= 10) {
+    const request = { bucket, prefix: NO_BYTES, after: undefined, limit, deadlineMs }
+    const page = await call<Listed>((done) => server.database.list(request, done))
+    if (page.status === 'error' || page.keys.length > 0 || page.done || limit >= limits.listPageKeys)
+      return page
+  }
+}
+
+/** The key after which the next page begins. */
+export function afterCursor(
+  server: ServerState,
+  bucket: Uint8Array,
+  prefix: Uint8Array,
+  cursor: string,
+): Uint8Array {
+  const opened = openToken(server, 'cursor', bucket, prefix, cursor)
+  if (opened !== undefined) return opened.payload
+  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
+}
+
+/** The cursor of the page that begins after `next`; null where there is none. */
+export function cursorAt(
+  server: ServerState,
+  bucket: Uint8Array,
+  prefix: Uint8Array,
+  next: Uint8Array | undefined,
+): string | null {
+  return next === undefined ? null : server.tokens.seal('cursor', bucket, prefix, '', next)
+}

@@ -1,0 +1,81 @@
+/**
+ * New connections while requests are held back. To accept one costs little; to parse what comes on it, and to answer that it comes at a bad time, costs
+ * a good part of serving it. So they wait unread, in the kernel's buffers, first come first served, and are read as places become free; after a while
+ * whether or not there is one, because a client that waits must hear something. To close them instead would bring them back at once.
+ */
+import type { Socket } from 'node:net'
+import { limits } from '../../limits.js'
+import { setTimeout } from '../../real-timers.js'
+import type { ServerState } from '../state.js'
+
+const POLL_MS = 25
+
+interface Waiting {
+  readonly socket: Socket
+  readonly sinceMs: number
+  readonly accept: () => void
+}
+
+export class AcceptQueue {
+  readonly #server: ServerState
+  #waiting: Waiting[] = []
+  #polling = false
+
+  constructor(server: ServerState) {
+    this.#server = server
+  }
+
+  /** Call it with each new connection, before anything of it is read. */
+  arrived(socket: Socket): void {
+    if (this.#isOpen) return
+    // Node's HTTP server has asked for the socket to flow, at the end of this tick; paused before that it would flow all the same.
+    process.nextTick(() => socket.pause())
+    this.#wait(socket, () => socket.resume())
+  }
+
+  /** The same for one that nobody reads yet: `accept` is called now, or when it has waited. */
+  whenOpen(socket: Socket, accept: () => void): void {
+    if (this.#isOpen) accept()
+    else this.#wait(socket, accept)
+  }
+
+  get #isOpen(): boolean {
+    return this.#server.closing || (this.#waiting.length === 0 && this.#freeSlots > 0)
+  }
+
+  #wait(socket: Socket, accept: () => void): void {
+    const server = this.#server
+    this.#waiting.push({ socket, sinceMs: server.clock.monotonicMs(), accept })
+    server.waitingConnections = this.#waiting.length
+    this.#schedulePoll()
+  }
+
+  /** Requests that could begin now. */
+  get #freeSlots(): number {
+    return this.#server.database.requestLimit - this.#server.inProgress
+  }
+
+  #schedulePoll(): void {
+    if (this.#polling) return
+    this.#polling = true
+    setTimeout(() => {
+      this.#polling = false
+      this.#poll()
+    }, POLL_MS).unref()
+  }
+
+  #poll(): void {
+    const server = this.#server
+    const patientUntilMs = server.clock.monotonicMs() - server.bounds.acceptWaitMs
+    const freeSlots = server.closing ? this.#waiting.length : this.#freeSlots
+    let gone = 0
+    for (const { socket, sinceMs, accept } of this.#waiting) {
+      if (gone >= freeSlots && (sinceMs > patientUntilMs || gone >= limits.acceptsPerPoll)) break
+      gone++
+      if (!socket.destroyed) accept()
+    }
+    this.#waiting = this.#waiting.slice(gone)
+    server.waitingConnections = this.#waiting.length
+    if (this.#waiting.length > 0) this.#schedulePoll()
+  }
+}

@@ -1,0 +1,599 @@
+/**
+ * One HTTP request and its answer. Exactly one answer is sent, by one writeHead; what the database calls back with is caught here,
+ * so that a bug in an answer becomes a 500 and never reaches the node's own code.
+ */
+
+import type { ServerResponse } from 'node:http'
+import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../errors.js'
+import { limits } from '../../limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
+import { isBytes } from '../../realms.js'
+import type { Caller } from '../access.js'
+import type { Operation } from '../request-metrics.js'
+import type { ServerState } from '../state.js'
+import type { AuditEntry } from './audit.js'
+import type { FastPathRequest } from './fast-path.js'
+import type { BodySink, HttpRequest } from './request.js'
+import type { ClientSocket, HeaderList, HttpResponse, SocketExchange } from './types.js'
+import { classify, type Target } from './url.js'
+
+export interface ErrorDetails {
+  readonly message?: string | undefined
+  readonly numbers?: ErrorNumbers | undefined
+  /** Further headers. */
+  readonly headers?: HeaderList
+  /** Further members of the JSON, beside `error`. */
+  readonly beside?: Readonly<Record<string, unknown>>
+}
+
+/** For what is no matter of load: a node that starts. */
+const RETRY_AFTER_SECONDS = 1
+
+/**
+ * Node joins head and body into one string and one write where the body is a string; of a buffer it makes two pieces and a writev, which costs
+ * twice as much. Up to this size the copy is cheaper (libuv's stack buffer for strings has 16 KiB, head included).
+ */
+const ONE_WRITE_BYTES = 8 * 1024
+
+/** Bytes as a string of as many characters, which ISO 8859-1 writes as the same bytes. */
+function oneCharacterEach({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+}
+
+/** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
+export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
+  const error = { code, message: details.message ?? ERRORS[code].sentence, ...details.numbers }
+  return JSON.stringify({ error, ...details.beside })
+}
+
+/** The body has been read. */
+const DISCARD: BodySink = { chunk: () => {}, end: () => {}, gone: () => {} }
+
+export class Exchange implements PipelinedRequest, SocketExchange {
+  readonly server: ServerState
+  request: HttpRequest | FastPathRequest
+  response: HttpResponse
+  readonly operation: Operation
+  readonly startMs: number
+  readonly target: Target
+  readonly isRead: boolean
+  answered = false
+  /** When, on the monotonic clock. */
+  answeredMs: number | undefined = undefined
+  /** The parser gave up on this connection: nothing more of the request will come. */
+  broken = false
+  /** The request's body, once it is being read. */
+  body: BodyReader | undefined
+  /** Who asks; undefined where nobody is asked for a token. */
+  caller: Caller | undefined = undefined
+  /** It said that it knows the cluster's secret: that is checked with the body, before anything is done. */
+  owesProof = false
+  /** Where it is an administrative act. */
+  audited: AuditEntry | undefined = undefined
+  /** The request named a loopback host: pages of other sites must not load the answer as a picture or script. */
+  isSameSiteOnly = false
+  #admitted = false
+  /** Of its connection, once it has begun. */
+  #pipeline: Pipeline | undefined
+  #work: ((exchange: Exchange) => void) | undefined
+  #heldBytes = 0
+
+  constructor(
+    server: ServerState,
+    request: HttpRequest | FastPathRequest,
+    response: HttpResponse,
+    operation: Operation,
+  ) {
+    this.server = server
+    this.request = request
+    this.response = response
+    this.operation = operation
+    this.startMs = server.clock.monotonicMs()
+    this.target = request.target ?? classify(request.url ?? '')
+    const { method } = request
+    this.isRead = method === 'GET' || method === 'HEAD'
+    ;(request.socket as ClientSocket).latestExchange = this
+  }
+
+  /** The response of a request that Node's server has read, with all that it can do. */
+  get nodeResponse(): ServerResponse {
+    return this.response as ServerResponse
+  }
+
+  /** Node's server has read the same request: it is answered through that. */
+  continueWith(request: HttpRequest, response: HttpResponse): void {
+    request.sendTo(DISCARD)
+    this.request = request
+    this.response = response
+  }
+
+  /** Begins when those before it on its connection have been answered; refused where too many of them wait. */
+  enqueue(pipeline: Pipeline, work: (exchange: Exchange) => void): void {
+    this.#work = work
+    if (!pipeline.take(this)) this.fail('OVERLOADED')
+  }
+
+  begin(pipeline: Pipeline): void {
+    this.#pipeline = pipeline
+    this.#work?.(this)
+  }
+
+  /**
+   * Takes one of the places for requests in flight, before any work and before the body is read; throws OVERLOADED. Bodies on their way are not
+   * in progress: clients that send slowly would hold the places of those that do not.
+   */
+  admit(): void {
+    const { server } = this
+    if (server.inFlight >= server.bounds.requestsInFlight || !server.database.admits(server.inProgress))
+      throw new RotundaError('OVERLOADED')
+    server.inFlight++
+    this.#admitted = true
+  }
+
+  /** Counts bytes of a body against what the edge may hold; false where there is no room. */
+  holdBytes(bytes: number): boolean {
+    const { server } = this
+    if (server.requestBytes + bytes > server.bounds.requestBytesInFlight) return false
+    server.requestBytes += bytes
+    this.#heldBytes += bytes
+    return true
+  }
+
+  /** Gives back what admit and holdBytes took. */
+  release(): void {
+    const { server } = this
+    server.requestBytes -= this.#heldBytes
+    this.#heldBytes = 0
+    if (this.#admitted) server.inFlight--
+    this.#admitted = false
+  }
+
+  /** Asks the database by `start` and answers with `then`, or with the failure it gives. */
+  ask<Outcome extends { readonly status: 'ok' }>(
+    start: (done: (outcome: Outcome | Failure) => void) => void,
+    then: (outcome: Outcome) => void,
+  ): void {
+    const { server } = this
+    server.inProgress++
+    start((outcome) => {
+      server.inProgress--
+      this.release()
+      try {
+        if (outcome.status === 'error') this.fail(outcome.code, outcome)
+        else then(outcome)
+      } catch (error) {
+        this.failWith(error)
+      }
+    })
+  }
+
+  /** Runs `work`; what it throws becomes the answer. */
+  attempt(work: () => void): void {
+    try {
+      work()
+    } catch (error) {
+      this.failWith(error)
+    }
+  }
+
+  failWith(error: unknown): void {
+    this.release()
+    if (error instanceof RotundaError) {
+      this.fail(error.code, error)
+      return
+    }
+    const requestId = this.server.requestId()
+    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+    this.server.log.error('request-failed', { requestId, operation: this.operation, reason })
+    if (this.response.headersSent) this.response.destroy()
+    else this.fail('INTERNAL', { beside: { requestId } }, requestId)
+  }
+
+  /** Answers with an error of the table. */
+  fail(code: ErrorCode, details: ErrorDetails = {}, requestId = this.server.requestId()): void {
+    const { retry, status, mayBeWritten } = ERRORS[code]
+    const headers: HeaderList = [
+      'Content-Type',
+      'application/json',
+      'Cache-Control',
+      'no-store',
+      'X-Content-Type-Options',
+      'nosniff',
+      'Rotunda-Request-Id',
+      requestId,
+    ]
+    if (retry && status === 503 && !mayBeWritten) headers.push('Retry-After', this.#retryAfter(code))
+    // RFC 9110, section 15.5.2.
+    if (code === 'UNAUTHENTICATED') headers.push('WWW-Authenticate', 'Bearer')
+    if (details.headers !== undefined) headers.push(...details.headers)
+    this.send(status, headers, errorJson(code, details), code)
+  }
+
+  #retryAfter(code: ErrorCode): string {
+    return String(code === 'OVERLOADED' ? this.server.database.retryAfterSeconds() : RETRY_AFTER_SECONDS)
+  }
+
+  /** Sends the one answer; a second one is ignored. The body is left out for HEAD, its length is not. */
+  send(
+    status: number,
+    headers: HeaderList,
+    body?: Uint8Array | string | StreamedBody,
+    outcome: ErrorCode | 'done' = 'done',
+  ): void {
+    const { server, request, response, audited } = this
+    this.audited = undefined
+    audited?.ended(request, this.target, outcome)
+    if (this.answered || response.destroyed) return
+    if (server.closing && this.#isLatest) response.shouldKeepAlive = false
+    if (body !== undefined) {
+      headers.push('Content-Length', String(typeof body === 'string' ? Buffer.byteLength(body) : body.length))
+    }
+    if (this.isSameSiteOnly) headers.push('Cross-Origin-Resource-Policy', 'same-site')
+    const unread = this.broken ? undefined : request.unread
+    if (this.broken || (unread !== undefined && !this.#takesRest())) response.shouldKeepAlive = false
+    // Tells clients that a node has answered, and not a gateway in front of it.
+    headers.push('Rotunda-Api', '1')
+    response.writeHead(status, headers)
+    this.answered = true
+    this.#pipeline?.answered(this.isRead)
+    this.answeredMs = server.clock.monotonicMs()
+    server.measurements.record(this.operation, status, this.answeredMs - this.startMs)
+    const content = request.method === 'HEAD' ? undefined : body
+    if (content instanceof StreamedBody) content.pipeTo(response)
+    else if (unread !== undefined) drainThen(this, unread, content)
+    else if (content === undefined || typeof content === 'string') response.end(content)
+    else if (content.length > ONE_WRITE_BYTES) response.end(content)
+    else response.end(oneCharacterEach(content), 'latin1')
+  }
+
+  /** Sends the head of a 200 whose work goes on. Further pieces go to `response`, the last one to `endStream`. */
+  beginStream(headers: HeaderList, first: string): void {
+    // The node may not live to write the line of its end.
+    this.audited?.ended(this.request, this.target, 'begun')
+    // Without X-Accel-Buffering nginx holds the pieces back.
+    this.response.writeHead(200, [...headers, 'Rotunda-Api', '1', 'X-Accel-Buffering', 'no'])
+    this.response.write(first)
+  }
+
+  /** After a failure the connection ends without the last chunk, so that no client takes the 200 for a success. */
+  endStream(last: string, failure: ErrorCode | undefined): void {
+    const { server, request, nodeResponse: response } = this
+    this.audited?.ended(request, this.target, failure ?? 'done')
+    this.audited = undefined
+    this.answered = true
+    this.answeredMs = server.clock.monotonicMs()
+    server.measurements.record(
+      this.operation,
+      failure ? ERRORS[failure].status : 200,
+      this.answeredMs - this.startMs,
+    )
+    if (failure === undefined) {
+      response.end(last)
+      this.#pipeline?.answered(this.isRead)
+    } else response.write(last, () => request.socket.destroySoon())
+  }
+
+  /** Has its connection asked for nothing after it? */
+  get #isLatest(): boolean {
+    return (this.request.socket as ClientSocket).latestExchange === this
+  }
+
+  /** Is the rest of the body so short, and sure to come, that the connection can go on afterwards? */
+  #takesRest(): boolean {
+    if (this.request.awaitsContinue) return false
+    const length = this.request.fields['content-length']
+    return length !== undefined && Number(length) <= this.server.bounds.lingerBytes
+  }
+}
+
+/**
+ * Requests that one connection sends without waiting for answers (pipelining). Their client means them in their order: each begins when
+ * those before it have been answered, and only reads go on beside reads (RFC 9112, section 9.3.2).
+ */
+
+/** One request that takes its turn. */
+export interface PipelinedRequest {
+  readonly isRead: boolean
+  begin(pipeline: Pipeline): void
+}
+
+export class Pipeline {
+  #reads = 0
+  #others = 0
+  #waiting: PipelinedRequest[] = []
+
+  /** Begins now, or when its turn has come. False where too many wait already: it must be refused. */
+  take(request: PipelinedRequest): boolean {
+    if (this.#waiting.length === 0 && this.#mayBegin(request.isRead)) {
+      this.#count(request.isRead, 1)
+      request.begin(this)
+      return true
+    }
+    if (this.#waiting.length >= limits.pipelinedRequests) return false
+    this.#waiting.push(request)
+    return true
+  }
+
+  /** One that had begun has been answered. */
+  answered(isRead: boolean): void {
+    this.#count(isRead, -1)
+    // Later: of a hundred that are answered at once each would begin the next within its own answer.
+    if (this.#waiting.length > 0) setImmediate(() => this.#beginNext())
+  }
+
+  #beginNext(): void {
+    while (this.#waiting.length > 0 && this.#mayBegin(this.#waiting[0]!.isRead)) {
+      const request = this.#waiting.shift()!
+      this.#count(request.isRead, 1)
+      request.begin(this)
+    }
+  }
+
+  #mayBegin(isRead: boolean): boolean {
+    return this.#others === 0 && (isRead || this.#reads === 0)
+  }
+
+  #count(isRead: boolean, by: 1 | -1): void {
+    if (isRead) this.#reads += by
+    else this.#others += by
+  }
+}
+
+/** Bodies of requests: taken whole, within bounds that are checked before memory is. */
+
+const EMPTY = new Uint8Array(0)
+
+function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaError {
+  const got = gotBytes === undefined ? '' : `, this one ${gotBytes}`
+  return new RotundaError(
+    'TOO_LARGE',
+    `${what} has at most ${limitBytes} bytes${got}; nothing was written.`,
+    {
+      limitBytes,
+      ...(gotBytes === undefined ? {} : { gotBytes }),
+    },
+  )
+}
+
+/** The number that a text of digits means. The parser has taken it for one; V8 would first look for everything else that it may be. */
+function lengthIn(text: string): number {
+  let length = 0
+  for (let at = 0; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - 48
+    if (digit < 0 || digit > 9) return Number(text)
+    length = length * 10 + digit
+  }
+  return length
+}
+
+/** The length that the head announces, or undefined for a chunked body; throws LENGTH_REQUIRED, NOT_IMPLEMENTED, TOO_LARGE. */
+function announcedLength(exchange: Exchange, limitBytes: number, what: string): number | undefined {
+  const { fields } = exchange.request
+  const coding = fields['transfer-encoding']
+  if (coding !== undefined) {
+    if (coding.toLowerCase() === 'chunked') return undefined
+    throw new RotundaError(
+      'NOT_IMPLEMENTED',
+      'Of all transfer codings only chunked is understood; nothing was written.',
+    )
+  }
+  const text = fields['content-length']
+  if (text === undefined) throw new RotundaError('LENGTH_REQUIRED')
+  const length = lengthIn(text)
+  if (length > limitBytes) throw tooLarge(what, limitBytes, length)
+  return length
+}
+
+/** The body of one request, as it comes. */
+export class BodyReader implements BodySink {
+  readonly #exchange: Exchange
+  readonly #limitBytes: number
+  readonly #then: (body: Uint8Array) => void
+  readonly #what: string
+  #chunks: Buffer[] | undefined = []
+  #length = 0
+
+  constructor(exchange: Exchange, limitBytes: number, then: (body: Uint8Array) => void, what: string) {
+    this.#exchange = exchange
+    this.#limitBytes = limitBytes
+    this.#then = then
+    this.#what = what
+  }
+
+  chunk(bytes: Buffer): void {
+    if (this.#chunks === undefined) return
+    this.#length += bytes.length
+    if (this.#length > this.#limitBytes) this.refuse(tooLarge(this.#what, this.#limitBytes))
+    else if (this.#exchange.holdBytes(bytes.length)) this.#chunks.push(bytes)
+    else this.refuse(new RotundaError('OVERLOADED'))
+  }
+
+  end(): void {
+    const chunks = this.#chunks
+    if (chunks === undefined) return
+    // An idle connection remembers its last request, and that must not remember the value.
+    this.#chunks = undefined
+    const body = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, this.#length)
+    try {
+      this.#then(body)
+    } catch (error) {
+      this.#exchange.failWith(error)
+    }
+  }
+
+  gone(): void {
+    if (this.#chunks === undefined) return
+    this.#chunks = undefined
+    this.#exchange.release()
+  }
+
+  /** Answers with an error unless the whole body is there. */
+  refuse(error: RotundaError): void {
+    if (this.#chunks === undefined) return
+    this.#chunks = undefined
+    this.#exchange.request.leaveSink()
+    this.#exchange.failWith(error)
+  }
+}
+
+/**
+ * Calls `then` with the whole body. Refuses by its head where it is too large, has no length, or finds no room; later where it grows
+ * too large or does not come. The bytes are the caller's.
+ */
+export function readBody(
+  exchange: Exchange,
+  limitBytes: number,
+  then: (body: Uint8Array) => void,
+  what = 'A value',
+): void {
+  const { server, request } = exchange
+  const announced = announcedLength(exchange, limitBytes, what)
+  if (announced === 0) {
+    then(EMPTY)
+    return
+  }
+  if (server.requestBytes + (announced ?? 0) > server.bounds.requestBytesInFlight)
+    throw new RotundaError('OVERLOADED')
+  const body = new BodyReader(exchange, limitBytes, then, what)
+  exchange.body = body
+  request.sendTo(body)
+  if (request.awaitsContinue) {
+    request.awaitsContinue = false
+    exchange.nodeResponse.writeContinue()
+  }
+}
+
+/** Throws BAD_PARAM where a request that has no use for a body brings one. */
+export function refuseBody({ request }: Exchange): void {
+  if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
+}
+
+/**
+ * An answer that is given before the request's body has been read. To close at once would reset the connection, and the client might
+ * never see why it was refused (RFC 9112, section 9.6). So the answer goes out, what still comes is thrown away within bounds, and
+ * only then is the exchange over.
+ */
+
+/** Sends the answer's content, then takes what is left of the body. The head has been written. */
+export function drainThen(
+  exchange: Exchange,
+  request: HttpRequest,
+  content: Uint8Array | string | undefined,
+): void {
+  const { server, nodeResponse: response } = exchange
+  if (request.awaitsContinue) {
+    response.end(content)
+    return
+  }
+  if (content === undefined) response.flushHeaders()
+  else response.write(content)
+  let taken = 0
+  let over = false
+  const finish = (): void => {
+    if (over) return
+    over = true
+    clearTimeout(timer)
+    if (!request.complete) response.shouldKeepAlive = false
+    response.end()
+    if (!request.complete) request.socket.destroySoon()
+  }
+  const timer = setTimeout(finish, server.bounds.lingerMs)
+  request.on('data', (chunk: Buffer) => {
+    taken += chunk.length
+    if (taken > server.bounds.lingerBytes) finish()
+  })
+  request.once('end', finish)
+  request.once('close', finish)
+}
+
+/**
+ * The body of a long answer: made and written piece by piece, as its client takes it. So a list of versions costs no more memory than the object that it shows, however
+ * many ask for it, and no other request waits for all of it.
+ */
+
+/** Bytes as they are, or a value that is written as base64. */
+export type BodyPart = Uint8Array | { readonly base64Of: Uint8Array }
+
+/** Of bytes that become one piece of base64: a multiple of three. */
+const PIECE_BYTES = 48 * 1024
+
+export class StreamedBody {
+  readonly length: number
+  readonly #parts: readonly BodyPart[]
+
+  constructor(parts: readonly BodyPart[]) {
+    this.#parts = parts
+    this.length = parts.reduce((sum, part) => sum + lengthOf(part), 0)
+  }
+
+  /** Text is ASCII. */
+  *pieces(): Generator<Uint8Array | string, void> {
+    for (const part of this.#parts) {
+      if (isBytes(part)) yield part
+      else {
+        const { buffer, byteOffset, length } = part.base64Of
+        const bytes = Buffer.from(buffer, byteOffset, length)
+        for (let at = 0; at < length; at += PIECE_BYTES) yield bytes.toString('base64', at, at + PIECE_BYTES)
+      }
+    }
+  }
+
+  whole(): Buffer {
+    const bytes = (piece: Uint8Array | string) =>
+      typeof piece === 'string' ? Buffer.from(piece, 'latin1') : piece
+    return Buffer.concat([...this.pieces()].map(bytes), this.length)
+  }
+
+  /** Writes as much as the client takes, and the rest as it takes more. */
+  pipeTo(response: HttpResponse): void {
+    const pieces = this.pieces()
+    const goOn = (): void => {
+      while (!response.destroyed) {
+        const { value: piece } = pieces.next()
+        if (piece === undefined) {
+          response.end()
+          return
+        }
+        const isTaken = typeof piece === 'string' ? response.write(piece, 'latin1') : response.write(piece)
+        if (!isTaken) {
+          response.once('drain', goOn)
+          return
+        }
+      }
+    }
+    goOn()
+  }
+}
+
+function lengthOf(part: BodyPart): number {
+  return isBytes(part) ? part.length : Math.ceil(part.base64Of.length / 3) * 4
+}
+
+/** Large answers, counted until the client has taken them: many slow readers of large values would otherwise fill the memory. */
+
+/** Is there room for an answer of this size? Small ones are not counted. */
+export function canBuffer(exchange: Exchange, bytes: number): boolean {
+  const { server } = exchange
+  return (
+    bytes <= limits.responseBytesCounted ||
+    server.responseBytes + bytes <= server.bounds.responseBytesInFlight
+  )
+}
+
+/** Sends like exchange.send, a long body piece by piece; throws OVERLOADED where too many bytes wait for their readers already. */
+export function sendBuffered(
+  exchange: Exchange,
+  status: number,
+  headers: HeaderList,
+  body: Uint8Array | StreamedBody,
+): void {
+  if (!canBuffer(exchange, body.length)) throw new RotundaError('OVERLOADED')
+  const isShort = body instanceof StreamedBody && body.length <= limits.responseBytesCounted
+  exchange.send(status, headers, isShort ? body.whole() : body)
+  if (body.length <= limits.responseBytesCounted || exchange.response.destroyed) return
+  const { server } = exchange
+  server.responseBytes += body.length
+  exchange.response.once('close', () => {
+    server.responseBytes -= body.length
+  })
+}

@@ -1,0 +1,502 @@
+/**
+ * Connections on which requests for values come whole and one at a time, as nearly all do. For each of them Node's HTTP server makes streams, listeners and timers for what may still
+ * come, which takes as much processor time as all that this edge does with the request. Here nothing more comes.
+ *
+ * The first request that is anything else takes its connection to Node's server, and the connection stays there. One that comes before the last was answered does so as well: then
+ * Node reads both, and the first, which is being carried out, is answered through it. So the two are answered in their order. A client that asks without taking its answers goes there
+ * too: Node stops reading from it.
+ *
+ * Many clients write the head of a put first and its body after it. So a head that comes alone waits a moment for a body that fits into one piece. It takes no place and counts
+ * for nothing until then, and what waits is no more than the head that every connection may hold.
+ */
+
+import { STATUS_CODES } from 'node:http'
+import type { Socket } from 'node:net'
+import { limits } from '../../limits.js'
+import type { ServerState } from '../state.js'
+import { refuseMalformed } from './malformed.js'
+import { type BodySink, BREAKS_HEAD, Head, type HeadFields, httpDate } from './request.js'
+import type { ClientSocket, HttpResponse } from './types.js'
+import { classify, type Target } from './url.js'
+
+/** Carries out a request. */
+type RequestHandler = (request: FastPathRequest, response: FastPathResponse) => void
+
+export interface FastPathDeps {
+  readonly server: ServerState
+  /** Undefined where the target is no value's. */
+  handlerFor(target: Target, method: string): RequestHandler | undefined
+  /** Node's own way of speaking HTTP with a connection. */
+  passToNode(socket: Socket): void
+}
+
+/** A request whose body is to come in the next piece. */
+interface PendingRequest {
+  readonly parsed: ParsedHead
+  readonly target: Target
+  readonly serve: RequestHandler
+  readonly chunk: Buffer
+}
+
+/** How long a head waits for its body: a client that writes both one after the other needs microseconds. Less than a node that stops leaves to connections (closeDrainMs). */
+const BODY_WAIT_MS = 100
+
+/** What one read of a socket gives at the most. */
+const CHUNK_BYTES = 64 * 1024
+
+/** The client closes first: what it sends after the time that it was told would be lost. */
+const KEEP_ALIVE_GRACE_MS = 1_000
+
+/** What a socket does that somebody pauses: without it, it goes on filling its buffer. Node's HTTP server has the same, with the same inside of the socket. */
+interface SocketInternals {
+  readonly _handle?: { reading: boolean; readStop(): void; readStart(): void; writeQueueSize?: number } | null
+}
+
+/** Bytes that the system has taken. A socket counts as written what only waits in its queue. */
+function takenBytes(socket: Socket): number {
+  return socket.bytesWritten - ((socket as SocketInternals)._handle?.writeQueueSize ?? 0)
+}
+
+/**
+ * For whoever pauses a socket while it tells of data: after that its stream would read on by itself. Now it takes itself for reading already.
+ */
+function preventReadAhead(socket: Socket): void {
+  socket.read(0)
+}
+
+function stopReading(this: SocketInternals): void {
+  const handle = this._handle
+  if (handle?.reading !== true) return
+  handle.reading = false
+  handle.readStop()
+}
+
+function resumeReading(this: SocketInternals): void {
+  const handle = this._handle
+  if (handle == null || handle.reading) return
+  handle.reading = true
+  handle.readStart()
+}
+
+export class FastPathConnection {
+  readonly #deps: FastPathDeps
+  readonly #socket: ClientSocket
+  #pending: PendingRequest | undefined
+  /** To the request that is being carried out, and the bytes of that request. */
+  #response: FastPathResponse | undefined
+  #request: FastPathRequest | undefined
+  #chunks: readonly Buffer[] = []
+  /** What came while its answer was being written. */
+  #early: Buffer[] = []
+  #hasServed = false
+  /** The client sends nothing more. */
+  #isHalfClosed = false
+  /** For so long nothing has moved, as of the last look; and when that was to be looked at again. */
+  #idleMs = 0
+  #timeoutMs = 0
+  #takenBytes = 0
+
+  constructor(deps: FastPathDeps, socket: ClientSocket) {
+    this.#deps = deps
+    this.#socket = socket
+    socket.on('data', this.#read)
+    socket.on('end', this.#halfClosed)
+    socket.on('error', this.#failed)
+    socket.on('timeout', this.#onTimeout)
+    socket.on('pause', stopReading)
+    socket.on('resume', resumeReading)
+    this.#armTimeout()
+  }
+
+  readonly #read = (chunk: Buffer): void => {
+    if (this.#response !== undefined) {
+      this.#readAhead(chunk)
+      return
+    }
+    const socket = this.#socket
+    // The last answer has closed it.
+    if (!socket.writable) return
+    if (this.#pending !== undefined) {
+      this.#readBody(this.#pending, chunk)
+      return
+    }
+    if (!this.#hasServed && this.#handOff(chunk)) return
+    const parsed = socket.writableNeedDrain ? undefined : parseSimpleRequest(chunk, limits.headBytes)
+    const target = parsed && classify(parsed.url)
+    const serve = target && this.#deps.handlerFor(target, parsed.method)
+    if (serve === undefined || parsed!.bodyBytes > CHUNK_BYTES) {
+      this.#passToNode([chunk])
+      return
+    }
+    const pending = { parsed: parsed!, target: target!, serve, chunk }
+    const body = chunk.subarray(parsed!.bodyAt)
+    if (body.length === parsed!.bodyBytes) this.#serve(pending, body, [chunk])
+    else {
+      this.#pending = pending
+      this.#armTimeout()
+    }
+  }
+
+  /** It is for another process of this member, or that one may as well have it. */
+  #handOff(chunk: Buffer): boolean {
+    const takeOut = this.#deps.server.sharing?.handingOver?.(chunk)
+    if (takeOut === undefined) return false
+    this.#detach()
+    takeOut(this.#socket)
+    return true
+  }
+
+  #readBody(pending: PendingRequest, body: Buffer): void {
+    const chunks = [pending.chunk, body]
+    if (body.length !== pending.parsed.bodyBytes) {
+      this.#passToNode(chunks)
+      return
+    }
+    this.#pending = undefined
+    this.#armTimeout()
+    this.#serve(pending, body, chunks)
+  }
+
+  #serve({ parsed, target, serve }: PendingRequest, body: Buffer, chunks: readonly Buffer[]): void {
+    const socket = this.#socket
+    this.#hasServed = true
+    this.#chunks = chunks
+    const request = new FastPathRequest(socket, parsed, target, body)
+    const response = new FastPathResponse(socket, this.#deps.server, this.#answered)
+    this.#request = request
+    this.#response = response
+    if (this.#idleMs > 0) this.#armTimeout()
+    serve(request, response)
+  }
+
+  #readAhead(chunk: Buffer): void {
+    const socket = this.#socket
+    if (this.#response?.headersSent === true) {
+      this.#early.push(chunk)
+      preventReadAhead(socket)
+      socket.pause()
+      return
+    }
+    socket.unanswered = socket.latestExchange
+    this.#passToNode([...this.#chunks, chunk])
+  }
+
+  readonly #answered = (): void => {
+    // A body that nobody wanted.
+    this.#request?.leaveSink()
+    this.#request = undefined
+    this.#response = undefined
+    this.#chunks = []
+    if (this.#idleMs > 0) this.#armTimeout()
+    if (!this.#socket.writable) return
+    if (this.#early.length > 0) {
+      this.#passToNode(this.#early)
+      this.#socket.resume()
+    } else if (this.#isHalfClosed) this.#socket.end()
+  }
+
+  #detach(): void {
+    const socket = this.#socket
+    socket.off('data', this.#read)
+    socket.off('end', this.#halfClosed)
+    socket.off('error', this.#failed)
+    socket.off('timeout', this.#onTimeout)
+    socket.off('pause', stopReading)
+    socket.off('resume', resumeReading)
+    socket.setTimeout(0)
+  }
+
+  /** From now on Node's server has it. */
+  #passToNode(chunks: readonly Buffer[]): void {
+    const socket = this.#socket
+    this.#detach()
+    preventReadAhead(socket)
+    this.#deps.passToNode(socket)
+    // At once: Node may pause it at the first request, and takes nothing after that.
+    socket.emit('data', chunks.length === 1 ? chunks[0] : Buffer.concat(chunks))
+  }
+
+  readonly #halfClosed = (): void => {
+    if (this.#pending !== undefined) {
+      this.#passToNode([this.#pending.chunk])
+      // Node has not heard of it.
+      this.#socket.emit('end')
+      return
+    }
+    this.#isHalfClosed = true
+    if (this.#response === undefined) this.#socket.end()
+    else this.#response.shouldKeepAlive = false
+  }
+
+  readonly #failed = (error: Error): void => refuseMalformed(this.#deps.server, error, this.#socket)
+
+  /** How long nothing may move: between head and body, after an answer, while one is awaited, and before the first request. */
+  get #maxIdleMs(): number {
+    if (this.#pending !== undefined) return BODY_WAIT_MS
+    const { keepAliveMs, idleSocketMs, headTimeoutMs } = this.#deps.server.bounds
+    if (this.#response !== undefined || this.#socket.writableLength > 0) return idleSocketMs
+    return this.#hasServed ? keepAliveMs + KEEP_ALIVE_GRACE_MS : Math.min(idleSocketMs, headTimeoutMs)
+  }
+
+  #armTimeout(idleMs = 0): void {
+    const { keepAliveMs, idleSocketMs } = this.#deps.server.bounds
+    this.#idleMs = idleMs
+    this.#timeoutMs = Math.min(keepAliveMs, idleSocketMs, this.#maxIdleMs - idleMs)
+    this.#socket.setTimeout(this.#timeoutMs)
+  }
+
+  /** Nothing has moved since the last look. */
+  readonly #onTimeout = (): void => {
+    if (this.#pending !== undefined) {
+      this.#passToNode([this.#pending.chunk])
+      return
+    }
+    const { server } = this.#deps
+    const taken = takenBytes(this.#socket)
+    if (taken !== this.#takenBytes) this.#idleMs = 0
+    this.#takenBytes = taken
+    const idleMs = this.#idleMs + this.#timeoutMs
+    if (idleMs < this.#maxIdleMs) this.#armTimeout(idleMs)
+    else if (this.#hasServed || server.bounds.idleSocketMs <= idleMs) this.#socket.destroy()
+    else {
+      const late = Object.assign(new Error('nothing was asked'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' })
+      refuseMalformed(server, late, this.#socket)
+    }
+  }
+}
+
+/**
+ * Reads the request of a value that has come whole, or whose head alone has come whole, in the plainest form that HTTP has. It understands little, on purpose: whatever
+ * is written in any other way is left to Node's parser, so that two readers of one text can never see two requests in it.
+ */
+
+/** A request, and where its body lies in the piece; where that ends there, the body is still to come. */
+export interface ParsedHead {
+  readonly method: string
+  readonly url: string
+  readonly rawHeaders: readonly string[]
+  readonly head: Head
+  readonly bodyAt: number
+  readonly bodyBytes: number
+}
+
+const HEAD_END = Buffer.from('\r\n\r\n')
+
+/** A line for the request, and fields without folded lines (RFC 9112, sections 3 and 5). */
+const PLAIN =
+  /^(GET|HEAD|PUT|DELETE) ((?:\/\d{1,3})?\/v1\/kv(?:64)?\/[!-~]+) HTTP\/1\.1\r\n((?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n)+)\r\n$/
+
+/** As many digits are surely a number. */
+const LENGTH = /^\d{1,9}$/
+
+const SPACE = 32
+const TAB = 9
+
+/** Undefined: neither all of it nor exactly its head is in the piece, or something else is, or it is not plain. */
+export function parseSimpleRequest(chunk: Buffer, maxHeadBytes: number): ParsedHead | undefined {
+  const end = chunk.indexOf(HEAD_END)
+  if (end === -1 || end > maxHeadBytes) return undefined
+  const bodyAt = end + HEAD_END.length
+  const found = PLAIN.exec(chunk.toString('latin1', 0, bodyAt))
+  if (found === null) return undefined
+  const method = found[1]!
+  const rawHeaders = fieldsOf(found[3]!)
+  if (rawHeaders === undefined) return undefined
+  const head = new Head(rawHeaders)
+  const bodyBytes = bodyLength(head, method)
+  const hasCome = chunk.length - bodyAt
+  if (bodyBytes === undefined || (bodyBytes !== hasCome && hasCome > 0)) return undefined
+  return { method, url: found[2]!, rawHeaders, head, bodyAt, bodyBytes }
+}
+
+/** Names and values in turn, as Node gives them; undefined where one of them is said twice, or bears on the connection. */
+function fieldsOf(lines: string): string[] | undefined {
+  const fields: string[] = []
+  let hasLength = false
+  for (let at = 0; at < lines.length; ) {
+    const colon = lines.indexOf(':', at)
+    const end = lines.indexOf('\r', colon)
+    const name = lines.slice(at, colon)
+    if (name.length === 14 && name.toLowerCase() === 'content-length') {
+      // Not every parser takes a tab there.
+      if (hasLength || lines.slice(colon, end).includes('\t')) return undefined
+      hasLength = true
+    } else if (name.length === 16 && name.toLowerCase() === 'proxy-connection') return undefined
+    fields.push(name, valueIn(lines, colon + 1, end))
+    at = end + 2
+  }
+  return fields
+}
+
+/** Without the white space around it. */
+function valueIn(lines: string, from: number, to: number): string {
+  let [first, end] = [from, to]
+  while (first < end && isSpace(lines.charCodeAt(first))) first++
+  while (end > first && isSpace(lines.charCodeAt(end - 1))) end--
+  return lines.slice(first, end)
+}
+
+function isSpace(code: number): boolean {
+  return code === SPACE || code === TAB
+}
+
+/** Bytes of the body by its head; undefined where that is for Node to say. */
+function bodyLength({ fields }: Head, method: string): number | undefined {
+  const { connection, 'content-length': length } = fields
+  if (fields['transfer-encoding'] !== undefined || fields.expect !== undefined) return undefined
+  if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return undefined
+  if (length === undefined) return method === 'PUT' ? undefined : 0
+  if (!LENGTH.test(length)) return undefined
+  return Number(length)
+}
+
+/** A request that came whole: as its exchange looks at it, like an `HttpRequest`. */
+export class FastPathRequest {
+  readonly unread = undefined
+  readonly awaitsContinue = false
+  readonly httpVersion = '1.1'
+  readonly method: string
+  readonly url: string
+  readonly rawHeaders: readonly string[]
+  readonly head: Head
+  readonly target: Target
+  readonly socket: ClientSocket
+  #body: Buffer | undefined
+
+  constructor(
+    socket: ClientSocket,
+    { method, url, rawHeaders, head }: ParsedHead,
+    target: Target,
+    body: Buffer,
+  ) {
+    this.socket = socket
+    this.method = method
+    this.url = url
+    this.rawHeaders = rawHeaders
+    this.head = head
+    this.target = target
+    this.#body = body
+  }
+
+  get fields(): HeadFields {
+    return this.head.fields
+  }
+
+  get announcesBody(): boolean {
+    return this.#body !== undefined && this.#body.length > 0
+  }
+
+  /** Gives the body to `sink`, all at once. */
+  sendTo(sink: BodySink): void {
+    const body = this.#body
+    // An idle connection remembers its last request, and that must not remember the value.
+    this.#body = undefined
+    if (body !== undefined) sink.chunk(body)
+    sink.end()
+  }
+
+  /** Nothing more comes. */
+  leaveSink(): void {
+    this.#body = undefined
+  }
+}
+
+/**
+ * An answer to a request that came whole, with what its exchange needs of Node's `ServerResponse`, and the same bytes. Head and body leave in one write, and nobody is told of it
+ * by events unless he asks.
+ */
+
+export class FastPathResponse implements HttpResponse {
+  shouldKeepAlive = true
+  headersSent = false
+  readonly #socket: ClientSocket
+  readonly #server: ServerState
+  readonly #ended: () => void
+  #head = ''
+  #isEnded = false
+  #atEnd: (() => void) | undefined
+
+  /** `ended`: the answer has been given to the socket, which may still have to write it. */
+  constructor(socket: ClientSocket, server: ServerState, ended: () => void) {
+    this.#socket = socket
+    this.#server = server
+    this.#ended = ended
+  }
+
+  get destroyed(): boolean {
+    return this.#socket.destroyed
+  }
+
+  get writableFinished(): boolean {
+    return this.#isEnded && this.#socket.writableLength === 0
+  }
+
+  destroy(): void {
+    this.#socket.destroy()
+  }
+
+  writeHead(status: number, headers: readonly string[]): void {
+    let head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`
+    for (let at = 0; at < headers.length; at += 2) {
+      const value = headers[at + 1]!
+      if (BREAKS_HEAD.test(value)) throw new TypeError(`the header ${headers[at]} would break the head`)
+      head += `${headers[at]}: ${value}\r\n`
+    }
+    const { bounds, clock } = this.#server
+    const goesOn = `keep-alive\r\nKeep-Alive: timeout=${Math.floor(bounds.keepAliveMs / 1000)}`
+    this.#head = `${head}Date: ${httpDate(clock.wallMs())}\r\nConnection: ${this.shouldKeepAlive ? goesOn : 'close'}\r\n\r\n`
+    this.headersSent = true
+  }
+
+  /** False: the client takes it slowly; `drain` tells when it has. */
+  write(content: string | Uint8Array, encoding: BufferEncoding = 'utf8'): boolean {
+    const socket = this.#socket
+    const head = this.#head
+    this.#head = ''
+    if (head === '')
+      return typeof content === 'string' ? socket.write(content, encoding) : socket.write(content)
+    if (typeof content === 'string' && (encoding === 'latin1' || isAscii(content)))
+      return socket.write(head + content, 'latin1')
+    socket.cork()
+    socket.write(head, 'latin1')
+    const isTaken = typeof content === 'string' ? socket.write(content, encoding) : socket.write(content)
+    socket.uncork()
+    return isTaken
+  }
+
+  end(content: string | Uint8Array = '', encoding: BufferEncoding = 'utf8'): void {
+    if (this.#isEnded) return
+    if (content.length > 0 || this.#head !== '') this.write(content, encoding)
+    this.#isEnded = true
+    this.#atEnd?.()
+    if (!this.shouldKeepAlive) this.#socket.destroySoon()
+    this.#ended()
+  }
+
+  /** `close`: the client has taken the whole answer, or has gone. */
+  once(event: 'drain' | 'close', then: () => void): void {
+    const socket = this.#socket
+    if (event === 'drain') {
+      socket.once('drain', then)
+      return
+    }
+    let isTold = false
+    const tell = (): void => {
+      if (isTold) return
+      isTold = true
+      socket.off('close', tell)
+      then()
+    }
+    socket.on('close', tell)
+    this.#atEnd = () => {
+      if (socket.writableLength === 0) process.nextTick(tell)
+      // Called when all before it has been written.
+      else if (socket.writable) socket.write('', tell)
+    }
+    if (this.#isEnded) this.#atEnd()
+  }
+}
+
+function isAscii(text: string): boolean {
+  return Buffer.byteLength(text) === text.length
+}

@@ -1,0 +1,206 @@
+/**
+ * The OpenAPI document of the HTTP edge, made from its routes. @fastify/swagger would describe what fastify reads and checks: here that is nothing
+ * (server.ts), and each route would have to be told to it a second time.
+ */
+import { ERRORS, type ErrorCode } from '../../errors.js'
+import { limits } from '../../limits.js'
+import type { Permission } from '../access.js'
+import type { Route } from './route.js'
+import type { RouteAt } from './routes/index.js'
+import { BASE64URL, COUNT, type Json, NamedSchema, object, TEXT } from './schema.js'
+
+const DESCRIPTION = `A key-value store that takes every write and shows conflicts instead of losing them.
+
+Read a key, keep its Rotunda-Context, and send that with the next write: the write then replaces what was read. Writes that did not see each
+other become siblings, and a read answers 300 with all of them.
+
+Every error is JSON of one form; its code says what happened. Unknown query parameters are a 400 and never ignored, unknown paths a 404,
+known paths with another method a 405.`
+
+const TOKEN: Json = {
+  type: 'http',
+  scheme: 'bearer',
+  description:
+    'An API token: `rotunda_` and 43 characters. Where the nodes demand none (`--require-auth`), requests without one are served as well, those for tokens apart.',
+}
+
+/** The whole document, for this version of the software. */
+export function openapiDocument(routes: readonly RouteAt[], version: string): Json {
+  const paths: Record<string, Json> = {}
+  for (const route of routes)
+    paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operationOf(route) }
+  const schemas: Record<string, Json> = {}
+  /** A schema with a name stands among the components, and a reference where it is used. */
+  const refer = (_key: string, value: unknown): unknown => {
+    if (!(value instanceof NamedSchema)) return value
+    schemas[value.name] ??= plain(value.schema)
+    return { $ref: `#/components/schemas/${value.name}` }
+  }
+  const plain = (json: Json): Json => JSON.parse(JSON.stringify(json, refer))
+  const license = { name: 'MIT', identifier: 'MIT' }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Rotunda', version, description: DESCRIPTION, license },
+    servers: [{ url: '/' }],
+    paths: plain(paths),
+    components: { schemas, securitySchemes: { token: TOKEN } },
+  }
+}
+
+function operationOf(route: RouteAt): Json {
+  const { method, needs, summary, description, body, answers, besideErrors } = route
+  const hasBody = method !== 'HEAD'
+  const shown = Object.entries(answers).map(([status, { content, ...answer }]) => [
+    status,
+    { description: summary, ...answer, ...(hasBody ? { content } : {}) },
+  ])
+  return {
+    summary: hasBody ? summary : `${summary}, without the body`,
+    description,
+    security: securityOf(needs),
+    parameters: parametersOf(route),
+    requestBody: body && { required: true, description: body.description, content: body.content },
+    responses: marked({
+      ...Object.fromEntries(shown),
+      ...errorAnswers(errorsOf(route), hasBody, besideErrors),
+    }),
+  }
+}
+
+const MARK: Json = { description: 'A node has answered, not a gateway.', schema: { const: '1' } }
+
+/** Adds the header that every answer has. */
+function marked(responses: Record<string, Json>): Json {
+  return Object.fromEntries(
+    Object.entries(responses).map(([status, answer]) => [
+      status,
+      { ...answer, headers: { ...(answer.headers as Json), 'Rotunda-Api': MARK } },
+    ]),
+  )
+}
+
+/** With the scope that the token needs. */
+function securityOf(needs: Permission): Json[] {
+  if (needs === 'nothing') return []
+  return needs === 'operator' ? [{ token: ['admin'] }] : [{ token: [needs] }, {}]
+}
+
+/** Some follow from what a route takes. */
+function errorsOf({ path, needs, query, body, admits, errors = [] }: RouteAt): ErrorCode[] {
+  const codes: ErrorCode[] = errors.filter((code) => code !== 'FORBIDDEN')
+  if (needs !== 'nothing') codes.push('UNAUTHENTICATED', 'FORBIDDEN')
+  if (path.includes('{bucket}')) codes.push('BAD_KEY')
+  if (query?.parameters.timeout !== undefined) codes.push('TIMEOUT')
+  if (body !== undefined) codes.push('LENGTH_REQUIRED', 'TOO_LARGE')
+  if (admits) codes.push('OVERLOADED')
+  return codes
+}
+
+function parametersOf({ path, query, headers = {} }: RouteAt): Json[] {
+  return [
+    ...[...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => pieceOf(name!, path)),
+    ...Object.entries(query?.parameters ?? {}).map(([name, { description, schema, required = false }]) => {
+      return { name, in: 'query', required, description, schema }
+    }),
+    ...Object.entries(headers).map(([name, header]) => {
+      return { name, in: 'header', required: false, ...(header as Json) }
+    }),
+  ]
+}
+
+const MAX_BYTES: Readonly<Record<string, number>> = { bucket: limits.bucketBytes, key: limits.keyBytes }
+
+/** A bucket or a key in a path. */
+function pieceOf(name: string, path: string): Json {
+  const inBase64 = path.includes('64/{bucket}')
+  const bytes = inBase64
+    ? 'any kind in base64url without padding.'
+    : 'UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers swallow "." and "..": those are for kv64.'
+  return {
+    name,
+    in: 'path',
+    required: true,
+    description: `1 to ${MAX_BYTES[name]} bytes of ${bytes}`,
+    schema: inBase64 ? BASE64URL : { ...TEXT, minLength: 1 },
+  }
+}
+
+/** The error answers of the OpenAPI document, made from the table of errors. */
+
+/** What any request may be answered with, whatever it asks for. */
+const ALWAYS: readonly ErrorCode[] = [
+  'BAD_REQUEST',
+  'BAD_PARAM',
+  'METHOD_NOT_ALLOWED',
+  'REQUEST_TIMEOUT',
+  'URI_TOO_LONG',
+  'EXPECTATION_FAILED',
+  'BAD_HOST',
+  'HEADERS_TOO_LARGE',
+  'NOT_IMPLEMENTED',
+  'INTERNAL',
+  'NOT_READY',
+]
+
+const ERROR = new NamedSchema(
+  'Error',
+  object(
+    {
+      error: {
+        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }),
+        description:
+          'Numbers that explain the error stand beside the code, such as needed, got, n, limitBytes.',
+        additionalProperties: { type: 'number' },
+      },
+    },
+    { requestId: { ...TEXT, description: 'With INTERNAL: find it in the log.' } },
+  ),
+)
+
+const REQUEST_ID = { description: 'Names this answer in the log.', schema: TEXT }
+const RETRY_AFTER = { description: 'Seconds to wait before trying again.', schema: COUNT }
+const ALLOW = { description: 'The methods that the path takes.', schema: TEXT }
+
+function errorHeaders(codes: readonly ErrorCode[]): Json {
+  const comesAgain = codes.includes('OVERLOADED') || codes.includes('NOT_READY')
+  return {
+    'Rotunda-Request-Id': REQUEST_ID,
+    ...(comesAgain ? { 'Retry-After': RETRY_AFTER } : {}),
+    ...(codes.includes('METHOD_NOT_ALLOWED') ? { Allow: ALLOW } : {}),
+  }
+}
+
+function errorSchema(codes: readonly ErrorCode[]): Json {
+  return { allOf: [ERROR, { properties: { error: { properties: { code: { enum: codes } } } } }] }
+}
+
+function describeCode(code: ErrorCode): string {
+  const { retry, mayBeWritten, sentence } = ERRORS[code]
+  const again = retry ? ' The same request may succeed later.' : ''
+  const written = mayBeWritten ? ' A write that got this answer may have happened all the same.' : ''
+  return `\`${code}\`: ${sentence}${again}${written}`
+}
+
+/** Answers by status for these codes and for those that any request may get. `hasBody` is false for HEAD. */
+export function errorAnswers(
+  codes: readonly ErrorCode[],
+  hasBody: boolean,
+  beside: Route['besideErrors'] = {},
+): Json {
+  const byStatus = new Map<number, ErrorCode[]>()
+  for (const code of [...codes, ...ALWAYS]) {
+    const { status } = ERRORS[code]
+    byStatus.set(status, [...(byStatus.get(status) ?? []), code])
+  }
+  const answers: Record<string, unknown> = {}
+  for (const [status, ofStatus] of byStatus) {
+    const { headers, schema: more } = beside[status] ?? {}
+    const schema = more === undefined ? errorSchema(ofStatus) : { allOf: [errorSchema(ofStatus), more] }
+    answers[status] = {
+      description: ofStatus.map(describeCode).join('\n\n'),
+      headers: { ...errorHeaders(ofStatus), ...headers },
+      ...(hasBody ? { content: { 'application/json': { schema } } } : {}),
+    }
+  }
+  return answers
+}

@@ -1,0 +1,107 @@
+/**
+ * The page for operators: files that everybody may load, and that show nothing by themselves. What they show they ask by the routes that everybody has, with the token that a person gives
+ * them. They are read anew each time: a page is opened now and then, and is up to date once it has been built.
+ */
+import { createHash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import type { Exchange } from './exchange.js'
+import { matchesIfNoneMatch, preferenceFor } from './representation.js'
+import type { HttpRequest } from './request.js'
+import { defineRoute, maySeeStatus, type Route } from './route.js'
+import { TEXT } from './schema.js'
+
+/** Where `GET /` leads browsers. Without a slash at its end, so that links in it mean the same as from there. */
+export const PAGE_PATH = '/page'
+
+/** Beside the compiled code. */
+const FOLDER = new URL('../../page/', import.meta.url)
+
+const OK = 200
+const NOT_MODIFIED = 304
+
+/** A browser that opens the node's address; programs that take anything get what they always got. */
+export function asksForPage({ method, fields }: HttpRequest): boolean {
+  if ((method !== 'GET' && method !== 'HEAD') || fields.accept === undefined) return false
+  const html = preferenceFor(fields.accept, 'text/html')
+  const isNamed = html.precision > preferenceFor('*/*', 'text/html').precision
+  return (
+    isNamed && html.quality > 0 && html.quality >= preferenceFor(fields.accept, 'application/json').quality
+  )
+}
+
+/** Where the page may look for another member. A browser loads the page without its token, so the policy then names the probe's path and no address. */
+function probeSources(exchange: Exchange): string[] {
+  if (!maySeeStatus(exchange)) return ['http://*:*/health/live', 'https://*:*/health/live']
+  const { members } = exchange.server.database.cluster()
+  return members.slice(0, MEMBERS_NAMED).flatMap(({ address, tls }) => {
+    // No policy can name an IPv6 address.
+    return /^[\w.-]+:\d+$/.test(address) ? [`${tls ? 'https' : 'http'}://${address}`] : []
+  })
+}
+
+/** Nothing but the node's own script and style, no forms and frames, no text that becomes HTML; and requests only to the node and to `others`. */
+function policy(others: readonly string[]): string {
+  return [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    "img-src 'self'",
+    `connect-src ${["'self'", ...others].join(' ')}`,
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+    "trusted-types 'none'",
+  ].join('; ')
+}
+const MEMBERS_NAMED = 64
+
+function file(name: string, type: string, summary: string): Route {
+  return defineRoute({
+    method: 'GET',
+    operation: 'other',
+    needs: 'nothing',
+    summary,
+    answers: {
+      200: { content: { [type]: { schema: TEXT } } },
+      304: { description: 'It is the one that `If-None-Match` names.' },
+    },
+    errors: ['NOT_FOUND'],
+    work({ exchange }) {
+      readFile(new URL(name, FOLDER)).then(
+        (bytes) => exchange.attempt(() => send(exchange, type, bytes)),
+        () => exchange.fail('NOT_FOUND', { message: MISSING }),
+      )
+    },
+  })
+}
+
+const MISSING = 'The files of the page are not beside the code of this node: was it bundled without them?'
+
+function send(exchange: Exchange, type: string, bytes: Uint8Array): void {
+  const etag = `"${createHash('sha256').update(bytes).digest('base64url')}"`
+  const headers = [
+    ...[
+      'Content-Type',
+      `${type}; charset=utf-8`,
+      'Cache-Control',
+      'no-cache',
+      'ETag',
+      etag,
+      'Vary',
+      'Accept',
+    ],
+    ...['X-Content-Type-Options', 'nosniff', 'Referrer-Policy', 'no-referrer'],
+    ...['Content-Security-Policy', policy(probeSources(exchange))],
+  ]
+  const known = exchange.request.fields['if-none-match']
+  if (known !== undefined && matchesIfNoneMatch(known, etag)) exchange.send(NOT_MODIFIED, headers)
+  else exchange.send(OK, headers, bytes)
+}
+
+export const PAGE_ROUTES: Readonly<Record<string, readonly Route[]>> = {
+  [PAGE_PATH]: [file('index.html', 'text/html', 'The page for operators. `GET /` is the same for browsers')],
+  [`${PAGE_PATH}/page.js`]: [file('page.js', 'text/javascript', 'Its script')],
+  [`${PAGE_PATH}/page.css`]: [file('page.css', 'text/css', 'Its style')],
+  [`${PAGE_PATH}/icon.svg`]: [file('icon.svg', 'image/svg+xml', 'Its icon')],
+}

@@ -1,0 +1,479 @@
+/**
+ * How versions are written into an answer: one value as its own bytes, several as JSON or as multipart/mixed (RFC 2046, section 5.1), of which the values are no copies.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import {
+  type Attributes,
+  CODES,
+  DEFAULT_CONTENT_TYPE,
+  DIGEST_BYTES,
+  type Sibling,
+  versionDigest,
+} from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
+import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'
+import { asHeader, asText, httpDate } from './request.js'
+import { BASE64URL, closedObject, type Json, listOf, NamedSchema, object, TEXT, TIME } from './schema.js'
+import type { HeaderList } from './types.js'
+
+const END_OF_LIST = ']}'
+/** The same as answers write it. */
+export const META_HEADER = 'Rotunda-Meta-'
+
+/** Content type, encoding and meta as headers. */
+function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): HeaderList {
+  const headers: HeaderList = ['Content-Type', asHeader(contentType) || DEFAULT_CONTENT_TYPE]
+  const encoding = asHeader(contentEncoding)
+  if (encoding) headers.push('Content-Encoding', encoding)
+  for (const [name, value] of meta) {
+    const text = asHeader(value)
+    if (text !== undefined) headers.push(META_HEADER + name, text)
+  }
+  return headers
+}
+
+export const EXPIRES = { description: 'When the value ends; absent if it never does.', schema: TIME }
+
+/** Adds `Rotunda-Expires` if there is an end. */
+export function withExpires(headers: HeaderList, expiryMs: number | undefined): HeaderList {
+  const time = expiresAt(expiryMs)
+  if (time !== undefined) headers.push('Rotunda-Expires', time)
+  return headers
+}
+
+/** The headers that belong to one version. */
+export function versionHeaders(sibling: Sibling): HeaderList {
+  const headers = attributeHeaders(attributesOf(sibling))
+  headers.push('Last-Modified', httpDate(sibling.wallMs))
+  return withExpires(headers, sibling.expiryMs)
+}
+
+/** `name` as text where the bytes are UTF-8, `name64` in base64url where they are not. */
+export function bytesMember(name: string, bytes: Uint8Array): Record<string, string> {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  return isUtf8(buffer)
+    ? { [name]: buffer.toString('utf8') }
+    : { [`${name}64`]: buffer.toString('base64url') }
+}
+
+/** Meta names come from clients: an object without prototype holds even `__proto__` as a name like any other. */
+function metaObject(meta: Attributes['meta']): Record<string, string> {
+  const object: Record<string, string> = Object.create(null)
+  for (const [name, value] of meta) object[name] = asText(value)
+  return object
+}
+
+/** Bucket and key, as bytesMember writes them. */
+export const NAMED_KEY = {
+  bucket: { ...TEXT, description: 'Where it is UTF-8.' },
+  bucket64: { ...BASE64URL, description: 'Where it is not.' },
+  key: TEXT,
+  key64: BASE64URL,
+}
+
+const VERSION = new NamedSchema(
+  'Version',
+  closedObject(
+    { meta: { type: 'object', additionalProperties: TEXT }, writtenAt: TIME },
+    {
+      contentType: TEXT,
+      contentEncoding: TEXT,
+      expiresAt: { ...TIME, description: EXPIRES.description },
+      value: { ...TEXT, contentEncoding: 'base64', description: 'Absent from a tombstone.' },
+      deleted: { const: true, description: 'A tombstone; listed only with versions=true.' },
+      repeat: {
+        const: true,
+        description: 'Equal to another version, which stands for both; listed only with versions=true.',
+      },
+    },
+  ),
+)
+
+export const VERSION_LIST = listOf(VERSION)
+
+export const VERSIONS = new NamedSchema(
+  'Versions',
+  object(
+    {
+      context: {
+        ...TEXT,
+        description: 'Covers all versions listed: put the merged value with it and one is left.',
+      },
+      versions: VERSION_LIST,
+    },
+    NAMED_KEY,
+  ),
+)
+
+/** All but the value. */
+function versionJson(sibling: Version): Record<string, unknown> {
+  const { contentType, contentEncoding, meta } = attributesOf(sibling)
+  const writtenAt = new Date(sibling.wallMs).toISOString()
+  if (sibling.tombstone) return { deleted: true, meta: metaObject(meta), writtenAt }
+  return {
+    contentType: asText(contentType) || DEFAULT_CONTENT_TYPE,
+    ...(contentEncoding === '' ? {} : { contentEncoding: asText(contentEncoding) }),
+    meta: metaObject(meta),
+    writtenAt,
+    expiresAt: expiresAt(sibling.expiryMs),
+    ...(sibling.isRepeat ? { repeat: true } : {}),
+  }
+}
+
+/** What the JSON form of an answer holds, for a list of tombstones. */
+export function tombstonesJson(
+  bucket: Uint8Array,
+  key: Uint8Array,
+  context: string,
+  tombstones: readonly Sibling[],
+): Record<string, unknown> {
+  return {
+    ...bytesMember('bucket', bucket),
+    ...bytesMember('key', key),
+    context,
+    versions: tombstones.map(versionJson),
+  }
+}
+
+/** The same as text, for a list of versions: each value is the last member of its version. */
+export function versionsJson(
+  bucket: Uint8Array,
+  key: Uint8Array,
+  context: string,
+  siblings: readonly Version[],
+): StreamedBody {
+  const around = JSON.stringify(tombstonesJson(bucket, key, context, []))
+  const parts: BodyPart[] = [Buffer.from(around.slice(0, -END_OF_LIST.length))]
+  siblings.forEach((sibling, index) => {
+    const fields = JSON.stringify(versionJson(sibling))
+    const before = index === 0 ? '' : ','
+    if (sibling.tombstone) parts.push(Buffer.from(before + fields))
+    else
+      parts.push(
+        Buffer.from(`${before}${fields.slice(0, -1)},"value":"`),
+        { base64Of: sibling.value },
+        Buffer.from('"}'),
+      )
+  })
+  parts.push(Buffer.from(END_OF_LIST))
+  return new StreamedBody(parts)
+}
+
+/** A boundary that occurs in none of the values: the digest alone could be foreseen by whoever writes the next one. */
+function boundaryFor(digest: string, siblings: readonly Sibling[]): string {
+  for (let attempt = 0; ; attempt++) {
+    const boundary = `rotunda-${digest}-${attempt}`
+    const needle = Buffer.from(`--${boundary}`)
+    const occurs = siblings.some(({ value }) =>
+      Buffer.from(value.buffer, value.byteOffset, value.length).includes(needle),
+    )
+    if (!occurs) return boundary
+  }
+}
+
+function partHead(boundary: string, sibling: Version): Buffer {
+  const headers = versionHeaders(sibling)
+  if (sibling.tombstone) headers.push('Rotunda-Deleted', 'true')
+  if (sibling.isRepeat) headers.push('Rotunda-Repeat', 'true')
+  let text = `--${boundary}\r\n`
+  for (let at = 0; at < headers.length; at += 2) text += `${headers[at]}: ${headers[at + 1]}\r\n`
+  return Buffer.from(`${text}\r\n`, 'latin1')
+}
+
+/** One part for each version, with its own headers. */
+export function multipart(
+  digest: string,
+  siblings: readonly Version[],
+): { readonly contentType: string; readonly body: StreamedBody } {
+  const boundary = boundaryFor(digest, siblings)
+  const parts: Uint8Array[] = []
+  const lineEnd = Buffer.from('\r\n')
+  for (const sibling of siblings) parts.push(partHead(boundary, sibling), sibling.value, lineEnd)
+  parts.push(Buffer.from(`--${boundary}--\r\n`))
+  return { contentType: `multipart/mixed; boundary="${boundary}"`, body: new StreamedBody(parts) }
+}
+
+/** The versions that a list shows: what there is to read, or all that is there. */
+export function listed(versions: Versions, every: boolean): readonly Version[] {
+  return every ? [...versions.all, ...versions.tombstones] : versions.live
+}
+
+/** When the latest of them was written, by the clocks of those who took them. */
+export function latestWallMs(siblings: readonly Sibling[]): number {
+  return siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs), 0)
+}
+
+export const CONTEXT: Json = {
+  description:
+    'What the client has seen of this key. Opaque, authenticated, and good for this bucket and key only. A write that carries it replaces exactly the versions that it covers; without it a write is blind and becomes a sibling of what is there.',
+  schema: { ...TEXT, maxLength: limits.contextTokenBytes },
+}
+
+/** The answer that shows a key: one version as itself, several as a list, none as a 404. */
+
+export interface ReadResult {
+  readonly bucket: Uint8Array
+  readonly key: Uint8Array
+  readonly object: Uint8Array | undefined
+  /** The node that answered fastest: the hint that the context carries. */
+  readonly fastest: string
+}
+
+/** What the client wants to see. */
+export interface ReadOptions {
+  /** ?versions=true: a list in any case, of all that is there: repeats and tombstones too. */
+  readonly versions: boolean
+  /** The Accept header: the form of a list. */
+  readonly accept: string | undefined
+  /** If-None-Match. */
+  readonly noneMatch: string | undefined
+}
+
+/** On every answer of a value: it is never stored unchecked, sniffed for another type, or run as a page of this origin. */
+const VALUE_HEADERS: readonly string[] = [
+  'Cache-Control',
+  'no-cache',
+  'Vary',
+  'Accept',
+  'X-Content-Type-Options',
+  'nosniff',
+  'Content-Security-Policy',
+  'sandbox',
+]
+
+const VARY = { description: 'Lists come in two forms.', schema: { const: 'Accept' } }
+
+const LIST_HEADERS: Json = {
+  ETag: {
+    description: 'Digest of version vector, live siblings and form; the same from every node.',
+    schema: TEXT,
+  },
+  'Rotunda-Context': CONTEXT,
+  'Last-Modified': {
+    description: 'When the (latest) version was taken, by the clock of the node that took it; for people.',
+    schema: TEXT,
+  },
+  'Cache-Control': { description: 'Never used without asking again.', schema: { const: 'no-cache' } },
+  Vary: VARY,
+  'X-Content-Type-Options': {
+    description: 'Browsers take the content type as it is.',
+    schema: { const: 'nosniff' },
+  },
+  'Content-Security-Policy': {
+    description: 'Browsers run nothing in a value.',
+    schema: { const: 'sandbox' },
+  },
+}
+
+const AS_PUT = { description: 'As it was put.', schema: TEXT }
+
+const LISTS = {
+  'application/json': { schema: VERSIONS },
+  'multipart/mixed': { schema: { ...TEXT, description: 'One part for each version, with its own headers.' } },
+}
+
+/** What the OpenAPI document says of these answers. */
+export const VALUE_RESPONSES: Readonly<Record<number, Json>> = {
+  200: {
+    description: 'One version: its bytes; with versions=true a list.',
+    headers: {
+      ...LIST_HEADERS,
+      'Rotunda-Expires': EXPIRES,
+      'Content-Encoding': AS_PUT,
+      'Rotunda-Meta-{name}': AS_PUT,
+    },
+    content: { '*/*': { schema: { description: 'The bytes as they were put.' } }, ...LISTS },
+  },
+  300: {
+    description: 'Several siblings. The context covers all of them.',
+    headers: LIST_HEADERS,
+    content: LISTS,
+  },
+}
+
+export const NOT_MODIFIED_RESPONSE: Json = {
+  description: 'The client has this already.',
+  headers: { ...LIST_HEADERS, 'Rotunda-Expires': EXPIRES },
+}
+
+/** Of a 404. */
+export const NOT_FOUND_RESPONSE = {
+  headers: { 'Rotunda-Context': CONTEXT, Vary: VARY },
+  schema: {
+    description: 'With versions=true the tombstones of a deleted key are listed beside the error.',
+    properties: { versions: VERSION_LIST },
+  },
+}
+
+const OK = 200
+const SEVERAL = 300
+const NOT_MODIFIED = 304
+
+/** Nothing live. Where a deletion or history is known the context says so, and who asked for all versions gets the tombstones. */
+function answerNothing(
+  exchange: Exchange,
+  reading: ReadResult,
+  versions: Versions,
+  options: ReadOptions,
+): void {
+  if (reading.object === undefined || reading.object.length === 0) {
+    exchange.fail('NOT_FOUND', { headers: ['Vary', 'Accept'] })
+    return
+  }
+  const { bucket, key, fastest } = reading
+  const context = exchange.server.tokens.seal('context', bucket, key, fastest, versions.context)
+  exchange.fail('NOT_FOUND', {
+    headers: ['Vary', 'Accept', 'Rotunda-Context', context],
+    beside: options.versions ? tombstonesJson(bucket, key, context, versions.tombstones) : {},
+  })
+}
+
+/** A list of versions in the form that the client prefers. */
+function answerList(
+  exchange: Exchange,
+  { bucket, key }: ReadResult,
+  siblings: readonly Version[],
+  form: ListFormat,
+  answer: {
+    readonly status: number
+    readonly digest: string
+    readonly context: string
+    readonly headers: HeaderList
+  },
+): void {
+  const { status, digest, context, headers } = answer
+  headers.push('Last-Modified', httpDate(latestWallMs(siblings)))
+  if (form === 'multipart') {
+    const { contentType, body } = multipart(digest, siblings)
+    headers.push('Content-Type', contentType)
+    sendBuffered(exchange, status, headers, body)
+  } else {
+    headers.push('Content-Type', 'application/json')
+    sendBuffered(exchange, status, headers, versionsJson(bucket, key, context, siblings))
+  }
+}
+
+/** Shows what was read. */
+export function answerVersions(exchange: Exchange, reading: ReadResult, options: ReadOptions): void {
+  const { bucket, key, object, fastest } = reading
+  const versions = versionsOf(object)
+  const [first, second] = versions.live
+  if (object === undefined || first === undefined) {
+    answerNothing(exchange, reading, versions, options)
+    return
+  }
+  const form = second === undefined && !options.versions ? undefined : negotiateListFormat(options.accept)
+  const digest = digestText(object)
+  const etag = etagFor(digest, shapeOf(form, options.versions))
+  const context = exchange.server.tokens.seal('context', bucket, key, fastest, versions.context)
+  const headers = ['ETag', etag, 'Rotunda-Context', context, ...VALUE_HEADERS]
+  if (options.noneMatch !== undefined && matchesIfNoneMatch(options.noneMatch, etag)) {
+    // A touch moves the end and keeps the tag.
+    exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)
+  } else if (form === undefined) {
+    headers.push(...versionHeaders(first))
+    sendBuffered(exchange, OK, headers, first.value)
+  } else {
+    const status = second === undefined ? OK : SEVERAL
+    const siblings = listed(versions, options.versions)
+    answerList(exchange, reading, siblings, form, { status, digest, context, headers })
+  }
+}
+
+function shapeOf(form: ListFormat | undefined, tombstones: boolean): Shape {
+  if (form === undefined) return 'value'
+  return tombstones ? `${form}+tombstones` : form
+}
+
+/** The Accept header, as far as it decides something here: the form in which several versions are shown, and who gets a page for people (RFC 9110, section 12.5.1). */
+
+/** How several versions are put into one body. */
+export type ListFormat = 'json' | 'multipart'
+
+interface Preference {
+  /** 0 … 1; 0 = not wanted. */
+  readonly quality: number
+  /** 3 named exactly, 2 by its type, 1 by the wildcard for all, 0 not at all. */
+  readonly precision: number
+}
+
+const MAX_RANGES = 64
+
+function precisionFor(range: string, type: string): number {
+  if (range === type) return 3
+  if (range === `${type.slice(0, type.indexOf('/'))}/*`) return 2
+  return range === '*/*' ? 1 : 0
+}
+
+function qualityOf(parameters: readonly string[]): number {
+  for (const parameter of parameters) {
+    const [name, value] = parameter.split('=', 2)
+    if (name?.trim().toLowerCase() !== 'q') continue
+    const quality = Number(value?.trim() || Number.NaN)
+    return quality >= 0 && quality <= 1 ? quality : 0
+  }
+  return 1
+}
+
+/** What the header says of one media type: its most precise range decides. */
+export function preferenceFor(accept: string, type: string): Preference {
+  let best: Preference = { quality: 0, precision: 0 }
+  for (const part of accept.split(',', MAX_RANGES)) {
+    const [range = '', ...parameters] = part.split(';')
+    const precision = precisionFor(range.trim().toLowerCase(), type)
+    if (precision > best.precision) best = { quality: qualityOf(parameters), precision }
+  }
+  return best
+}
+
+/** JSON unless the client prefers multipart/mixed, by quality or, where that is equal, by naming it more precisely. */
+export function negotiateListFormat(accept: string | undefined): ListFormat {
+  if (accept === undefined || accept === '*/*') return 'json'
+  const multipart = preferenceFor(accept, 'multipart/mixed')
+  const json = preferenceFor(accept, 'application/json')
+  if (multipart.quality === 0) return 'json'
+  if (multipart.quality !== json.quality) return multipart.quality > json.quality ? 'multipart' : 'json'
+  return multipart.precision > json.precision ? 'multipart' : 'json'
+}
+
+/**
+ * Entity tags. They digest clock and live dots, which are the same on every node that holds the same versions, and name the form in which
+ * these are shown. One version's own bytes have a strong tag; lists of versions have weak ones, since the token within them may differ.
+ */
+
+/** What is shown: the one value itself, or a list in this form, with tombstones or without. */
+export type Shape = 'value' | ListFormat | `${ListFormat}+tombstones`
+
+const SUFFIXES: Record<Shape, string> = {
+  value: '',
+  json: '.j',
+  'json+tombstones': '.jt',
+  multipart: '.m',
+  'multipart+tombstones': '.mt',
+}
+
+const scratch = Buffer.alloc(DIGEST_BYTES)
+
+/** The digest of an object's versions as text; also names multipart boundaries. */
+export function digestText(object: Uint8Array): string {
+  if (versionDigest(object, scratch) === CODES.BAD_OBJECT)
+    throw new Error('the database gave no valid object')
+  return scratch.toString('base64url')
+}
+
+export function etagFor(digest: string, shape: Shape): string {
+  return shape === 'value' ? `"${digest}"` : `W/"${digest}${SUFFIXES[shape]}"`
+}
+
+/** Does If-None-Match name this tag? Weak comparison (RFC 9110, section 13.1.2). */
+export function matchesIfNoneMatch(header: string, etag: string): boolean {
+  if (header === etag) return true
+  if (header.trim() === '*') return true
+  const opaque = etag.startsWith('W/') ? etag.slice(2) : etag
+  return header.split(',').some((part) => {
+    const tag = part.trim()
+    return tag === opaque || tag === `W/${opaque}`
+  })
+}

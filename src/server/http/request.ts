@@ -1,0 +1,340 @@
+/**
+ * A request as Node's parser delivers it, without what Node's own class does for every request and this edge has no use for. Node's server makes
+ * its requests of the class that it is given (option `IncomingMessage`), and this one differs in two things:
+ *
+ * - The body goes straight to who reads it. A put's body usually comes with its head; through a Readable it costs three listeners, a buffer and four
+ *   callbacks of later ticks. So the parser's `push` ends at the `sink`, if there is one before the first byte. Whoever comes later, or takes what
+ *   nobody wanted (exchange.ts), finds the ordinary stream.
+ * - `headers` has the fields that are looked at, and no others (request.ts).
+ */
+
+import { isUtf8 } from 'node:buffer'
+import { IncomingMessage } from 'node:http'
+import { Readable } from 'node:stream'
+import { classify, SOCKET_PATH, type Target } from './url.js'
+
+/** Who reads a body. */
+export interface BodySink {
+  chunk(bytes: Buffer): void
+  /** All of it has come. */
+  end(): void
+  /** The connection has gone before the end: nothing more will come. */
+  gone(): void
+}
+
+export class HttpRequest extends IncomingMessage {
+  target: Target | undefined = undefined
+  /** The client waits for "100 Continue" before it sends the body. */
+  awaitsContinue = false
+  /** The end came, and not by way of the stream. */
+  endedDirectly = false
+  #head: Head | undefined = undefined
+  #sink: BodySink | undefined = undefined
+  /** Something of the body, or its end, has gone into the stream. */
+  #streams = false
+  /** Node's own: somebody reads, so that it need not. */
+  declare _consuming: boolean
+
+  /** What the head says. */
+  get head(): Head {
+    this.#head ??= new Head(this.rawHeaders)
+    return this.#head
+  }
+
+  get fields(): HeadFields {
+    return this.head.fields
+  }
+
+  /** Has the request a body, by its head? */
+  get announcesBody(): boolean {
+    const { fields } = this
+    const length = fields['content-length']
+    return (length !== undefined && length !== '0') || fields['transfer-encoding'] !== undefined
+  }
+
+  /** This request, if some of its body is still to come. */
+  get unread(): this | undefined {
+    return !this.complete && this.announcesBody ? this : undefined
+  }
+
+  /** Is this a WebSocket for clients? Node's parser sets `upgrade` for any protocol, also those that a request only offers (h2c): they are served as HTTP. */
+  get opensSocket(): boolean {
+    if (classify(this.url ?? '').path !== SOCKET_PATH) return false
+    const { rawHeaders } = this
+    for (let at = 0; at + 1 < rawHeaders.length; at += 2)
+      if (rawHeaders[at]!.toLowerCase() === 'upgrade')
+        return rawHeaders[at + 1]!.toLowerCase() === 'websocket'
+    return false
+  }
+
+  /** For a library that looks at fields which this edge does not. */
+  withAllHeaders(): this {
+    const headers: Record<string, string> = Object.create(null)
+    for (let at = 0; at + 1 < this.rawHeaders.length; at += 2) {
+      const name = this.rawHeaders[at]!.toLowerCase()
+      headers[name] =
+        headers[name] === undefined
+          ? this.rawHeaders[at + 1]!
+          : `${headers[name]}, ${this.rawHeaders[at + 1]}`
+    }
+    return Object.defineProperty(this, 'headers', { value: headers })
+  }
+
+  /** Gives the body to `sink` as it comes. Where some of it, or its end, is in the stream already, it is read there. */
+  sendTo(sink: BodySink): void {
+    if (this.#streams || this.endedDirectly || this.destroyed) {
+      this.on('data', (bytes: Buffer) => sink.chunk(bytes))
+      this.on('end', () => sink.end())
+      this.on('close', () => sink.gone())
+      return
+    }
+    this.#sink = sink
+    this._consuming = true
+  }
+
+  /** What still comes goes into the stream. */
+  leaveSink(): void {
+    this.#sink = undefined
+  }
+
+  override push(chunk: Buffer | null): boolean {
+    const sink = this.#sink
+    if (chunk === null) {
+      if (sink === undefined && (this.#streams || this.announcesBody)) return this.#stream(chunk)
+      this.endedDirectly = true
+      this._consuming = true
+      this.#sink = undefined
+      sink?.end()
+    } else {
+      if (sink === undefined) return this.#stream(chunk)
+      sink.chunk(chunk)
+    }
+    return true
+  }
+
+  #stream(chunk: Buffer | null): boolean {
+    this.#streams = true
+    return super.push(chunk)
+  }
+
+  override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
+    const sink = this.#sink
+    this.#sink = undefined
+    sink?.gone()
+    super._destroy(error, done)
+  }
+}
+
+const streamEnded = Object.getOwnPropertyDescriptor(Readable.prototype, 'readableEnded')!.get!
+
+const upgrades = new WeakSet<HttpRequest>()
+
+// All are accessors here, but properties in Node's types.
+Object.defineProperties(HttpRequest.prototype, {
+  upgrade: {
+    get(this: HttpRequest) {
+      return upgrades.has(this) && (this.method === 'CONNECT' || this.opensSocket)
+    },
+    set(this: HttpRequest, upgrade: boolean | null) {
+      if (upgrade === true) upgrades.add(this)
+    },
+  },
+  headers: {
+    get(this: HttpRequest) {
+      return this.fields
+    },
+  },
+  readableEnded: {
+    get(this: HttpRequest) {
+      return this.endedDirectly || streamEnded.call(this)
+    },
+  },
+})
+
+/**
+ * The fields of a request's head that this edge looks at, found in one walk over the raw ones. Node would make an object of all of them, with
+ * names in lower case, before it calls anybody; for a name that it does not know (ours) that costs it several copies of the name.
+ */
+
+/** Is `name` the field that is usually written so, or `lower` in any other case? */
+function is(name: string, usual: string, lower: string): boolean {
+  return name === usual || name === lower || (name.length === lower.length && name.toLowerCase() === lower)
+}
+
+/** Lines of one name as HTTP joins them (RFC 9110, section 5.3). */
+function joined(before: string | undefined, value: string): string {
+  return before === undefined ? value : `${before}, ${value}`
+}
+
+/** Does `name` begin with Rotunda-Meta-, in any case? */
+export function isMeta(name: string): boolean {
+  return (
+    name.length >= META_PREFIX.length &&
+    (name.charCodeAt(0) | 32) === 114 &&
+    name.slice(0, META_PREFIX.length).toLowerCase() === META_PREFIX
+  )
+}
+
+/** Values by the names, and joined or dropped where a line is repeated, as in Node's `headers`; undefined where there is no such line. */
+export class HeadFields {
+  host: string | undefined = undefined
+  expect: string | undefined = undefined
+  accept: string | undefined = undefined
+  connection: string | undefined = undefined
+  'content-length': string | undefined = undefined
+  'transfer-encoding': string | undefined = undefined
+  'content-type': string | undefined = undefined
+  'content-encoding': string | undefined = undefined
+  'content-range': string | undefined = undefined
+  'if-match': string | undefined = undefined
+  'if-none-match': string | undefined = undefined
+  'if-modified-since': string | undefined = undefined
+  'if-unmodified-since': string | undefined = undefined
+  'rotunda-context': string | undefined = undefined
+  'rotunda-operation': string | undefined = undefined
+  'sec-fetch-site': string | undefined = undefined
+  origin: string | undefined = undefined
+  authorization: string | undefined = undefined
+}
+
+/** What a head says. */
+export class Head {
+  readonly fields = new HeadFields()
+  /** Lines of the Host field: with two, whoever stands before this node may have believed the other one. */
+  hosts = 0
+  /** There are two different Content-Type lines. */
+  hasTwoTypes = false
+  /** There are Rotunda-Meta- lines. */
+  hasMeta = false
+  /** Bytes of all lines in their plain spelling: one space behind each colon, a line end (RFC 9112, section 5). */
+  linesBytes = 0
+
+  constructor(rawHeaders: readonly string[]) {
+    for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
+      const name = rawHeaders[at]!
+      const value = rawHeaders[at + 1]!
+      this.linesBytes += name.length + value.length + 4
+      this.#take(name, value)
+    }
+  }
+
+  #take(name: string, value: string): void {
+    const { fields } = this
+    switch (name.length) {
+      case 4:
+        if (is(name, 'Host', 'host')) {
+          this.hosts++
+          fields.host ??= value
+        }
+        return
+      case 6:
+        if (is(name, 'Accept', 'accept')) fields.accept = joined(fields.accept, value)
+        else if (is(name, 'Expect', 'expect')) fields.expect = joined(fields.expect, value)
+        else if (is(name, 'Origin', 'origin')) fields.origin = joined(fields.origin, value)
+        return
+      case 8:
+        if (is(name, 'If-Match', 'if-match')) fields['if-match'] = joined(fields['if-match'], value)
+        return
+      case 10:
+        if (is(name, 'Connection', 'connection')) fields.connection = joined(fields.connection, value)
+        return
+      case 12:
+        if (is(name, 'Content-Type', 'content-type')) this.#takeType(value)
+        return
+      case 14:
+        if (is(name, 'Content-Length', 'content-length')) fields['content-length'] ??= value
+        else if (is(name, 'Sec-Fetch-Site', 'sec-fetch-site'))
+          fields['sec-fetch-site'] = joined(fields['sec-fetch-site'], value)
+        else this.#takeMeta(name)
+        return
+      case 15:
+        if (is(name, 'Rotunda-Context', 'rotunda-context'))
+          fields['rotunda-context'] = joined(fields['rotunda-context'], value)
+        else this.#takeMeta(name)
+        return
+      default:
+        if (name.length > 12) this.#takeRare(name, value)
+    }
+  }
+
+  #takeType(value: string): void {
+    const { fields } = this
+    if (fields['content-type'] === undefined) fields['content-type'] = value
+    else if (fields['content-type'] !== value) this.hasTwoTypes = true
+  }
+
+  #takeMeta(name: string): void {
+    if (!this.hasMeta) this.hasMeta = isMeta(name)
+  }
+
+  #takeRare(name: string, value: string): void {
+    const { fields } = this
+    if (is(name, 'Content-Encoding', 'content-encoding'))
+      fields['content-encoding'] = joined(fields['content-encoding'], value)
+    else if (is(name, 'Transfer-Encoding', 'transfer-encoding'))
+      fields['transfer-encoding'] = joined(fields['transfer-encoding'], value)
+    else if (is(name, 'Rotunda-Operation', 'rotunda-operation'))
+      fields['rotunda-operation'] = joined(fields['rotunda-operation'], value)
+    else if (is(name, 'If-None-Match', 'if-none-match'))
+      fields['if-none-match'] = joined(fields['if-none-match'], value)
+    else if (is(name, 'If-Modified-Since', 'if-modified-since')) fields['if-modified-since'] ??= value
+    else if (is(name, 'If-Unmodified-Since', 'if-unmodified-since')) fields['if-unmodified-since'] ??= value
+    else if (is(name, 'Content-Range', 'content-range'))
+      fields['content-range'] = joined(fields['content-range'], value)
+    else if (is(name, 'Authorization', 'authorization')) fields.authorization ??= value
+    else this.#takeMeta(name)
+  }
+}
+
+/**
+ * Texts in HTTP headers. Node's parser gives the bytes of a header as one character each (ISO 8859-1), and writes them back so; a value
+ * that came through HTTP therefore keeps its bytes. One that came through another edge may hold any text, and must never break a head.
+ */
+
+const NOT_PRINTABLE_ASCII = /[^\t\x20-\x7e]/
+/** Of a header's value, each character a byte. */
+export const BREAKS_HEAD = /[^\t\x20-\x7e\x80-\xff]/
+const BEYOND_LATIN1 = /[\u0100-\uffff]/
+
+/** The text as it may stand in a head, or undefined where it may not. Characters beyond ISO 8859-1 are written as UTF-8. */
+export function asHeader(text: string): string | undefined {
+  if (!NOT_PRINTABLE_ASCII.test(text)) return text
+  const bytes = BEYOND_LATIN1.test(text) ? Buffer.from(text, 'utf8').toString('latin1') : text
+  return BREAKS_HEAD.test(bytes) ? undefined : bytes
+}
+
+/** A header's text for people: read as UTF-8 where its bytes are that, as most clients send it. */
+export function asText(header: string): string {
+  if (!NOT_PRINTABLE_ASCII.test(header) || BEYOND_LATIN1.test(header)) return header
+  const bytes = Buffer.from(header, 'latin1')
+  return isUtf8(bytes) ? bytes.toString('utf8') : header
+}
+
+/**
+ * The same text for whoever keeps it. V8 makes the text of a header a view of the whole head it was cut from (http/fast-path.ts), up to 64 KiB with all that the client said,
+ * which would stay in memory with it.
+ */
+export function detachString(text: string): string {
+  return Buffer.from(text, 'latin1').toString('latin1')
+}
+
+const DAY_MS = 86_400_000
+let lastDay = Number.NaN
+/** `Wed, 23 Dec 2026 `, as toUTCString begins on any moment of that day. */
+let lastDayText = ''
+
+/** A time as RFC 9110, section 5.6.7 wants it. A date is a hundredth of a get for V8 to write, and most versions are of the same day as the last. */
+export function httpDate(wallMs: number): string {
+  const day = Math.floor(wallMs / DAY_MS)
+  if (day !== lastDay) {
+    lastDayText = new Date(wallMs).toUTCString().slice(0, -'00:00:00 GMT'.length)
+    lastDay = day
+  }
+  const seconds = Math.floor((wallMs - day * DAY_MS) / 1000)
+  const minutes = Math.floor(seconds / 60)
+  return `${lastDayText}${TWO_DIGITS[Math.floor(minutes / 60)]}:${TWO_DIGITS[minutes % 60]}:${TWO_DIGITS[seconds % 60]} GMT`
+}
+
+const TWO_DIGITS = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'))
+
+export const META_PREFIX = 'rotunda-meta-'

@@ -1,0 +1,176 @@
+/**
+ * What backups ask of a member: GET /v1/cluster/backup shows a page of its rows, POST /v1/cluster/restore takes rows of a backup into the cluster. Pages are bounded, and each
+ * is a request of its own: whoever reads slowly holds nothing here, and whoever was stopped goes on where it was. A request may name the member that is meant: then any node will do.
+ */
+import { RotundaError } from '../../../errors.js'
+import { checkObject, makeRowKey, splitRowKey } from '../../../kernel/index.js'
+import { limits } from '../../../limits.js'
+import type { CopiedRange, Restored } from '../../../node/administration.js'
+import { WireError } from '../../../wire/bytes.js'
+import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/copied-rows.js'
+import { sendBuffered } from '../exchange.js'
+import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
+import { COUNT, fits, NamedSchema, object, project } from '../schema.js'
+import { badParameter, MEMBER, type Parameter, rawText, TIMEOUT, word } from '../url.js'
+import { HISTORY } from './cluster.js'
+
+const OK = 200
+const OBJECT_AT_LEAST = 2
+
+const ROWS = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } }
+
+const HEX = { type: 'string', pattern: '^([0-9a-f]{2})*$' }
+
+function rowKey(description: string): Parameter<Uint8Array | undefined> {
+  return {
+    description,
+    schema: HEX,
+    read(text, name) {
+      if (text === undefined) return undefined
+      if (text.length <= 2 * (ROW_KEY_BYTES + 1) && fits(HEX, text)) return Buffer.from(text, 'hex')
+      throw badParameter(`The parameter ${name} takes hex digits, two for each byte`)
+    },
+  }
+}
+
+/** One page of a range of row keys. */
+export const readBackupPage = defineRoute({
+  method: 'GET',
+  operation: 'backup',
+  needs: 'admin',
+  isPart: true,
+  summary: 'A page of rows of one member, for a backup',
+  description: 'Its own rows only: a backup puts those of all owners together, as `rotunda backup` does.',
+  query: {
+    member: MEMBER,
+    of: word('Rows with their objects, rows with digests of them, or hints for owners that are away.', [
+      'rows',
+      'digests',
+      'kept',
+    ]),
+    from: rowKey('The first row key, in hex. Default: the very first.'),
+    to: rowKey('Where to stop, excluded. Default: behind the last.'),
+    timeout: TIMEOUT,
+  },
+  admits: true,
+  answers: {
+    200: {
+      description: 'A page, in the form that docs/storage-format.md describes.',
+      headers: MEMBER_HEADER,
+      content: ROWS,
+    },
+  },
+  errors: ['NOT_PASSED_ON'],
+  work({ exchange, query, sinceMs }) {
+    const { member, of = 'rows', from = new Uint8Array(0), to, timeout } = query
+    const request = { member, of, from, to, deadlineMs: sinceMs + timeout }
+    exchange.ask<CopiedRange>(
+      (done) => exchange.server.database.copy(request, done),
+      ({ page }) => sendBuffered(exchange, OK, [...pageHeaders(), ...memberHeader(exchange, member)], page),
+    )
+  },
+})
+
+function pageHeaders(): string[] {
+  const headers = ['Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store']
+  return [...headers, 'X-Content-Type-Options', 'nosniff']
+}
+
+const RESTORED = new NamedSchema(
+  'Restored',
+  object({
+    written: { ...COUNT, description: 'A quorum of their owners has them on its disks.' },
+    known: { ...COUNT, description: 'Their owners had all of it already.' },
+    held: {
+      ...COUNT,
+      description: 'Left out: they would bring back a value that may have been deleted since the backup.',
+    },
+    failed: { ...COUNT, description: 'Not written, or only in part. They may be sent again.' },
+  }),
+)
+
+type Mark = { readonly history: string; readonly rounds: number }
+
+/** Read with `rounds`, which means nothing alone. */
+const MARK: Parameter<Mark | undefined> = {
+  description: 'This member’s history of tombstone GC when the backup was begun.',
+  schema: HISTORY,
+  read: (history, _, texts) => markIn(history, texts.get('rounds')),
+}
+
+function markIn(history: string | undefined, rounds: string | undefined): Mark | undefined {
+  if (history === undefined && rounds === undefined) return undefined
+  if (history === undefined || rounds === undefined)
+    throw badParameter('history and rounds are given together or not at all')
+  if (!fits(HISTORY, history) || !/^\d{1,15}$/.test(rounds))
+    throw badParameter('history takes 16 hex digits, and rounds a number')
+  return { history, rounds: Number(rounds) }
+}
+
+/** Rows of a backup, in the form of its files. */
+export const restoreRows = defineRoute({
+  method: 'POST',
+  operation: 'restore',
+  needs: 'admin',
+  isPart: true,
+  summary: 'Take rows of a backup into the cluster',
+  description:
+    'Each is joined with what the owners of its key hold, so nothing newer is lost and the same rows may be sent again. A key of which something may have been deleted since the backup is left out, unless `reaped` allows it.',
+  query: {
+    member: MEMBER,
+    history: MARK,
+    rounds: rawText('How far it had come then.', COUNT),
+    reaped: word('Also values that may have been deleted since.', ['allow']),
+    timeout: TIMEOUT,
+  },
+  body: { what: 'A batch of rows', maxBytes: limits.restoredBytes, content: ROWS, read: rowsIn },
+  admits: true,
+  answers: {
+    200: { description: 'What became of the rows.', headers: MEMBER_HEADER, content: inJson(RESTORED) },
+  },
+  errors: ['NOT_PASSED_ON'],
+  work({ exchange, query, body: rows, sinceMs }) {
+    const { member, history: mark, reaped, timeout } = query
+    const request = { member, rows, mark, allowReaped: reaped === 'allow', deadlineMs: sinceMs + timeout }
+    exchange.ask<Restored>(
+      (done) => exchange.server.database.restore(request, done),
+      (restored) => sendJson(exchange, project(RESTORED, restored), memberHeader(exchange, member)),
+    )
+  },
+})
+
+/** All of them are looked at before the first is given on. */
+function rowsIn(body: Uint8Array): readonly CopiedRow[] {
+  try {
+    const rows = decodeRows(body)
+    if (rows.length > limits.restoredRows)
+      throw new WireError(`${rows.length} rows are more than ${limits.restoredRows}`)
+    for (const row of rows) checkRow(row)
+    return rows
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error
+    throw new RotundaError(
+      'BAD_PARAM',
+      `The body is no batch of rows: ${error.message}; nothing was written.`,
+    )
+  }
+}
+
+function checkRow({ rowKey, object }: CopiedRow): void {
+  const { bucket, key } = isWhole(rowKey) ? splitRowKey(rowKey) : NO_KEY
+  if (
+    key.length === 0 ||
+    key.length > limits.keyBytes ||
+    Buffer.compare(makeRowKey(bucket, key), rowKey) !== 0
+  )
+    throw new WireError('a row key is not that of its bucket and key')
+  if (object.length < OBJECT_AT_LEAST || checkObject(object) !== 0)
+    throw new WireError('an object is damaged')
+}
+
+const NO_KEY = { bucket: new Uint8Array(0), key: new Uint8Array(0) }
+
+/** It is long enough for the bucket that it promises. */
+function isWhole(rowKey: Uint8Array): boolean {
+  return rowKey.length > 3 && rowKey.length > 3 + rowKey[2]!
+}

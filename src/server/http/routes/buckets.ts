@@ -1,0 +1,451 @@
+/**
+ * GET of a bucket: its live keys in byte order, in pages. A cursor is a sealed token that holds the key after which the next page begins,
+ * bound to bucket and prefix: it cannot be made up, and it works on every node.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ERRORS } from '../../../errors.js'
+import { limits } from '../../../limits.js'
+import type { BucketSet, BucketView } from '../../../node/administration.js'
+import type { Failure, Listed, QuorumChoice } from '../../../node/requests.js'
+import { clearInterval, setInterval } from '../../../real-timers.js'
+import {
+  afterCursor,
+  type BucketList,
+  bucketList,
+  type Cleared,
+  type ClearStep,
+  clearStep,
+  cursorAt,
+  withCallback,
+} from '../../buckets.js'
+import { TTL_SECONDS, TTL_SYNTAX, ttlMsOf } from '../../values.js'
+import { auditedName } from '../audit.js'
+import { type Exchange, errorJson } from '../exchange.js'
+import { bytesMember } from '../representation.js'
+import {
+  defineRoute,
+  type Field,
+  field,
+  inJson,
+  jsonBody,
+  jsonHeaders,
+  optional,
+  sendJson,
+} from '../route.js'
+import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
+import {
+  decodeBase64urlComponent,
+  decodePercent,
+  number,
+  QUORUM,
+  QUORUM_SYNTAX,
+  quorum,
+  rawText,
+  TIMEOUT,
+  type UrlComponent,
+  word,
+} from '../url.js'
+
+const KEYS = new NamedSchema(
+  'Keys',
+  closedObject({
+    keys: listOf(
+      { oneOf: [TEXT, { ...closedObject({ key64: BASE64URL }), description: 'A key that is not UTF-8.' }] },
+      'In byte order.',
+    ),
+    cursor: {
+      type: ['string', 'null'],
+      description: 'For the next page; null after the last. A page may be empty and not the last.',
+    },
+  }),
+)
+
+function keyEntry(key: Uint8Array): string | Record<string, string> {
+  const member = bytesMember('key', key)
+  return member.key ?? member
+}
+
+const PREFIX: UrlComponent = {
+  name: 'parameter prefix',
+  minBytes: 0,
+  maxBytes: limits.keyBytes,
+  code: 'BAD_PARAM',
+  form: true,
+}
+
+/** The bytes that listed keys begin with: percent-encoded UTF-8, or base64url on a kv64 path. */
+export function prefixIn(raw: string, base64: boolean): Uint8Array {
+  return base64
+    ? decodeBase64urlComponent(raw, 0, raw.length, PREFIX)
+    : decodePercent(raw, 0, raw.length, PREFIX)
+}
+
+export const listKeys = defineRoute({
+  method: 'GET',
+  operation: 'list',
+  needs: 'read',
+  summary: 'List the live keys of a bucket, in byte order',
+  query: {
+    prefix: rawText(
+      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 path.',
+      TEXT,
+    ),
+    limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
+    cursor: rawText(
+      'From the page before; opaque, and bound to bucket and prefix. Empty: from the start.',
+      TEXT,
+    ),
+    conflicts: word(
+      'Only keys with siblings. A page examines `limit` keys, so most pages are empty.',
+      ['true', 'false'],
+      'false',
+    ),
+    timeout: TIMEOUT,
+  },
+  admits: true,
+  answers: { 200: { description: 'A page of live keys.', content: inJson(KEYS) } },
+  errors: ['QUORUM_UNMET'],
+  work({ exchange, bucket, query, sinceMs }) {
+    const { server, target } = exchange
+    const prefix = prefixIn(query.prefix ?? '', target.base64)
+    const after = query.cursor ? afterCursor(server, bucket, prefix, query.cursor) : undefined
+    const conflicts = query.conflicts === 'true'
+    const request = {
+      bucket,
+      prefix,
+      after,
+      conflicts,
+      limit: query.limit,
+      deadlineMs: sinceMs + query.timeout,
+    }
+    exchange.ask<Listed>(
+      (done) => server.database.list(request, done),
+      ({ keys, next }) => {
+        const cursor = cursorAt(server, bucket, prefix, next)
+        sendJson(exchange, { keys: keys.map(keyEntry), cursor })
+      },
+    )
+  },
+})
+
+/** The list of buckets, and the properties of one: GET shows what is in force, PUT replaces them, DELETE drops them. */
+
+const NO_CONTENT = 204
+
+const RESOLVE = { enum: ['siblings', 'newest'] } as const
+
+const BUCKET_SCHEMA = new NamedSchema(
+  'Bucket',
+  closedObject(
+    {
+      r: QUORUM,
+      w: QUORUM,
+      sloppy: FLAG,
+      resolve: RESOLVE,
+      ttlSeconds: { anyOf: [TTL_SECONDS, { type: 'null' }] },
+    },
+    { bucket: TEXT, bucket64: { ...BASE64URL, description: 'Instead of bucket, where it is no UTF-8.' } },
+  ),
+)
+
+function viewJson(bucket: Uint8Array, { r, w, sloppy, newest, ttlMs }: BucketView): Record<string, unknown> {
+  const ttlSeconds = ttlMs === undefined ? null : ttlMs / 1_000
+  return {
+    ...bytesMember('bucket', bucket),
+    r,
+    w,
+    sloppy,
+    resolve: newest ? 'newest' : 'siblings',
+    ttlSeconds,
+  }
+}
+
+/** Null is what was not set: the cluster's default. */
+function property<Value>(schema: Json, is: string, description: string): Field<Value | null | undefined> {
+  return optional(field<Value | null>({ anyOf: [schema, { type: 'null' }], description }, is))
+}
+
+const IS_QUORUM = `is ${QUORUM_SYNTAX}`
+const PROPERTIES = {
+  r: property<QuorumChoice>(QUORUM, IS_QUORUM, 'For reads that do not say.'),
+  w: property<QuorumChoice>(QUORUM, IS_QUORUM, 'For writes that do not say.'),
+  sloppy: property<boolean>(
+    FLAG,
+    'is true or false',
+    'Sloppy quorum: do fallbacks for owners that are away count towards R and W? They do by default.',
+  ),
+  resolve: property<string>(
+    RESOLVE,
+    'is "siblings" or "newest"',
+    'siblings: reads show all siblings. newest: reads show the one written last, and puts without a context replace.',
+  ),
+  ttlSeconds: property<number>(
+    TTL_SECONDS,
+    `is ${TTL_SYNTAX}, or null`,
+    'The time to live of puts that name none.',
+  ),
+}
+
+function sendProperties(exchange: Exchange, bucket: Uint8Array): void {
+  const view = exchange.server.database.bucket(bucket)
+  if (view === undefined) exchange.fail('NOT_READY')
+  else sendJson(exchange, viewJson(bucket, view))
+}
+
+const SHOWN = {
+  200: { description: 'The properties that the bucket has on this node.', content: inJson(BUCKET_SCHEMA) },
+}
+
+const BUCKETS = new NamedSchema(
+  'Buckets',
+  closedObject({
+    buckets: listOf({ oneOf: [TEXT, closedObject({ bucket64: BASE64URL })] }, 'In byte order.'),
+    cursor: {
+      type: ['string', 'null'],
+      description: 'For the next page; null after the last. Go on after an empty page.',
+    },
+  }),
+)
+
+export const listBuckets = defineRoute({
+  method: 'GET',
+  operation: 'bucket',
+  needs: 'status',
+  summary: 'List the buckets that hold keys',
+  description:
+    'A token sees the buckets that it may read. A large bucket that was emptied is listed until its tombstones are gone.',
+  query: {
+    prefix: rawText('What the names begin with, percent-encoded.'),
+    limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
+    cursor: rawText('From the page before. Empty: from the start.'),
+    timeout: TIMEOUT,
+  },
+  admits: true,
+  answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
+  errors: ['QUORUM_UNMET'],
+  work({ exchange, query: { prefix = '', cursor, limit, timeout }, sinceMs }) {
+    const { server, caller } = exchange
+    const query = { prefix: prefixIn(prefix, false), cursor, limit, deadlineMs: sinceMs + timeout }
+    exchange.ask<BucketList>(
+      withCallback(server, 'bucket', () => bucketList(server, caller, query)),
+      (page) => sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
+    )
+  },
+})
+
+export const showBucket = defineRoute({
+  method: 'GET',
+  operation: 'bucket',
+  needs: 'read',
+  summary: 'Properties of a bucket',
+  answers: SHOWN,
+  work: ({ exchange, bucket }) => sendProperties(exchange, bucket),
+})
+
+export const putBucket = defineRoute({
+  method: 'PUT',
+  operation: 'bucket',
+  needs: 'admin',
+  summary: 'Set the properties of a bucket',
+  description:
+    'They replace what was set before; what is left out is the default. Answered once this node has them on its disk; the others hear of them at once.',
+  query: { timeout: TIMEOUT },
+  body: jsonBody({
+    name: 'BucketProperties',
+    what: 'A description of a bucket',
+    example: { r: 1, w: 'quorum', sloppy: false },
+    fields: PROPERTIES,
+    surplus: (name) => `A bucket has no property ${name}, only ${Object.keys(PROPERTIES).join(', ')}`,
+  }),
+  admits: true,
+  answers: SHOWN,
+  work({ exchange, bucket, query, body: { r, w, sloppy, resolve, ttlSeconds }, sinceMs }) {
+    const ttlMs = ttlMsOf(ttlSeconds)
+    const properties = {
+      ...(r == null ? {} : { r }),
+      ...(w == null ? {} : { w }),
+      ...(sloppy == null ? {} : { sloppy }),
+      ...(resolve === 'newest' ? { newest: true } : {}),
+      ...(ttlMs === undefined ? {} : { ttlMs }),
+    }
+    const request = { bucket, properties, deadlineMs: sinceMs + query.timeout }
+    exchange.ask<BucketSet>(
+      (done) => exchange.server.database.setBucket(request, done),
+      () => sendProperties(exchange, bucket),
+    )
+  },
+})
+
+export const dropBucket = defineRoute({
+  method: 'DELETE',
+  operation: 'bucket',
+  needs: 'admin',
+  summary: 'Drop the properties of a bucket',
+  description: 'Its keys stay; requests take the defaults again.',
+  query: { timeout: TIMEOUT },
+  admits: true,
+  answers: { 204: { description: 'Dropped, or never set.' } },
+  work({ exchange, bucket, query, sinceMs }) {
+    const request = { bucket, properties: undefined, deadlineMs: sinceMs + query.timeout }
+    exchange.ask<BucketSet>(
+      (done) => exchange.server.database.setBucket(request, done),
+      () => exchange.send(NO_CONTENT, jsonHeaders().slice(2)),
+    )
+  },
+})
+
+/**
+ * POST …/clear: all steps of a clear in one request, or with `cursor` a single one.
+ *
+ * A clear that takes longer than a second sends its head early, and then its count each second as part of one JSON object:
+ *
+ *   {"progress":[
+ *   4500,
+ *   9000
+ *   ],"deleted":9312}
+ *
+ * So people see it count, programs parse it as usual, proxies keep the connection, and the node notices a client that has gone.
+ */
+
+const FIRST_PAUSE_MS = 100
+const INTERRUPTED: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The clear was interrupted; send it again to delete the remaining keys.',
+}
+
+const CLEARED = new NamedSchema(
+  'Cleared',
+  closedObject(
+    { deleted: { ...COUNT, description: 'Keys whose delete was acknowledged.' } },
+    {
+      progress: listOf(COUNT, 'The count after each second, sent while the clear works.'),
+      cursor: {
+        type: ['string', 'null'],
+        description: 'Of a single step: for the next one; null after the last.',
+      },
+      error: {
+        type: 'object',
+        description:
+          'Why it failed after the status was sent. The connection is then cut before the last chunk.',
+      },
+    },
+  ),
+)
+
+export const clearBucket = defineRoute({
+  method: 'POST',
+  operation: 'clear',
+  needs: 'write',
+  isAudited: true,
+  summary: 'Delete all keys of a bucket, or those with a prefix',
+  description:
+    'Needs the scopes write and read. It is not atomic: keys that are written meanwhile may stay or go. It stops when the client disconnects, and may be repeated.',
+  query: {
+    prefix: rawText(
+      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
+    ),
+    cursor: rawText('Do a single step: empty for the first, then the cursor of the answer before.'),
+    w: quorum('How many nodes must store each delete.'),
+    timeout: { ...TIMEOUT, description: 'How long each step may take, in milliseconds.' },
+  },
+  admits: true,
+  answers: { 200: { description: 'How many keys were deleted.', content: inJson(CLEARED) } },
+  errors: ['QUORUM_UNMET', 'STORAGE_FULL'],
+  work({ exchange, bucket, query: { cursor, w, timeout, ...query }, sinceMs }) {
+    const { server, target, audited } = exchange
+    const prefix = prefixIn(query.prefix ?? '', target.base64)
+    if (audited !== undefined) {
+      audited.what = { prefix: auditedName(prefix) }
+      audited.isPart = Boolean(cursor)
+    }
+    authorizeClear(exchange, bucket)
+    if (cursor === undefined) return new FullClear(exchange, { bucket, prefix, w }, timeout).start()
+    const after = cursor === '' ? undefined : afterCursor(server, bucket, prefix, cursor)
+    exchange.ask<Cleared>(
+      withCallback(server, 'clear', () =>
+        clearStep(server, { bucket, prefix, after, w, deadlineMs: sinceMs + timeout }),
+      ),
+      ({ deleted, next }) => sendJson(exchange, { deleted, cursor: cursorAt(server, bucket, prefix, next) }),
+    )
+  },
+})
+
+/** Counts and cursors tell which keys exist, so a clear is a read too. */
+function authorizeClear({ server, caller }: Exchange, bucket: Uint8Array): void {
+  if (caller === undefined) return
+  server.access.authorize(caller, 'write', bucket)
+  server.access.authorize(caller, 'read', bucket)
+}
+
+type Range = Pick<ClearStep, 'bucket' | 'prefix' | 'w'>
+
+class FullClear {
+  readonly #exchange: Exchange
+  readonly #range: Range
+  readonly #stepMs: number
+  #deleted = 0
+
+  constructor(exchange: Exchange, range: Range, stepMs: number) {
+    this.#exchange = exchange
+    this.#range = range
+    this.#stepMs = stepMs
+  }
+
+  start(): void {
+    const exchange = this.#exchange
+    const counting = setInterval(() => this.#count(), limits.clearProgressMs)
+    const run = withCallback<undefined>(exchange.server, 'clear', () => this.#steps())
+    run((failure) => {
+      clearInterval(counting)
+      exchange.release()
+      exchange.attempt(() => this.#answer(failure))
+    })
+  }
+
+  async #steps(): Promise<Failure | undefined> {
+    const { server, request } = this.#exchange
+    let after: Uint8Array | undefined
+    let failures = 0
+    while (!server.closing && !request.socket.destroyed) {
+      // Revoking the token stops its clear.
+      authorizeClear(this.#exchange, this.#range.bucket)
+      const deadlineMs = server.clock.monotonicMs() + this.#stepMs
+      const step = await clearStep(server, { ...this.#range, after, deadlineMs })
+      if (step.status === 'ok') {
+        this.#deleted += step.deleted
+        if (step.next === undefined) return undefined
+        after = step.next
+        failures = 0
+        continue
+      }
+      // The first step fails at once, while the status can still say so.
+      if (after === undefined || !ERRORS[step.code].retry || failures === limits.clearRetries) return step
+      await sleep(FIRST_PAUSE_MS * 2 ** failures++)
+    }
+    return INTERRUPTED
+  }
+
+  #count(): void {
+    const exchange = this.#exchange
+    if (exchange.response.headersSent) exchange.response.write(`,\n${this.#deleted}`)
+    else if (this.#deleted > 0) exchange.beginStream(jsonHeaders(), `{"progress":[\n${this.#deleted}`)
+    // Until something is deleted the status stays open, however many tombstones come first.
+    else exchange.request.socket.setTimeout(exchange.server.bounds.idleSocketMs)
+  }
+
+  #answer(failure: Failure | undefined): void {
+    const exchange = this.#exchange
+    const deleted = this.#deleted
+    if (exchange.audited !== undefined)
+      exchange.audited.what = { prefix: auditedName(this.#range.prefix), deleted }
+    if (exchange.response.headersSent) {
+      const end = failure
+        ? errorJson(failure.code, { ...failure, beside: { deleted } })
+        : JSON.stringify({ deleted })
+      exchange.endStream(`\n],${end.slice(1)}\n`, failure?.code)
+    } else if (failure === undefined) sendJson(exchange, { deleted })
+    else exchange.fail(failure.code, { ...failure, numbers: { ...failure.numbers, deleted } })
+  }
+}

@@ -1,0 +1,347 @@
+/** What operators do with members and with the whole cluster: POST /v1/cluster/leave, remove, replace, weight, zone, split and copies, each told by a JSON object. */
+import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
+import { LABEL_PATTERN, limits } from '../../../limits.js'
+import type {
+  Changed,
+  ChangeRequest,
+  ClusterChangeRequest,
+  Planned,
+  PlanRequest,
+} from '../../../node/administration.js'
+import {
+  badBody,
+  defineRoute,
+  type Field,
+  type Fields,
+  field,
+  inJson,
+  jsonBody,
+  MEMBER_HEADER,
+  memberHeader,
+  optional,
+  type Route,
+  sendJson,
+} from '../route.js'
+import { COUNT, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
+import { badParameter, decoded, number, type Parameter, type Texts, TIMEOUT, word } from '../url.js'
+
+const MEMBER = {
+  member: field<string>(
+    { type: 'string', minLength: 1, description: 'Its name, or its id.' },
+    'is the name or the id of a member',
+  ),
+}
+
+const BY = field<string>(
+  {
+    type: 'string',
+    pattern: LABEL_PATTERN,
+    description: 'The name under which the new machine will join; no member has it.',
+  },
+  'is the name of the new machine: 1 to 64 letters, digits, dots, hyphens and underscores',
+)
+
+const FORCE = optional(
+  field<boolean>(
+    {
+      type: 'boolean',
+      description:
+        'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost.',
+    },
+    'is true or false',
+  ),
+)
+
+export const WEIGHT = field<number>(
+  { type: 'number', minimum: MIN_WEIGHT, maximum: MAX_WEIGHT },
+  `is a number from ${MIN_WEIGHT} to ${MAX_WEIGHT}`,
+)
+
+export const ZONE = field<string>(
+  { type: 'string', maxLength: MAX_ZONE_BYTES },
+  `is a text of at most ${MAX_ZONE_BYTES} bytes`,
+)
+
+/** Which numbers there can be depends on the cluster, so the node says it: the bounds are only shown here. */
+const { read: readInteger } = field<number>({ type: 'integer' }, 'is a whole number')
+
+const PARTITIONS: Field<number> = {
+  schema: { type: 'integer', minimum: 2, maximum: limits.partitions, description: 'A power of two.' },
+  read: readInteger,
+}
+
+const COPIES: Field<number> = {
+  schema: { type: 'integer', minimum: 1, maximum: limits.replicas },
+  read(value, name) {
+    if (value === undefined) throw badBody('copies is the replication factor N that is wanted')
+    return readInteger(value, name)
+  },
+}
+
+const CHANGED = new NamedSchema(
+  'Changed',
+  object({
+    recorded: { const: true },
+    moving: COUNT,
+    q: { ...COUNT, description: 'Partitions from now on.' },
+    n: {
+      ...COUNT,
+      description:
+        'The replication factor from now on. With fewer members than that each of them holds every key.',
+    },
+  }),
+)
+
+interface Change {
+  readonly kind: (ChangeRequest | ClusterChangeRequest)['kind']
+  readonly summary: string
+  readonly description: string
+  /** Of the body. */
+  readonly schema: string
+  readonly example: Json
+  readonly fields: Fields
+}
+
+/** Has the change recorded that a body asks for. */
+function change({ kind, summary, description, schema, example, fields }: Change): Route {
+  const ofMember = 'member' in fields
+  return defineRoute({
+    method: 'POST',
+    operation: 'cluster',
+    needs: 'admin',
+    summary,
+    description: `${description} Answered once this node has it on its disk; the others hear of it at once, and rows move afterwards.`,
+    query: { timeout: TIMEOUT },
+    body: jsonBody({
+      name: schema,
+      what: 'A change',
+      example,
+      fields,
+      surplus: (name) =>
+        ofMember ? `${kind} takes no ${name}` : `${Object.keys(fields)} is all that is taken, not ${name}`,
+    }),
+    admits: true,
+    answers: {
+      200: {
+        description: 'Recorded. `moving`: partitions that are on their way to other owners.',
+        headers: MEMBER_HEADER,
+        content: inJson(CHANGED),
+      },
+    },
+    errors: 'force' in fields ? ['NOT_FOUND', 'QUORUM_UNMET'] : ['NOT_FOUND'],
+    work({ exchange, query, body, sinceMs }) {
+      // The fields of each kind are those of its request.
+      const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
+      exchange.ask<Changed>(
+        (done) => exchange.server.database.change(request, done),
+        ({ moving, partitions, copies }) =>
+          sendJson(exchange, { recorded: true, moving, q: partitions, n: copies }, memberHeader(exchange)),
+      )
+    },
+  })
+}
+
+export const leave = change({
+  kind: 'leave',
+  summary: 'A member leaves',
+  description: 'Its partitions are transferred to other members, and it stops by itself.',
+  schema: 'MemberNamed',
+  example: { member: 'n2' },
+  fields: MEMBER,
+})
+
+export const remove = change({
+  kind: 'remove',
+  summary: 'A dead member is removed, for ever',
+  description: 'Refused while any member reaches it, and unless a majority of the members takes part.',
+  schema: 'MemberRemoved',
+  example: { member: 'n2' },
+  fields: { ...MEMBER, force: FORCE },
+})
+
+export const replace = change({
+  kind: 'replace',
+  summary: 'The place of a dead member is given to a machine that is to come',
+  description:
+    'A machine that joins under the name `by` owns what the dead member owned. Refused like a removal, and where `by` is a member already.',
+  schema: 'MemberReplaced',
+  example: { member: 'n2', by: 'n4' },
+  fields: { ...MEMBER, by: BY, force: FORCE },
+})
+
+export const weight = change({
+  kind: 'weight',
+  summary: 'A member gets another weight',
+  description: 'Its share of the data.',
+  schema: 'MemberWeight',
+  example: { member: 'n2', weight: 2 },
+  fields: { ...MEMBER, weight: WEIGHT },
+})
+
+export const zone = change({
+  kind: 'zone',
+  summary: 'A member gets another zone',
+  description: 'Replicas are spread over zones.',
+  schema: 'MemberZone',
+  example: { member: 'n2', zone: 'a' },
+  fields: { ...MEMBER, zone: ZONE },
+})
+
+export const split = change({
+  kind: 'split',
+  summary: 'There are more partitions',
+  description:
+    'Each becomes several, which its owners own: no row moves, and no request fails. Without a number there are twice as many.',
+  schema: 'ClusterSplit',
+  example: { partitions: 1024 },
+  fields: { partitions: optional(PARTITIONS) },
+})
+
+export const copies = change({
+  kind: 'copies',
+  summary: 'Another replication factor, N',
+  description: 'Owners are added and filled, or removed and cleaned up; quorums follow.',
+  schema: 'ClusterCopies',
+  example: { copies: 5 },
+  fields: { copies: COPIES },
+})
+
+/** GET /v1/cluster/plan: what a change would move, before anybody makes it. */
+
+/** What each kind of change takes: what it must have, and what it may have. */
+const PLAN_PARAMETERS = {
+  join: { must: ['member'], may: ['weight', 'zone'] },
+  leave: { must: ['member'], may: [] },
+  remove: { must: ['member'], may: [] },
+  replace: { must: ['member', 'by'], may: ['weight', 'zone'] },
+  weight: { must: ['member', 'weight'], may: [] },
+  zone: { must: ['member', 'zone'], may: [] },
+  split: { must: [], may: ['partitions'] },
+  copies: { must: ['copies'], may: [] },
+} as const
+type Kind = keyof typeof PLAN_PARAMETERS
+const KINDS = Object.keys(PLAN_PARAMETERS) as Kind[]
+
+const KIND = word('What is planned.', KINDS)
+
+/** Looks at the names of the others as well. */
+const CHANGE: Parameter<Kind> = {
+  ...KIND,
+  required: true,
+  read(raw, name, texts) {
+    const kind = KIND.read(raw, name, texts)
+    if (kind === undefined) throw badParameter(`change says what is planned: ${KINDS.join(', ')}`)
+    checkOthers(kind, texts)
+    return kind
+  },
+}
+
+function checkOthers(kind: Kind, texts: Texts): void {
+  const must: readonly string[] = PLAN_PARAMETERS[kind].must
+  const may: readonly string[] = PLAN_PARAMETERS[kind].may
+  const missing = must.find((name) => !texts.has(name))
+  if (missing !== undefined) throw badParameter(`A plan for ${kind} needs the parameter ${missing}`)
+  const surplus = [...texts.keys()].find((name) => ![...must, ...may, 'change'].includes(name))
+  if (surplus !== undefined) throw badParameter(`A plan for ${kind} takes no parameter ${surplus}`)
+}
+
+/** A parameter whose text, percent-decoded, is read by `of`. */
+function text<Value>(
+  description: string,
+  schema: Json,
+  of: (text: string, name: string) => Value,
+): Parameter<Value | undefined> {
+  return {
+    description,
+    schema,
+    read: (raw, name) => (raw === undefined ? undefined : of(decoded(raw), name)),
+  }
+}
+
+const NAME = { type: 'string', minLength: 1, maxLength: 64 } as const
+
+function nameIn(name: string, parameter: string): string {
+  if (name !== '' && name.length <= NAME.maxLength) return name
+  throw badParameter(`${parameter} is the name of a machine`)
+}
+
+const BEFORE_AND_AFTER = object({ before: COUNT, after: COUNT })
+const SHARE: Json = {
+  ...object({ partitions: COUNT, due: { type: 'number', minimum: 0 } }),
+  type: ['object', 'null'],
+  description: 'Copies of partitions that it owns, and how many by its weight. null: not a member then.',
+}
+const BYTES: Json = {
+  type: ['integer', 'null'],
+  minimum: 0,
+  description: 'An estimate, of objects without keys and overhead; null: this node cannot tell.',
+}
+
+const PLAN = new NamedSchema(
+  'Plan',
+  object({
+    change: { enum: KINDS },
+    q: BEFORE_AND_AFTER,
+    n: BEFORE_AND_AFTER,
+    moving: { ...COUNT, description: 'Partitions on their way already; the plan begins where they arrive.' },
+    moves: listOf(
+      object({
+        from: { type: ['string', 'null'], description: 'null: there are more copies than before.' },
+        to: { type: ['string', 'null'], description: 'null: there are fewer, and nothing is sent.' },
+        partitions: COUNT,
+        bytes: BYTES,
+      }),
+    ),
+    movedPartitions: { ...COUNT, description: 'Copies of partitions that somebody gets.' },
+    movedBytes: BYTES,
+    bytesKnownOf: {
+      ...COUNT,
+      description:
+        'Partitions that the asked node holds, so that it knows their bytes; for others it takes the mean.',
+    },
+    members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
+  }),
+)
+
+function planJson(change: Kind, planned: Planned): unknown {
+  const { partitions: q, copies: n, moves, known: bytesKnownOf } = planned
+  const sent = moves.filter(({ to }) => to !== undefined)
+  const movedPartitions = sent.reduce((sum, move) => sum + move.partitions, 0)
+  const movedBytes = sent.reduce<number | null>(
+    (sum, { bytes }) => (sum === null || bytes === undefined ? null : sum + bytes),
+    0,
+  )
+  return project(PLAN, { ...planned, change, q, n, movedPartitions, movedBytes, bytesKnownOf })
+}
+
+export const showPlan = defineRoute({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'status',
+  summary: 'What a change would move, before anybody makes it',
+  query: {
+    change: CHANGE,
+    member: text(
+      'Whom it concerns, by name or id; of a join the name of the machine that is to come.',
+      NAME,
+      nameIn,
+    ),
+    by: text('Of a replacement: the name of the new machine.', NAME, nameIn),
+    weight: text('Of a member that comes, or gets another weight.', WEIGHT.schema, (weight, name) =>
+      WEIGHT.read(weight.trim() === '' ? weight : Number(weight), name),
+    ),
+    zone: text('Of a member that comes, or gets another zone.', ZONE.schema, ZONE.read),
+    partitions: number('Of a split; absent: twice as many as there are.', 1, limits.partitions, undefined),
+    copies: number('N.', 1, limits.replicas, undefined),
+  },
+  answers: { 200: { content: inJson(PLAN) } },
+  errors: ['NOT_FOUND'],
+  work({ exchange, query: { change: kind, ...others } }) {
+    const given = Object.entries(others).filter(([, value]) => value !== undefined)
+    const request = { kind, ...Object.fromEntries(given) } as PlanRequest
+    exchange.ask<Planned>(
+      (done) => done(exchange.server.database.plan(request)),
+      (planned) => sendJson(exchange, planJson(kind, planned)),
+    )
+  },
+})

@@ -1,0 +1,350 @@
+/** What a node says of itself in GET /v1/cluster: its storage, its clock, what its machine lets it have. `rotunda doctor` reads it. */
+
+import type {
+  ClusterJson,
+  ConditionJson,
+  KeyRequestsJson,
+  MemberJson,
+  MoveJson,
+  RingJson,
+} from '../../../cluster-json.js'
+import type { Viewed } from '../../../node/administration.js'
+import type { ClusterView } from '../../../node/cluster-view.js'
+import { BUCKETS_SECONDS, type Operation } from '../../request-metrics.js'
+import type { ServerState } from '../../state.js'
+import { featuresOf } from '../../values.js'
+import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
+import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
+import { MEMBER, TIMEOUT } from '../url.js'
+
+function described(schema: Json, description: string): Json {
+  return { ...schema, description }
+}
+
+const STORAGE = object({
+  state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
+  stalledSeconds: described(COUNT, 'For so long a write has been under way that should have ended.'),
+  tablesDamaged: COUNT,
+  rowsDamaged: described(COUNT, 'Rows that could not be trusted, since the node started.'),
+  fences: described(
+    COUNT,
+    'How often it was closed and checked because a write failed, since the node started.',
+  ),
+  freeBytes: AMOUNT,
+  floorBytes: described(COUNT, 'With less room it takes no rows.'),
+  shrinking: {
+    ...object({ bytes: COUNT, seconds: COUNT }),
+    type: ['object', 'null'],
+    description: 'By so much the room has steadily shrunk in so many seconds; null: it is too early to tell.',
+  },
+})
+
+const HINTS = object({
+  bytes: COUNT,
+  limitBytes: COUNT,
+  stillSeconds: described(COUNT, 'Since one was replayed, or none was held, or a member came or went.'),
+})
+
+const RESOURCES = {
+  ...object({
+    openFilesLimit: AMOUNT,
+    memoryBytes: COUNT,
+    memoryLimitBytes: described(COUNT, 'Of the machine, or of the container.'),
+    swappedBytes: described(AMOUNT, 'Of the process’s memory, what lies on a disk.'),
+    cores: described(COUNT, 'Processor cores that it may use.'),
+  }),
+  type: ['object', 'null'],
+  description: 'What the machine lets the process have. null: not known.',
+}
+
+export const CONDITION = new NamedSchema(
+  'Condition',
+  object<keyof ConditionJson>({
+    build: described(TEXT, 'The version of its package.'),
+    wallMs: described(COUNT, 'Its wall clock, in milliseconds since 1970.'),
+    reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
+    knownElsewhere: {
+      type: ['string', 'null'],
+      description: 'Another cluster that takes this node for its member, in a sentence or two.',
+    },
+    exposure: listOf(TEXT, 'What others on the network can do to it or its clients.'),
+    storage: STORAGE,
+    hints: HINTS,
+    reapingStillSeconds: described(
+      COUNT,
+      'Since tombstone GC removed a tombstone, or there was none, or a member came or went.',
+    ),
+    comparedSeconds: described(
+      COUNT,
+      'For so long some partition has not been found alike with another owner.',
+    ),
+    inTheClear: listOf(
+      TEXT,
+      'Members whose links are not encrypted although this node encrypts, by id: of builds that cannot, or told not to.',
+    ),
+    certificateEndsMs: described(
+      AMOUNT,
+      'When the certificate ends that clients are shown, in milliseconds since 1970; null: there is none.',
+    ),
+    clientAuthoritiesEndMs: described(
+      AMOUNT,
+      'The same of the last authority whose certificates clients may show; null: they are asked for none.',
+    ),
+    means: RESOURCES,
+    busyPercent: described(
+      AMOUNT,
+      'How busy its main thread was in the last ten minutes, which uses one processor core at most; null: it is too early to tell.',
+    ),
+  }),
+)
+
+/** Requests for keys since the node's start, in a few numbers: two answers give rates and percentiles, for a fraction of what /metrics costs. */
+
+const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
+const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
+const FAILED = 500
+
+export const KEY_REQUESTS = new NamedSchema(
+  'KeyRequests',
+  object<keyof KeyRequestsJson>({
+    reads: COUNT,
+    writes: COUNT,
+    failures: { ...COUNT, description: 'Those that were answered with a status of 500 or more.' },
+    limitsSeconds: listOf({ type: 'number' }, 'Of the classes into which they are sorted by duration.'),
+    counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
+  }),
+)
+
+export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
+  let [reads, writes, failures] = [0, 0, 0]
+  const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
+  for (const transport of [measurements, socketMetrics]) {
+    for (const { operation, status, requests } of transport.statuses()) {
+      if (READS.has(operation)) reads += requests
+      else if (WRITES.has(operation)) writes += requests
+      else continue
+      if (status >= FAILED) failures += requests
+    }
+    for (const { operation, counts: ofOperation } of transport.histograms())
+      if (READS.has(operation) || WRITES.has(operation))
+        for (const [index, count] of ofOperation.entries()) counts[index]! += count
+  }
+  return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
+}
+
+/** GET /v1/cluster: what a node knows of its cluster and of itself. */
+
+const RANGE = { ...listOf(COUNT), minItems: 2, maxItems: 2 }
+
+const MEMBER_SHOWN = new NamedSchema(
+  'Member',
+  object<Exclude<keyof MemberJson, 'replacedBy'>>(
+    {
+      id: TEXT,
+      name: TEXT,
+      address: { ...TEXT, description: 'host:port for clients.' },
+      tls: { ...FLAG, description: 'They speak TLS there.' },
+      peerAddress: { ...TEXT, description: 'host:port for nodes.' },
+      zone: TEXT,
+      weight: { type: 'number' },
+      status: { enum: ['joining', 'member', 'leaving', 'removed'] },
+      liveness: { enum: ['self', 'up', 'suspected', 'down'], description: 'As this node sees it.' },
+      silentSeconds: {
+        ...AMOUNT,
+        description: 'Since this node heard it last; null: not since its own start.',
+      },
+      incomplete: { ...FLAG, description: 'Its rows are being fetched from the other owners.' },
+      speaks: {
+        ...object({ wire: RANGE, storage: RANGE }),
+        description: 'The lowest and the highest version that its build speaks, as it said last.',
+      },
+    },
+    { replacedBy: { ...TEXT, description: 'Who has its place now, if it was replaced.' } },
+  ),
+)
+
+const MOVE_BLOCKER = object({
+  id: TEXT,
+  name: TEXT,
+  task: {
+    enum: ['hand-over', 'let-go', 'receive'],
+    description: 'Transfer rows to pending owners; acknowledge the cutover to them; be there.',
+  },
+  partitions: COUNT,
+  isThere: { ...FLAG, description: 'It answers this node.' },
+})
+
+const MOVE = new NamedSchema(
+  'Move',
+  object<keyof MoveJson>({
+    partitions: { ...COUNT, description: 'That the present change gives other owners.' },
+    left: { ...COUNT, description: 'Those of them that have not come there yet.' },
+    perSecond: { ...AMOUNT, description: 'As this node has seen it lately; null: it cannot tell.' },
+    leftSeconds: { ...AMOUNT, description: 'How long it will take at that pace.' },
+    rowsSent: {
+      ...COUNT,
+      description:
+        'Rows of partitions that move which this node has sent to other owners since it started; one that went to two counts twice.',
+    },
+    bytesSent: { ...COUNT, description: 'The bytes of these rows.' },
+    bytesMoving: {
+      type: ['integer', 'null'],
+      minimum: 0,
+      description:
+        'About so many bytes of objects have the partitions that new owners do not have whole, once for each of these owners; those that this node does not hold are taken for the mean of the others. null: it cannot tell.',
+    },
+    bytesArrived: { ...COUNT, description: 'Of them, those that this node has as a new owner.' },
+    waitsFor: listOf(
+      MOVE_BLOCKER,
+      'Members that have something to do before partitions go on; those who hold up most first.',
+    ),
+  }),
+)
+
+/** How the history of tombstone GC is called, in a backup too. */
+export const HISTORY: Json = { type: 'string', pattern: '^[0-9a-f]{16}$' }
+
+const GC_HISTORY: Json = {
+  ...object(
+    {
+      history: HISTORY,
+      rounds: COUNT,
+      fromFoundation: { ...FLAG, description: 'It goes back to the foundation of the cluster.' },
+    },
+    {
+      run: {
+        ...TEXT,
+        description:
+          'Changes when the member starts or reopens its storage. The history covers the whole run.',
+      },
+    },
+  ),
+  type: ['object', 'null'],
+  description:
+    'How far this member’s history of tombstone GC has come. A backup notes it; a restore tells by it which of its keys may have been deleted since.',
+}
+
+const GC_BLOCKER = object({
+  id: TEXT,
+  name: TEXT,
+  reason: { enum: ['away', 'silent', 'rebuilding', 'restarted', 'unavailable'] },
+})
+
+const REFUSED = object({
+  id: TEXT,
+  name: TEXT,
+  peerAddress: TEXT,
+  build: { ...TEXT, description: 'The version of its package; empty if its secret differs.' },
+  why: { enum: ['other-cluster', 'no-common-version', 'other-secret'] },
+  reason: { ...TEXT, description: 'A sentence.' },
+})
+
+const CLUSTER = new NamedSchema(
+  'Cluster',
+  object<keyof ClusterJson>({
+    clusterId: TEXT,
+    self: { ...TEXT, description: 'The id of the node that answers.' },
+    n: COUNT,
+    r: COUNT,
+    w: COUNT,
+    q: { ...COUNT, description: 'Number of partitions.' },
+    ringDigest: TEXT,
+    pendingHints: COUNT,
+    tombstones: { ...COUNT, description: 'Keys of which this node holds nothing but tombstones.' },
+    reapingStoppedBy: listOf(GC_BLOCKER, 'Members that tombstone GC on this node waits for.'),
+    transfers: { ...COUNT, description: 'Partitions on their way to other owners.' },
+    toHandOver: { ...COUNT, description: 'Those of them that this node has still to transfer.' },
+    move: { description: 'How far they are; null where none moves.', oneOf: [{ type: 'null' }, MOVE] },
+    reapHistory: GC_HISTORY,
+    waitsFor: {
+      type: ['string', 'null'],
+      description: 'What the node waits for while it is no member of a cluster yet, in a sentence.',
+    },
+    versions: {
+      ...object({ wire: COUNT, storage: COUNT }),
+      description: 'The versions that all members use together.',
+    },
+    features: listOf(TEXT, 'What clients may use because every member can honour it: expiry.'),
+    refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
+    members: listOf(MEMBER_SHOWN),
+    condition: {
+      description: 'How the node is that answers; null: it is no member yet, or its build does not say.',
+      oneOf: [{ type: 'null' }, CONDITION],
+    },
+    requests: {
+      description: 'For keys, at the node that was asked; null: the answer is that of another member.',
+      oneOf: [{ type: 'null' }, KEY_REQUESTS],
+    },
+  }),
+)
+
+function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): unknown {
+  const { partitions: q, move, condition } = view
+  const members = view.members.map(({ speaks: { wire, storage }, ...member }) => {
+    return { ...member, speaks: { wire: [wire.min, wire.max], storage: [storage.min, storage.max] } }
+  })
+  return project(CLUSTER, {
+    ...view,
+    q,
+    features: featuresOf(view),
+    move: move && project(MOVE, move),
+    members,
+    condition: condition && project(CONDITION, condition),
+    requests,
+  })
+}
+
+export const showCluster = defineRoute({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'status',
+  summary: 'The cluster as this node sees it, or the member that is named',
+  query: { member: MEMBER, timeout: TIMEOUT },
+  answers: { 200: { headers: MEMBER_HEADER, content: inJson(CLUSTER) } },
+  errors: ['NOT_PASSED_ON'],
+  work({ exchange, query: { member, timeout }, sinceMs }) {
+    const { database } = exchange.server
+    const show = (view: ClusterView, requests: KeyRequestsJson | null) =>
+      sendJson(exchange, clusterJson(view, requests), memberHeader(exchange, member))
+    if (member === undefined || member === database.nodeId)
+      show(database.cluster(), keyRequests(exchange.server))
+    else
+      exchange.ask<Viewed>(
+        (done) => database.view({ member, deadlineMs: sinceMs + timeout }, done),
+        ({ cluster }) => show(cluster, null),
+      )
+  },
+})
+
+/** GET /v1/cluster/ring: what a client needs to place a key by itself. */
+
+const HASH_RULE = {
+  algorithm: 'md5',
+  input: 'one byte with the length of the bucket, the bucket, the key',
+  hash: 'the first 8 bytes of the digest as a big-endian number of 64 bits',
+  partition: 'hash >> (64 - log2(partitions))',
+} as const
+
+const RING = new NamedSchema(
+  'Ring',
+  object<keyof RingJson | 'hashRule'>({
+    q: COUNT,
+    n: COUNT,
+    ringDigest: TEXT,
+    hashRule: { type: 'object', additionalProperties: TEXT },
+    members: listOf(object({ id: TEXT, name: TEXT, address: TEXT, tls: FLAG })),
+    partitions: listOf(listOf(COUNT), 'For each partition its owners in order, as indices into members.'),
+  }),
+)
+
+export const showRing = defineRoute({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'status',
+  summary: 'Which nodes own which partition, and how a key finds its partition',
+  answers: { 200: { content: inJson(RING) } },
+  work({ exchange }) {
+    const { partitions: q, owners: partitions, ...ring } = exchange.server.database.ring()
+    sendJson(exchange, project(RING, { ...ring, q, partitions, hashRule: HASH_RULE }))
+  },
+})

@@ -1,0 +1,123 @@
+/** GET /v1/explain: where a key lives and what each of its replicas holds, for people who wonder. Values are not shown, only their sizes. */
+import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
+import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
+import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'
+import { bytesMember, NAMED_KEY } from '../representation.js'
+import { asText } from '../request.js'
+import { defineRoute, inJson, sendJson } from '../route.js'
+import { COUNT, FLAG, listOf, NamedSchema, object, project, TEXT, TIME } from '../schema.js'
+import { TIMEOUT } from '../url.js'
+
+const CLOCK_ENTRY = object({
+  actor: TEXT,
+  contiguous: COUNT,
+  beyond: listOf({ ...listOf(COUNT), minItems: 2, maxItems: 2 }, 'Spans of counters beyond the first gap.'),
+})
+
+const DOTTED = new NamedSchema(
+  'Dotted',
+  object(
+    {
+      dot: object({ actor: { type: 'string', pattern: '^[0-9a-f]{28}$' }, counter: COUNT }),
+      writtenAt: TIME,
+    },
+    {
+      contentType: TEXT,
+      valueBytes: COUNT,
+      expiresAt: { ...TIME, description: 'An expired version is listed until it has left the disk.' },
+      repeat: { const: true, description: 'Readers see it as one with an equal version.' },
+    },
+  ),
+)
+
+const REPLICA = new NamedSchema(
+  'Replica',
+  object({
+    node: TEXT,
+    name: TEXT,
+    answer: { enum: ['ok', 'missing', 'unknown', 'timeout', 'down', 'refused'] },
+    tookMs: { type: ['number', 'null'] },
+    reason: { type: ['string', 'null'], description: 'Why there is no answer.' },
+    hint: { ...FLAG, description: 'A hint: a copy that a fallback keeps for an owner that was away.' },
+    incomplete: { ...FLAG, description: 'This replica may lack rows and does not count towards R.' },
+    clock: listOf(CLOCK_ENTRY),
+    versions: listOf(DOTTED),
+    tombstones: listOf(DOTTED),
+  }),
+)
+
+const EXPLAINED = new NamedSchema(
+  'Explained',
+  object(
+    {
+      hash: { type: 'string', pattern: '^[0-9a-f]{16}$' },
+      partition: COUNT,
+      preferenceList: listOf(object({ node: TEXT, name: TEXT, owner: FLAG })),
+      replicas: listOf(REPLICA),
+    },
+    NAMED_KEY,
+  ),
+)
+
+function hex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex')
+}
+
+function clockEntryJson({ actor, contiguous, beyond }: ClockEntry): Record<string, unknown> {
+  return { actor: hex(actor), contiguous, beyond: beyond.map(({ first, last }) => [first, last]) }
+}
+
+function siblingJson(sibling: Version): Record<string, unknown> {
+  const dot = { actor: hex(sibling.dot.actor), counter: sibling.dot.counter }
+  const writtenAt = new Date(sibling.wallMs).toISOString()
+  if (sibling.tombstone) return { dot, writtenAt }
+  const contentType = asText(attributesOf(sibling).contentType) || DEFAULT_CONTENT_TYPE
+  const repeat = sibling.isRepeat ? { repeat: true } : {}
+  return {
+    dot,
+    writtenAt,
+    expiresAt: expiresAt(sibling.expiryMs),
+    contentType,
+    valueBytes: sibling.value.length,
+    ...repeat,
+  }
+}
+
+function replicaJson(replica: ReplicaExplanation): unknown {
+  const { all, tombstones, clock } = versionsOf(replica.object)
+  return project(REPLICA, {
+    ...replica,
+    node: replica.nodeId,
+    clock: decodeClock(clock).map(clockEntryJson),
+    versions: all.map(siblingJson),
+    tombstones: tombstones.map(siblingJson),
+  })
+}
+
+function explainedJson(bucket: Uint8Array, key: Uint8Array, explained: Explained): Record<string, unknown> {
+  return {
+    ...bytesMember('bucket', bucket),
+    ...bytesMember('key', key),
+    hash: explained.hash.toString(16).padStart(16, '0'),
+    partition: explained.partition,
+    preferenceList: explained.preferenceList.map(({ nodeId: node, name, owner }) => ({ node, name, owner })),
+    replicas: explained.replicas.map(replicaJson),
+  }
+}
+
+export const explainKey = defineRoute({
+  method: 'GET',
+  operation: 'explain',
+  needs: 'read',
+  summary: 'Where a key lives, and what each replica holds',
+  query: { timeout: TIMEOUT },
+  admits: true,
+  answers: { 200: { description: 'Partition, preference list, replicas.', content: inJson(EXPLAINED) } },
+  work({ exchange, bucket, key, query, sinceMs }) {
+    const request = { bucket, key, deadlineMs: sinceMs + query.timeout }
+    exchange.ask<Explained>(
+      (done) => exchange.server.database.explain(request, done),
+      (explained) => sendJson(exchange, explainedJson(bucket, key, explained)),
+    )
+  },
+})

@@ -1,0 +1,62 @@
+/** What balancers and orchestrators ask: is the process alive, and can it take requests? */
+
+import type { Exchange } from '../exchange.js'
+import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
+import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
+
+const HEALTH = new NamedSchema(
+  'Health',
+  object({}, { live: FLAG, ready: FLAG, reasons: listOf(TEXT), warnings: listOf(TEXT) }),
+)
+
+function health(summary: string, show: (exchange: Exchange) => void): Route {
+  return defineRoute({
+    method: 'GET',
+    operation: 'health',
+    needs: 'nothing',
+    summary,
+    description:
+      'A node that demands a token or a client certificate gives its reasons and warnings only to callers who have it.',
+    answers: { 200: { content: inJson(HEALTH) } },
+    besideErrors: { 503: { schema: HEALTH } },
+    work: ({ exchange }) => show(exchange),
+  })
+}
+
+const WITHHELD = [
+  'the reasons are shown only with a valid API token or client certificate; see the log of the node',
+]
+
+/** Reasons and warnings name members, addresses and files. */
+function healthFor(exchange: Exchange) {
+  const state = exchange.server.database.health()
+  return maySeeStatus(exchange) ? state : { ...state, reasons: WITHHELD, warnings: [] }
+}
+
+/** 200 while the process turns; an orchestrator restarts it otherwise. */
+export const showLive = health('Is the process alive?', (exchange) => {
+  const { live, reasons } = healthFor(exchange)
+  if (live) sendJson(exchange, { live })
+  else exchange.fail('NOT_READY', { beside: { live, reasons } })
+})
+
+/** 200 while this node can coordinate a request; a balancer sends it none otherwise. */
+export const showReady = health('Can this node coordinate a request now?', (exchange) => {
+  if (exchange.server.draining) {
+    exchange.fail('NOT_READY', { beside: { ready: false, reasons: ['it is stopping'] } })
+    return
+  }
+  const { ready, reasons, warnings } = healthFor(exchange)
+  const more = warnings.length > 0 ? { warnings } : {}
+  if (ready) sendJson(exchange, { ready, ...more })
+  else exchange.fail('NOT_READY', { beside: { ready, reasons, ...more } })
+})
+
+/** HAProxy asks by OPTIONS where its configuration names no method; the answer is the same. */
+export function forHaproxy(route: Route): Route {
+  return {
+    ...route,
+    method: 'OPTIONS',
+    summary: `${route.summary} The same for HAProxy, which asks so by default.`,
+  }
+}

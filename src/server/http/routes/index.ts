@@ -1,0 +1,110 @@
+/** The one list of paths, each with the routes that its methods take. What a route is stands in its own file (route.ts says how). */
+
+import { openapiDocument } from '../openapi.js'
+import { PAGE_ROUTES } from '../page.js'
+import { defineRoute, type Route, sendJson } from '../route.js'
+import type { Json } from '../schema.js'
+import {
+  BUCKET_PATH,
+  BUCKET64_PATH,
+  CLEAR_PATH,
+  CLEAR64_PATH,
+  EXPLAIN_PATH,
+  PROPERTIES_PATH,
+  SOCKET_PATH,
+  VALUE_PATH,
+  VALUE64_PATH,
+} from '../url.js'
+import { readBackupPage, restoreRows } from './backup.js'
+import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
+import { showCluster, showRing } from './cluster.js'
+import { copies, leave, remove, replace, showPlan, split, weight, zone } from './cluster-changes.js'
+import { explainKey } from './explain.js'
+import { forHaproxy, showLive, showReady } from './health.js'
+import { showMetrics } from './metrics.js'
+import { listTokens, makeToken, revokeToken } from './tokens.js'
+import { deleteValue, getValue, putValue, touchValue } from './values.js'
+
+/** What is no WebSocket (HttpRequest.upgrade) comes here. */
+const askForUpgrade: Route = {
+  method: 'GET',
+  operation: 'other',
+  needs: 'status',
+  summary: 'Opens a WebSocket for many requests at a time',
+  description: 'Subprotocols `rotunda.v1` (MessagePack) and `rotunda.v1.json`.',
+  answers: { 101: { description: 'Both sides speak WebSocket from here on.' } },
+  errors: ['UPGRADE_REQUIRED', 'FORBIDDEN'],
+  answer: (exchange) =>
+    exchange.fail('UPGRADE_REQUIRED', { headers: ['Upgrade', 'websocket', 'Connection', 'Upgrade'] }),
+}
+
+/** Made when it is first asked for; a process has one version. */
+let document: Json | undefined
+
+const showOpenapi = defineRoute({
+  method: 'GET',
+  operation: 'other',
+  needs: 'status',
+  summary: 'This document',
+  answers: {
+    200: { description: 'This document', content: { 'application/json': { schema: { type: 'object' } } } },
+  },
+  work({ exchange }) {
+    document ??= openapiDocument(ROUTES, exchange.server.version)
+    sendJson(exchange, document)
+  },
+})
+
+const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
+  [VALUE_PATH]: [getValue, putValue, deleteValue, touchValue],
+  [VALUE64_PATH]: [getValue, putValue, deleteValue, touchValue],
+  [BUCKET_PATH]: [listKeys],
+  [BUCKET64_PATH]: [listKeys],
+  [EXPLAIN_PATH]: [explainKey],
+  '/v1/buckets': [listBuckets],
+  [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
+  [CLEAR_PATH]: [clearBucket],
+  [CLEAR64_PATH]: [clearBucket],
+  '/v1/cluster': [showCluster],
+  '/v1/cluster/ring': [showRing],
+  '/v1/cluster/plan': [showPlan],
+  '/v1/cluster/leave': [leave],
+  '/v1/cluster/remove': [remove],
+  '/v1/cluster/replace': [replace],
+  '/v1/cluster/weight': [weight],
+  '/v1/cluster/zone': [zone],
+  '/v1/cluster/split': [split],
+  '/v1/cluster/copies': [copies],
+  '/v1/cluster/backup': [readBackupPage],
+  '/v1/cluster/restore': [restoreRows],
+  '/v1/tokens': [listTokens, makeToken],
+  '/v1/tokens/revoke': [revokeToken],
+  [SOCKET_PATH]: [askForUpgrade],
+  '/metrics': [showMetrics],
+  '/health/live': [showLive, forHaproxy(showLive)],
+  '/health/ready': [showReady, forHaproxy(showReady)],
+  '/openapi.json': [showOpenapi],
+  ...PAGE_ROUTES,
+}
+
+/** A route at a path, which is written as in the OpenAPI document. */
+export interface RouteAt extends Route {
+  readonly path: string
+}
+
+/** What can be read can be asked for without its body. */
+function withHead(route: Route): readonly Route[] {
+  return route.method === 'GET' ? [route, { ...route, method: 'HEAD' }] : [route]
+}
+
+export const ROUTES: readonly RouteAt[] = Object.entries(BY_PATH).flatMap(([path, routes]) =>
+  routes.flatMap(withHead).map((route) => ({ ...route, path })),
+)
+
+/** The methods that a path takes, for Allow; undefined where there is no such path. */
+export function methodsOf(path: string): readonly string[] | undefined {
+  return METHODS.get(path)
+}
+
+const METHODS = new Map<string, string[]>()
+for (const { path, method } of ROUTES) METHODS.set(path, [...(METHODS.get(path) ?? []), method])

@@ -1,0 +1,230 @@
+/**
+ * GET /metrics, in Prometheus' text form. Nothing is kept by prom-client between scrapes: a request costs some additions in plain arrays
+ * (request-metrics.ts, and the node's own), and only a scrape turns them into metrics. The library is loaded at the first scrape.
+ */
+import type { Measurements } from '../../../node/administration.js'
+import { METRICS, type MetricName, type Series } from '../../../node/metrics.js'
+import {
+  BUCKETS_SECONDS,
+  type Labels,
+  type MetricFamily,
+  type OperationHistogram,
+  type RequestMetrics,
+  type Sample,
+} from '../../request-metrics.js'
+import type { ServerState } from '../../state.js'
+import { defineRoute } from '../route.js'
+import { TEXT } from '../schema.js'
+
+const PREFIX = 'rotunda_'
+const DAY_MS = 86_400_000
+
+/** The labels of `name{a="b",c="d"}`. Values hold no quotes and commas: the node makes them. */
+function splitSeries(text: Series): { name: MetricName; labels: Labels } {
+  const brace = text.indexOf('{')
+  if (brace === -1) return { name: text as MetricName, labels: {} }
+  const labels: Labels = {}
+  for (const pair of text.slice(brace + 1, -1).split(',')) {
+    const equals = pair.indexOf('=')
+    labels[pair.slice(0, equals).trim()] = pair.slice(equals + 2, -1)
+  }
+  return { name: text.slice(0, brace) as MetricName, labels }
+}
+
+function nodeFamilies(measurements: Measurements): MetricFamily[] {
+  const families = new Map<string, MetricFamily>()
+  for (const [text, value] of measurements) {
+    const { name, labels } = splitSeries(text)
+    const family = families.get(name) ?? {
+      name: PREFIX + name,
+      help: METRICS[name],
+      type: name.endsWith('_total') ? 'counter' : 'gauge',
+      values: [],
+    }
+    family.values.push({ labels, value })
+    families.set(name, family)
+  }
+  return [...families.values()]
+}
+
+function histogramSamples(name: string, { operation, counts, sumSeconds }: OperationHistogram): Sample[] {
+  let count = 0
+  const samples: Sample[] = counts.map((inBucket, index) => {
+    count += inBucket
+    const le = BUCKETS_SECONDS[index] ?? '+Inf'
+    return { labels: { le, operation }, value: count, metricName: `${name}_bucket` }
+  })
+  samples.push({ labels: { operation }, value: sumSeconds, metricName: `${name}_sum` })
+  samples.push({ labels: { operation }, value: count, metricName: `${name}_count` })
+  return samples
+}
+
+/** Requests by HTTP, or the same operations by WebSocket. */
+function requestFamilies(transport: 'http' | 'websocket', measurements: RequestMetrics): MetricFamily[] {
+  const durations = `${PREFIX}${transport}_request_duration_seconds`
+  return [
+    {
+      name: durations,
+      help: 'Time from the arrival of a request to its answer, by operation',
+      type: 'histogram',
+      values: measurements.histograms().flatMap((histogram) => histogramSamples(durations, histogram)),
+    },
+    {
+      name: `${PREFIX}${transport}_requests_total`,
+      help: 'Answered requests, by operation and status as in HTTP',
+      type: 'counter',
+      values: measurements.statuses().map(({ operation, status, requests }) => ({
+        labels: { operation, status },
+        value: requests,
+      })),
+    },
+  ]
+}
+
+function malformedFamily({ malformed }: RequestMetrics): MetricFamily {
+  const help = 'Requests that the HTTP parser refused, or that did not arrive in time'
+  return counter(`${PREFIX}http_malformed_total`, help, malformed)
+}
+
+function gauge(name: string, help: string, value: number, labels: Labels = {}): MetricFamily {
+  return { name, help, type: 'gauge', values: [{ labels, value }] }
+}
+
+function counter(name: string, help: string, value: number): MetricFamily {
+  return { name, help, type: 'counter', values: [{ labels: {}, value }] }
+}
+
+/** The process, under the names that Prometheus' client libraries have agreed on. */
+function processFamilies(server: ServerState): MetricFamily[] {
+  const { user, system } = process.cpuUsage()
+  const memory = process.memoryUsage()
+  const { connections } = server
+  return [
+    counter('process_cpu_seconds_total', 'CPU time of the process', (user + system) / 1e6),
+    gauge('process_resident_memory_bytes', 'Resident memory', memory.rss),
+    gauge('nodejs_heap_size_used_bytes', 'Used JavaScript heap', memory.heapUsed),
+    gauge('nodejs_external_memory_bytes', 'Memory of buffers and native objects', memory.external),
+    gauge(`${PREFIX}http_requests_in_flight`, 'Requests under way', server.inFlight),
+    gauge(`${PREFIX}http_connections`, "Clients' connections, WebSockets included", connections.open),
+    gauge(
+      `${PREFIX}http_connections_limit`,
+      'Connections that there is room for',
+      server.bounds.clientConnections,
+    ),
+    counter(
+      `${PREFIX}http_connections_refused_total`,
+      'New connections closed at once, because there was no room',
+      connections.refused,
+    ),
+    counter(
+      `${PREFIX}http_connections_gave_way_total`,
+      'Idle connections closed to make room for new ones',
+      connections.evicted,
+    ),
+    gauge(
+      `${PREFIX}http_connections_waiting`,
+      'New connections left unread while requests are held back',
+      server.waitingConnections,
+    ),
+    gauge(
+      `${PREFIX}http_request_bytes_in_flight`,
+      'Bytes of bodies held for requests under way',
+      server.requestBytes,
+    ),
+    gauge(
+      `${PREFIX}http_response_bytes_in_flight`,
+      'Bytes of large answers not yet taken',
+      server.responseBytes,
+    ),
+    counter(
+      `${PREFIX}audit_lines_not_written_total`,
+      'Lines that the file of the audit log did not take',
+      server.audit.notWritten,
+    ),
+    gauge(`${PREFIX}node_info`, 'Name and version of this node', 1, {
+      name: server.nodeName,
+      version: server.version,
+    }),
+  ]
+}
+
+function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFamily[] {
+  if (certificate === undefined || handshakes === undefined) return []
+  const daysLeft = (certificate.endsMs - clock.wallMs()) / DAY_MS
+  const { clientAuthoritiesEndMs } = certificate
+  return [
+    gauge(`${PREFIX}tls_certificate_days_left`, 'Days until the certificate ends', daysLeft),
+    ...(clientAuthoritiesEndMs === undefined
+      ? []
+      : [
+          gauge(
+            `${PREFIX}tls_client_ca_days_left`,
+            'Days until the last authority of clients ends',
+            (clientAuthoritiesEndMs - clock.wallMs()) / DAY_MS,
+          ),
+        ]),
+    counter(
+      `${PREFIX}tls_handshakes_failed_total`,
+      'New connections that ended before TLS was agreed on',
+      handshakes.failed,
+    ),
+  ]
+}
+
+/** Of this process. */
+export function familiesOf(server: ServerState): MetricFamily[] {
+  return [
+    ...processFamilies(server),
+    ...tlsFamilies(server),
+    ...requestFamilies('http', server.measurements),
+    malformedFamily(server.measurements),
+    ...requestFamilies('websocket', server.socketMetrics),
+    ...nodeFamilies(server.database.measurements()),
+  ]
+}
+
+/** With those of the member's further processes, whose label `core` is their number. */
+async function allFamilies(server: ServerState): Promise<readonly MetricFamily[]> {
+  const families = new Map(familiesOf(server).map((family) => [family.name, family]))
+  for (const { core, families: others } of (await server.sharing?.metricsOfOthers?.()) ?? [])
+    for (const family of others) {
+      const values = family.values.map((sample) => ({ ...sample, labels: { ...sample.labels, core } }))
+      const own = families.get(family.name)
+      if (own === undefined) families.set(family.name, { ...family, values })
+      else own.values.push(...values)
+    }
+  return [...families.values()]
+}
+
+/** All metrics in Prometheus' text form. */
+async function metricsText(server: ServerState): Promise<{ text: string; contentType: string }> {
+  const { Registry } = await import('prom-client')
+  const registry = new Registry()
+  for (const family of await allFamilies(server)) {
+    // A registry asks its metrics for name, help, type and values, and nothing else.
+    const metric = { name: family.name, get: () => family }
+    registry.registerMetric(metric as unknown as Parameters<typeof registry.registerMetric>[0])
+  }
+  return { text: await registry.metrics(), contentType: registry.contentType }
+}
+
+export const showMetrics = defineRoute({
+  method: 'GET',
+  operation: 'metrics',
+  needs: 'status',
+  summary: "Measurements in Prometheus' text form",
+  answers: { 200: { content: { 'text/plain': { schema: TEXT } } } },
+  work({ exchange }) {
+    metricsText(exchange.server).then(
+      ({ text, contentType }) =>
+        exchange.attempt(() =>
+          exchange.send(
+            200,
+            ['Content-Type', contentType, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff'],
+            text,
+          ),
+        ),
+      (error: unknown) => exchange.failWith(error),
+    )
+  },
+})

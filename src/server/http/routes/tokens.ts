@@ -1,0 +1,225 @@
+/** API tokens: made, listed and revoked while the cluster runs. A token itself is in one answer at the most; the cluster keeps its hash. */
+import { RotundaError } from '../../../errors.js'
+import { limits } from '../../../limits.js'
+import type { TokenChanged } from '../../../node/administration.js'
+import {
+  type Grant,
+  parseScope,
+  SCOPE_PATTERN,
+  scopeText,
+  type TokenRecord,
+} from '../../../protocol/membership/tokens.js'
+import { hashOf, idOf, TOKEN_PREFIX } from '../../access.js'
+import type { Exchange } from '../exchange.js'
+import { badBody, defineRoute, type Field, field, inJson, jsonBody, optional, sendJson } from '../route.js'
+import { FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
+import { TIMEOUT } from '../url.js'
+
+const TOKEN_BYTES = 32
+const HASH = '^[0-9a-f]{64}$'
+
+const SCOPE = {
+  type: 'string',
+  pattern: SCOPE_PATTERN,
+  description: `status, read, write or admin. read:PREFIX is for buckets whose names begin with PREFIX, read=BUCKET for one bucket; either has at most ${limits.bucketBytes} bytes.`,
+} as const
+
+const SCOPES_FIELD = field<readonly string[]>(
+  { type: 'array', minItems: 1, maxItems: limits.tokenGrants, items: SCOPE },
+  `is a list of 1 to ${limits.tokenGrants} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so, or read=BUCKET for one`,
+)
+
+const ENDS: Field<number> = {
+  schema: { ...TIME, description: 'From then on the token opens nothing. It has no end without it.' },
+  read(value, name) {
+    const ms = typeof value === 'string' && /^\d{4}-\d\d-\d\d/.test(value) ? Date.parse(value) : Number.NaN
+    if (ms > 0 && ms <= LATEST_MS) return ms
+    throw badBody(`${name} is a time, such as 2030-01-31T00:00:00Z`)
+  },
+}
+const LATEST_MS = Date.UTC(9999, 0)
+
+const MEMBERS = {
+  name: field<string>(
+    { type: 'string', minLength: 1, maxLength: limits.tokenNameBytes, pattern: '^[!-~]([ -~]*[!-~])?$' },
+    `is a text of 1 to ${limits.tokenNameBytes} characters of ASCII that no other token has`,
+  ),
+  scopes: SCOPES_FIELD,
+  endsAt: optional(ENDS),
+  byCertificate: optional(
+    field<boolean>(
+      {
+        type: 'boolean',
+        description:
+          'It is for whoever shows a certificate of this name (docs/tls.md), and no token is in the answer.',
+      },
+      'is true or false',
+    ),
+  ),
+  hash: {
+    ...optional(
+      field<string>(
+        {
+          type: 'string',
+          pattern: HASH,
+          description: `SHA-256 of a token that the asker has made himself: ${TOKEN_PREFIX} and 32 random bytes in base64url. It is not in the answer then.`,
+        },
+        'is the SHA-256 of a token, in 64 hex digits',
+      ),
+    ),
+    isRedacted: true,
+  },
+}
+
+const SHOWN = object(
+  {
+    id: { ...TEXT, description: 'The beginning of its hash.' },
+    name: TEXT,
+    scopes: listOf(TEXT),
+    madeAt: TIME,
+    endsAt: { type: ['string', 'null'], format: 'date-time' },
+    byCertificate: { ...FLAG, description: 'It is for whoever shows a certificate of this name.' },
+  },
+  {},
+)
+const TOKEN = new NamedSchema('Token', SHOWN)
+
+const MADE = new NamedSchema(
+  'TokenMade',
+  object(
+    {
+      ...SHOWN.properties,
+      demanded: { ...FLAG, description: 'This node serves nobody without a valid token.' },
+    },
+    { token: { ...TEXT, description: 'The token. Nobody can show it again.' } },
+  ),
+)
+
+function tokenJson(record: TokenRecord): Json {
+  const { name, grants, madeMs, endsMs, byCertificate } = record
+  return {
+    id: idOf(record),
+    name,
+    scopes: grants.map(scopeText),
+    madeAt: new Date(madeMs).toISOString(),
+    endsAt: endsMs === 0 ? null : new Date(endsMs).toISOString(),
+    byCertificate: byCertificate ?? false,
+  }
+}
+
+function grantOf(text: string): Grant {
+  const grant = parseScope(text)
+  if (grant !== undefined) return grant
+  throw badBody(`The prefix or bucket of a scope has 1 to ${limits.bucketBytes} bytes of UTF-8`)
+}
+
+/** Both sides of a network partition may have made a token of one name. Each of them is then called NAME~ID. */
+function withUniqueNames(records: readonly TokenRecord[]): TokenRecord[] {
+  const counts = new Map<string, number>()
+  for (const { name } of records) counts.set(name, (counts.get(name) ?? 0) + 1)
+  return records.map((record) =>
+    counts.get(record.name) === 1 ? record : { ...record, name: `${record.name}~${idOf(record)}` },
+  )
+}
+
+export const listTokens = defineRoute({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'operator',
+  summary: 'The API tokens that were not revoked',
+  answers: { 200: { content: inJson(object({ tokens: listOf(TOKEN) })) } },
+  work({ exchange }) {
+    const { live } = exchange.server.database.tokenBook
+    const byName = withUniqueNames(live).sort((one, other) => (one.name < other.name ? -1 : 1))
+    sendJson(exchange, { tokens: byName.map(tokenJson) })
+  },
+})
+
+export const makeToken = defineRoute({
+  method: 'POST',
+  operation: 'cluster',
+  needs: 'operator',
+  takesProof: true,
+  summary: 'Make an API token',
+  description:
+    'Answered once this node has its hash on its disk; the others hear of it at once. A known `hash` with another name, other scopes or another end is refused. `rotunda token create` makes the token itself and sends its hash alone. Besides an admin token, whoever knows the secret of the cluster may ask: docs/tokens.md says how.',
+  query: { timeout: TIMEOUT },
+  body: jsonBody({
+    name: 'TokenWanted',
+    what: 'A description of a token',
+    example: { name: 'shop', scopes: ['read', 'write:cart'] },
+    fields: MEMBERS,
+    surplus: (name) => `A token has no property ${name}, only ${Object.keys(MEMBERS).join(', ')}`,
+  }),
+  admits: true,
+  answers: { 200: { description: 'Made, and shown once.', content: inJson(MADE) } },
+  work({ exchange, query, body, sinceMs }) {
+    const { name, scopes, endsAt = 0, byCertificate = false, hash } = body
+    const wallMs = Math.max(0, Math.floor(exchange.server.clock.wallMs()))
+    // A proof that was overheard long ago could otherwise bring back a token that everybody has forgotten.
+    if (endsAt !== 0 && endsAt <= wallMs) throw badBody('endsAt is over')
+    const token = hash === undefined ? tokenFor(exchange) : undefined
+    const record: TokenRecord = {
+      hash: hash ?? hashOf(token!),
+      name,
+      madeMs: wallMs,
+      endsMs: endsAt,
+      revoked: false,
+      ...(byCertificate && { byCertificate }),
+      grants: scopes.map(grantOf),
+    }
+    const request = { kind: 'add', record, deadlineMs: sinceMs + query.timeout } as const
+    const demanded = exchange.server.access.required
+    exchange.ask<TokenChanged>(
+      (done) => exchange.server.database.changeToken(request, done),
+      () => {
+        // A repeated request is told when the token was first made.
+        const made = exchange.server.database.tokenBook.live.find((one) => one.hash === record.hash) ?? record
+        sendJson(exchange, { ...tokenJson(made), demanded, ...(!byCertificate && token && { token }) })
+      },
+    )
+  },
+})
+
+/** What overhears a proof can have the same done again: it must not be given a token for it. */
+function tokenFor({ server, owesProof }: Exchange): string {
+  if (owesProof) throw badBody('With a proof of the secret a token is made by the asker, who sends its hash')
+  return `${TOKEN_PREFIX}${Buffer.from(server.random.bytes(TOKEN_BYTES)).toString('base64url')}`
+}
+
+export const revokeToken = defineRoute({
+  method: 'POST',
+  operation: 'cluster',
+  needs: 'operator',
+  summary: 'Revoke an API token, for ever',
+  description: 'It opens nothing more on this node at once, and on the others within seconds.',
+  query: { timeout: TIMEOUT },
+  body: jsonBody({
+    name: 'TokenNamed',
+    what: 'The name of a token',
+    example: { token: 'shop' },
+    fields: { token: field<string>({ type: 'string', minLength: 1 }, 'is the name of a token, or its id') },
+    surplus: (name) => `token is all that is taken, not ${name}`,
+  }),
+  admits: true,
+  answers: { 200: { description: 'Revoked.', content: inJson(TOKEN) } },
+  errors: ['NOT_FOUND'],
+  work({ exchange, query, body: { token: named }, sinceMs }) {
+    const record = tokenNamed(exchange, named)
+    const request = { kind: 'revoke', record, deadlineMs: sinceMs + query.timeout } as const
+    exchange.ask<TokenChanged>(
+      (done) => exchange.server.database.changeToken(request, done),
+      () => sendJson(exchange, tokenJson(record)),
+    )
+  },
+})
+
+/** Finds a token by its id, its name, or NAME~ID. */
+function tokenNamed({ server }: Exchange, named: string): TokenRecord {
+  const { live } = server.database.tokenBook
+  const found = live.filter((record) => [idOf(record), `${record.name}~${idOf(record)}`].includes(named))
+  if (found.length === 0) found.push(...live.filter(({ name }) => name === named))
+  if (found.length > 1) throw badBody(`${found.length} tokens have this name; use an id`)
+  if (found[0] === undefined) throw new RotundaError('NOT_FOUND', 'No token has this name or id.')
+  return found[0]
+}

@@ -1,0 +1,394 @@
+/** What the head of a request says about a value: its attributes, the context that it replaces, the operation that it is. */
+
+import { RotundaError } from '../../../errors.js'
+import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
+import { limits } from '../../../limits.js'
+import type { Found, GetRequest, Written } from '../../../node/requests.js'
+import { contextOf, latestExpiryMs, REPLACE_WITH_CONTEXT, TTL_SYNTAX, writeRequest } from '../../values.js'
+import { canBuffer, type Exchange, readBody, refuseBody } from '../exchange.js'
+import {
+  answerVersions,
+  CONTEXT,
+  EXPIRES,
+  NOT_FOUND_RESPONSE,
+  NOT_MODIFIED_RESPONSE,
+  type ReadOptions,
+  type ReadResult,
+  VALUE_RESPONSES,
+  withExpires,
+} from '../representation.js'
+import { detachString, isMeta, META_PREFIX } from '../request.js'
+import type { Route } from '../route.js'
+import { TEXT } from '../schema.js'
+import {
+  badParameter,
+  bucketOf,
+  EXPIRES_AT,
+  keyOf,
+  Query,
+  quorum,
+  TIMEOUT,
+  TOUCH_TTL,
+  TTL,
+  word,
+} from '../url.js'
+
+type Meta = [name: string, value: string][]
+
+const NO_META: Meta = []
+
+/** What the OpenAPI document says of the headers that are read here. */
+export const WRITE_HEADERS = {
+  'Rotunda-Context': CONTEXT,
+  'Rotunda-Operation': {
+    description:
+      'A name for this write, chosen by the client: the same operation twice is one write, so a retry is safe.',
+    schema: { ...TEXT, minLength: 1, maxLength: limits.operationBytes, pattern: '^[!-~]+$' },
+  },
+}
+
+export const ATTRIBUTE_HEADERS = {
+  'Content-Encoding': { description: 'Kept with the value and given back with it.', schema: TEXT },
+  'Rotunda-Meta-{name}': {
+    description: `Any number of headers with this prefix: kept with the value and given back with it. Together with Content-Type and Content-Encoding at most ${limits.attributesBytes} bytes.`,
+    schema: TEXT,
+  },
+}
+
+function refuseHeader(name: string, why: string): never {
+  throw new RotundaError('BAD_PARAM', `The header ${name} ${why}`)
+}
+
+/**
+ * Conditions that this store does not know: to ignore one would be to do what the client said not to do. Here a write is ordered by its
+ * context, not by an entity tag. Throws BAD_PARAM.
+ */
+export function refuseWriteConditions({ request: { fields } }: Exchange): void {
+  const why = 'is not taken with a write; use Rotunda-Context. Nothing was written.'
+  if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
+  if (fields['if-none-match'] !== undefined) refuseHeader('If-None-Match', why)
+  if (fields['if-modified-since'] !== undefined) refuseHeader('If-Modified-Since', why)
+  if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
+  if (fields['content-range'] !== undefined) refuseHeader('Content-Range', why)
+}
+
+/** The same for a read, other than If-None-Match. If-Modified-Since is only ever an optimisation and is ignored. Throws BAD_PARAM. */
+export function refuseReadConditions({ request: { fields } }: Exchange): void {
+  const why = 'is not taken with a read; use If-None-Match.'
+  if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
+  if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
+}
+
+/** The client's name for this operation: 1 to 64 visible ASCII characters, or undefined. Throws BAD_PARAM. */
+export function operationOf(exchange: Exchange): Uint8Array | undefined {
+  const text = exchange.request.fields['rotunda-operation']
+  if (text === undefined) return undefined
+  let visible = text.length >= 1 && text.length <= limits.operationBytes
+  for (let at = 0; visible && at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    visible = code > 32 && code < 127
+  }
+  if (!visible) {
+    throw new RotundaError(
+      'BAD_PARAM',
+      `Rotunda-Operation takes 1 to ${limits.operationBytes} visible ASCII characters.`,
+      { limitBytes: limits.operationBytes },
+    )
+  }
+  return Buffer.from(text, 'latin1')
+}
+
+/** Names without the prefix, in lower case, each once: lines of one name are joined as HTTP joins them. In the order of their first lines. */
+function metaOf(rawHeaders: readonly string[]): Meta {
+  const meta = new Map<string, string>()
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    if (!isMeta(rawHeaders[at]!)) continue
+    const name = rawHeaders[at]!.slice(META_PREFIX.length).toLowerCase()
+    if (name === '') throw new RotundaError('BAD_PARAM', 'A Rotunda-Meta- header has no name.')
+    const before = meta.get(name)
+    const value = rawHeaders[at + 1]!
+    meta.set(name, before === undefined ? value : `${before}, ${value}`)
+  }
+  return [...meta]
+}
+
+/** Encodings of a content type alone, which is what most values have. */
+const plainAttributes = new Map<string, Uint8Array>()
+
+function plainAttributesOf(contentType: string): Uint8Array {
+  const known = plainAttributes.get(contentType)
+  if (known !== undefined) return known
+  const encoded = bounded({ contentType, contentEncoding: '', meta: [] })
+  if (plainAttributes.size >= limits.contentTypes) plainAttributes.clear()
+  plainAttributes.set(detachString(contentType), encoded)
+  return encoded
+}
+
+function bounded(attributes: Attributes): Uint8Array {
+  const encoded = encodeAttributes(attributes)
+  if (encoded.length <= limits.attributesBytes) return encoded
+  throw new RotundaError(
+    'HEADERS_TOO_LARGE',
+    `Content-Type, Content-Encoding and Rotunda-Meta-* take ${encoded.length} bytes together; at most ${limits.attributesBytes}. Nothing was written.`,
+    { limitBytes: limits.attributesBytes, gotBytes: encoded.length },
+  )
+}
+
+/** What is kept beside the value, encoded. Throws BAD_REQUEST, BAD_PARAM, HEADERS_TOO_LARGE. */
+export function attributesFrom(exchange: Exchange): Uint8Array {
+  const { head, rawHeaders } = exchange.request
+  // A value has one type: with two of them, whoever stands before this node may have believed the other one.
+  if (head.hasTwoTypes) {
+    throw new RotundaError(
+      'BAD_REQUEST',
+      'The request has two different Content-Type headers; nothing was written.',
+    )
+  }
+  const { 'content-type': contentType = '', 'content-encoding': contentEncoding = '' } = head.fields
+  const meta = head.hasMeta ? metaOf(rawHeaders) : NO_META
+  return contentEncoding === '' && meta.length === 0
+    ? plainAttributesOf(contentType)
+    : bounded({ contentType, contentEncoding, meta })
+}
+
+/** GET, HEAD, PUT, PATCH and DELETE of one key: from the request's head to the database, and from its outcome to the answer. */
+
+const NO_CONTENT = 204
+
+const R = quorum('How many distinct nodes must have answered, at most N. Default: quorum.')
+const W = quorum('How many distinct nodes must hold the write, at most N. Default: quorum.')
+
+const ACCEPT = {
+  description: 'The form of a list of versions: application/json unless multipart/mixed is preferred.',
+  schema: TEXT,
+}
+
+const GET_QUERY = new Query({
+  r: R,
+  timeout: TIMEOUT,
+  versions: word(
+    'true: a list in any case, of all that is there: equal versions and tombstones too.',
+    ['true', 'false'],
+    'false',
+  ),
+})
+
+export const getValue: Route = {
+  method: 'GET',
+  operation: 'get',
+  needs: 'read',
+  summary: 'Read a key',
+  query: GET_QUERY,
+  headers: {
+    'If-None-Match': {
+      description: 'Entity tags that the client has: 304 where the current one is among them.',
+      schema: TEXT,
+    },
+    Accept: ACCEPT,
+  },
+  admits: true,
+  answers: { ...VALUE_RESPONSES, 304: NOT_MODIFIED_RESPONSE },
+  errors: ['NOT_FOUND', 'QUORUM_UNMET'],
+  besideErrors: { 404: NOT_FOUND_RESPONSE },
+  answer: readValue,
+}
+
+function readValue(exchange: Exchange): void {
+  exchange.admit()
+  const { server, request, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { r, timeout, versions } = GET_QUERY.read(target)
+  const deadlineMs = exchange.startMs + timeout
+  refuseReadConditions(exchange)
+  refuseBody(exchange)
+  const options: ReadOptions = {
+    versions: versions === 'true',
+    accept: request.fields.accept,
+    noneMatch: request.fields['if-none-match'],
+  }
+  const read: GetRequest = { bucket, key, r, sloppy: undefined, deadlineMs }
+  exchange.ask<Found>(
+    (done) => server.database.get(read, done),
+    ({ object, fastest }) => answerVersions(exchange, { bucket, key, object, fastest }, options),
+  )
+}
+
+/** The answer of a write that shows nothing: its context. */
+function answerWritten(exchange: Exchange, bucket: Uint8Array, key: Uint8Array, written: Written): void {
+  const { context, fastest } = written
+  const token = exchange.server.tokens.seal('context', bucket, key, fastest, context)
+  exchange.send(NO_CONTENT, withExpires(['Rotunda-Context', token], written.expiryMs))
+}
+
+/** As GET would show it, with the context that covers what is shown; or like any write where a reader has no room or nothing is live. */
+function answerBody(exchange: Exchange, reading: ReadResult, written: Written): void {
+  const { object } = reading
+  // Base64 in JSON is a third longer than the object.
+  if (object === undefined || liveCount(object) === 0 || !canBuffer(exchange, object.length * 2)) {
+    answerWritten(exchange, reading.bucket, reading.key, written)
+    return
+  }
+  const options: ReadOptions = {
+    versions: false,
+    accept: exchange.request.fields.accept,
+    noneMatch: undefined,
+  }
+  answerVersions(exchange, reading, options)
+}
+
+const PUT_QUERY = new Query({
+  w: W,
+  timeout: TIMEOUT,
+  return: word('body: answer with the merged result as GET shows it.', ['body']),
+  replace: word(
+    'true: replace what a quorum shows now, so that puts one after the other leave one value. Not together with a context.',
+    ['true', 'false'],
+    'false',
+  ),
+  ttl: TTL,
+  expiresAt: EXPIRES_AT,
+})
+
+const WRITTEN = {
+  description:
+    'Done, on as many nodes as W asks. The context covers this write, all that the given context covered, and versions already replaced; never a live version that is another one and that the given context did not cover.',
+  headers: { 'Rotunda-Context': CONTEXT },
+}
+
+export const putValue: Route = {
+  method: 'PUT',
+  operation: 'put',
+  needs: 'write',
+  summary: 'Write a key',
+  description:
+    'Conditional headers are a 400: what a write replaces is said by its context. The body may be chunked.',
+  query: PUT_QUERY,
+  headers: { ...WRITE_HEADERS, ...ATTRIBUTE_HEADERS, Accept: ACCEPT },
+  body: {
+    description: 'The value, with its content type.',
+    content: { '*/*': { schema: { description: 'Any bytes.' } } },
+  },
+  admits: true,
+  answers: {
+    ...VALUE_RESPONSES,
+    204: { ...WRITTEN, headers: { ...WRITTEN.headers, 'Rotunda-Expires': EXPIRES } },
+  },
+  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS'],
+  answer: writeValue,
+}
+
+/** With `replace` the database replaces what a quorum read shows it now. */
+function writeValue(exchange: Exchange): void {
+  exchange.admit()
+  const { server, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { w, timeout, return: returned, replace, ttl, expiresAt } = PUT_QUERY.read(target)
+  const returnObject = returned === 'body'
+  // What is shown may be more than what was written.
+  if (returnObject && exchange.caller !== undefined) server.access.authorize(exchange.caller, 'read', bucket)
+  const replaces = replace === 'true'
+  refuseWriteConditions(exchange)
+  const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
+  if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
+  const operation = operationOf(exchange)
+  const attributes = attributesFrom(exchange)
+  readBody(exchange, server.valueBytes, (value) => {
+    const write = writeRequest(server, 'put', {
+      bucket,
+      key,
+      value,
+      attributes,
+      context,
+      replaces,
+      operation,
+      ttlMs: ttl,
+      expiresAtMs: expiresAt,
+      w,
+      deadlineMs: server.clock.monotonicMs() + timeout,
+      returnObject,
+    })
+    exchange.ask<Written>(
+      (done) => server.database.write(write, done),
+      (written) => {
+        if (!returnObject) answerWritten(exchange, bucket, key, written)
+        else answerBody(exchange, { bucket, key, object: written.object, fastest: written.fastest }, written)
+      },
+    )
+  })
+}
+
+const TOUCH_QUERY = new Query({ ttl: TOUCH_TTL, w: W, timeout: TIMEOUT })
+
+export const touchValue: Route = {
+  method: 'PATCH',
+  operation: 'touch',
+  needs: 'write',
+  summary: 'Touch a key: let it live longer',
+  description:
+    'Raises the end of every live version that has one. It makes no sibling, brings nothing back and shortens no life.',
+  query: TOUCH_QUERY,
+  admits: true,
+  answers: {
+    204: { description: 'Done, on as many nodes as W asks.', headers: { 'Rotunda-Expires': EXPIRES } },
+  },
+  errors: ['NOT_FOUND', 'QUORUM_UNMET', 'STORAGE_FULL'],
+  answer: touch,
+}
+
+function touch(exchange: Exchange): void {
+  exchange.admit()
+  const { server, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { ttl, w, timeout } = TOUCH_QUERY.read(target)
+  if (ttl === undefined) throw badParameter(`A touch needs the parameter ttl: ${TTL_SYNTAX}`)
+  refuseWriteConditions(exchange)
+  refuseBody(exchange)
+  const deadlineMs = exchange.startMs + timeout
+  const request = writeRequest(server, 'touch', { bucket, key, ttlMs: ttl, w, deadlineMs })
+  exchange.ask<Written>(
+    (done) => server.database.write(request, done),
+    ({ object }) => {
+      if (object === undefined) exchange.fail('NOT_FOUND')
+      else exchange.send(NO_CONTENT, withExpires([], latestExpiryMs(object)))
+    },
+  )
+}
+
+const DELETE_QUERY = new Query({ w: W, timeout: TIMEOUT })
+
+export const deleteValue: Route = {
+  method: 'DELETE',
+  operation: 'delete',
+  needs: 'write',
+  summary: 'Delete a key',
+  description:
+    'With a context it removes what that has seen; without one, what a quorum shows now. Where nothing is live it writes nothing.',
+  query: DELETE_QUERY,
+  headers: WRITE_HEADERS,
+  admits: true,
+  answers: { 204: WRITTEN },
+  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL'],
+  answer: removeValue,
+}
+
+/** Without a context the database removes what a quorum read shows it now. */
+function removeValue(exchange: Exchange): void {
+  exchange.admit()
+  const { server, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { w, timeout } = DELETE_QUERY.read(target)
+  const deadlineMs = exchange.startMs + timeout
+  refuseWriteConditions(exchange)
+  refuseBody(exchange)
+  const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
+  const operation = operationOf(exchange)
+  const write = writeRequest(server, 'delete', { bucket, key, context, operation, w, deadlineMs })
+  exchange.ask<Written>(
+    (done) => server.database.write(write, done),
+    (written) => answerWritten(exchange, bucket, key, written),
+  )
+}

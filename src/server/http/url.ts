@@ -1,0 +1,482 @@
+/**
+ * Which route a request target means, found on its raw text. The names of the routes are the paths of the OpenAPI document,
+ * braces included; fastify has them as literal paths and never sees a key (see server.ts, rewriteUrl).
+ */
+
+import { isUtf8 } from 'node:buffer'
+import { coreIn } from '../../core-address.js'
+import { RotundaError } from '../../errors.js'
+import { limits } from '../../limits.js'
+import type { QuorumChoice } from '../../node/requests.js'
+import { TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
+import { fits, type Json, TEXT, TIME } from './schema.js'
+
+export const VALUE_PATH = '/v1/kv/{bucket}/{key}'
+export const VALUE64_PATH = '/v1/kv64/{bucket}/{key}'
+export const BUCKET_PATH = '/v1/kv/{bucket}'
+export const BUCKET64_PATH = '/v1/kv64/{bucket}'
+export const EXPLAIN_PATH = '/v1/explain/{bucket}/{key}'
+export const PROPERTIES_PATH = '/v1/buckets/{bucket}'
+export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
+export const CLEAR64_PATH = '/v1/buckets64/{bucket}/clear'
+export const SOCKET_PATH = '/v1/ws'
+
+/** A request target that was looked at, but whose bucket and key are not yet decoded. */
+export interface Target {
+  /** The route's path as in the OpenAPI document, or for anything else the target's own path. */
+  readonly path: string
+  /** The target in origin form: path and query, raw. */
+  readonly url: string
+  /** Where the path ends in `url`: the index of "?", or its length. */
+  readonly pathEnd: number
+  /** Where the bucket begins, and the slash after it (or pathEnd). 0 where the route has no bucket. */
+  readonly bucketAt: number
+  readonly bucketEnd: number
+  readonly base64: boolean
+  /** The process of the member that the target names by its number (core-address.ts); undefined: any will do. */
+  readonly core: number | undefined
+  /** Host and port of a target in absolute form (`GET http://host/…`), which then counts instead of the Host header. */
+  readonly authority: string | undefined
+}
+
+const BUCKET: UrlComponent = {
+  name: 'bucket',
+  minBytes: 1,
+  maxBytes: limits.bucketBytes,
+  code: 'BAD_KEY',
+  form: false,
+}
+const KEY: UrlComponent = {
+  name: 'key',
+  minBytes: 1,
+  maxBytes: limits.keyBytes,
+  code: 'BAD_KEY',
+  form: false,
+}
+
+const SLASH = 47
+
+/** Path, query and authority of `scheme://authority/path?query` (RFC 9112, section 3.2.2). Other forms keep their text and match no route. */
+function absoluteForm(target: string): { url: string; authority: string | undefined } {
+  const scheme = target.indexOf('://')
+  if (scheme < 1) return { url: target, authority: undefined }
+  const start = scheme + 3
+  const slash = target.indexOf('/', start)
+  const query = target.indexOf('?', start)
+  if (query !== -1 && (slash === -1 || query < slash)) {
+    return { url: `/${target.slice(query)}`, authority: target.slice(start, query) }
+  }
+  if (slash === -1) return { url: '/', authority: target.slice(start) }
+  return { url: target.slice(slash), authority: target.slice(start, slash) }
+}
+
+/** What follows a prefix: a bucket, or a bucket, a slash and a key. */
+interface Prefix {
+  readonly text: string
+  readonly keyed: string
+  readonly bare: string
+  /** The route where `/clear` follows the bucket. */
+  readonly clear?: string
+}
+
+/** No method takes what follows the bucket's name here: it is no route. */
+const BEYOND_PROPERTIES = `${PROPERTIES_PATH}/`
+
+const VALUES: Prefix = { text: '/v1/kv/', keyed: VALUE_PATH, bare: BUCKET_PATH }
+const VALUES64: Prefix = { text: '/v1/kv64/', keyed: VALUE64_PATH, bare: BUCKET64_PATH }
+const BUCKETS64: Prefix = {
+  text: '/v1/buckets64/',
+  keyed: BEYOND_PROPERTIES,
+  bare: BEYOND_PROPERTIES,
+  clear: CLEAR64_PATH,
+}
+const OTHERS: readonly Prefix[] = [
+  { text: '/v1/explain/', keyed: EXPLAIN_PATH, bare: EXPLAIN_PATH },
+  { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH, clear: CLEAR_PATH },
+  BUCKETS64,
+]
+
+function prefixOf(url: string): Prefix | undefined {
+  if (url.startsWith(VALUES.text)) return VALUES
+  if (url.startsWith(VALUES64.text)) return VALUES64
+  return OTHERS.find(({ text }) => url.startsWith(text))
+}
+
+/** With a trailing slash, or no bucket, it is a value's path with an empty part, which no method accepts: never an operation on a bucket. */
+function pathAfter(prefix: Prefix, hasKey: boolean, isEmpty: boolean): string {
+  if (prefix.bare === PROPERTIES_PATH) return hasKey ? prefix.keyed : prefix.bare
+  return hasKey || isEmpty ? prefix.keyed : prefix.bare
+}
+
+function isDigit(code: number): boolean {
+  return code >= 48 && code <= 57
+}
+
+/** Sorts a raw request target (RFC 9112, section 3.2) without decoding it. Total: any text gives a target. */
+export function classify(raw: string): Target {
+  let url = raw
+  let authority: string | undefined
+  if (raw.charCodeAt(0) !== SLASH) ({ url, authority } = absoluteForm(raw))
+  const core = isDigit(url.charCodeAt(1)) ? coreIn(url) : undefined
+  if (core !== undefined) url = url.slice(url.indexOf('/', 1))
+  const question = url.indexOf('?')
+  const pathEnd = question === -1 ? url.length : question
+  const prefix = prefixOf(url)
+  if (prefix === undefined) {
+    const path = pathEnd === url.length ? url : url.slice(0, pathEnd)
+    return { path, url, pathEnd, bucketAt: 0, bucketEnd: 0, base64: false, core, authority }
+  }
+  const bucketAt = prefix.text.length
+  const slash = url.indexOf('/', bucketAt)
+  const hasKey = slash !== -1 && slash < pathEnd
+  const clears = prefix.clear !== undefined && hasKey && url.slice(slash, pathEnd) === '/clear'
+  const path = clears ? prefix.clear! : pathAfter(prefix, hasKey, bucketAt === pathEnd)
+  const bucketEnd = hasKey ? slash : pathEnd
+  return {
+    path,
+    url,
+    pathEnd,
+    bucketAt,
+    bucketEnd,
+    base64: prefix === VALUES64 || prefix === BUCKETS64,
+    core,
+    authority,
+  }
+}
+
+/** The bucket's bytes; throws BAD_KEY. */
+export function bucketOf(target: Target): Buffer {
+  const decode = target.base64 ? decodeBase64urlComponent : decodePercent
+  return decode(target.url, target.bucketAt, target.bucketEnd, BUCKET)
+}
+
+/** The key's bytes: all after the bucket's slash, in which a raw slash is an error; throws BAD_KEY. */
+export function keyOf(target: Target): Buffer {
+  const decode = target.base64 ? decodeBase64urlComponent : decodePercent
+  return decode(target.url, Math.min(target.bucketEnd + 1, target.pathEnd), target.pathEnd, KEY)
+}
+
+/**
+ * Bytes in a URL, decoded exactly once and by nobody else: what the router, a URL class or a path library would do to `../x`,
+ * `a%2Fb` or `%252F` never happens to a key. Two spellings: percent-encoding (RFC 3986, section 2.1) of UTF-8, and base64url
+ * (RFC 4648, section 5, no padding, canonical) of any bytes.
+ */
+
+const PERCENT = 37
+const PLUS = 43
+const SPACE = 32
+
+/** What is being decoded, for the message, and its bounds. */
+export interface UrlComponent {
+  readonly name: string
+  readonly minBytes: number
+  readonly maxBytes: number
+  readonly code: 'BAD_KEY' | 'BAD_PARAM'
+  /** Form encoding (query strings): `+` is a space. */
+  readonly form: boolean
+}
+
+/** Value of a hexadecimal digit by its character code, −1 where it is none. */
+function hexDigit(code: number): number {
+  if (code >= 48 && code <= 57) return code - 48
+  const letter = code | 32
+  return letter >= 97 && letter <= 102 ? letter - 87 : -1
+}
+
+function refuse(component: UrlComponent, why: string): never {
+  throw new RotundaError(component.code, `The ${component.name} ${why}.`)
+}
+
+function checkLength(component: UrlComponent, length: number): void {
+  if (length < component.minBytes) refuse(component, 'is empty')
+  if (length > component.maxBytes) {
+    throw new RotundaError(
+      component.code,
+      `The ${component.name} has ${length} bytes; at most ${component.maxBytes}.`,
+      {
+        limitBytes: component.maxBytes,
+        gotBytes: length,
+      },
+    )
+  }
+}
+
+/** One character that stands for itself; throws on what must be percent-encoded. */
+function literal(code: number, component: UrlComponent): number {
+  if (code === PLUS && component.form) return SPACE
+  if (code === 47 && !component.form) refuse(component, 'contains a slash; write it as %2F')
+  if (code === 35) refuse(component, 'contains a raw "#"; write it as %23')
+  if (code <= SPACE || code >= 127) refuse(component, 'contains a raw byte that must be percent-encoded')
+  return code
+}
+
+/** The byte of the escape at `at` in `raw` (which ends at `to`). */
+function escaped(raw: string, at: number, to: number, component: UrlComponent): number {
+  const high = at + 2 < to ? hexDigit(raw.charCodeAt(at + 1)) : -1
+  const low = at + 2 < to ? hexDigit(raw.charCodeAt(at + 2)) : -1
+  if (high < 0 || low < 0) refuse(component, 'has a "%" that is not followed by two hexadecimal digits')
+  return high * 16 + low
+}
+
+/**
+ * The bytes of `raw[from, to)`, percent-decoded once. Throws RotundaError with the piece's code where the encoding is broken,
+ * the bytes are no UTF-8, or their number is out of range.
+ */
+export function decodePercent(raw: string, from: number, to: number, component: UrlComponent): Buffer {
+  // Three characters a byte at most: a longer text is refused before memory is taken for it.
+  if (to - from > component.maxBytes * 3) checkLength(component, Math.ceil((to - from) / 3))
+  const bytes = Buffer.allocUnsafe(to - from)
+  let length = 0
+  let beyondAscii = false
+  for (let at = from; at < to; at++) {
+    let byte = raw.charCodeAt(at)
+    if (byte === PERCENT) {
+      byte = escaped(raw, at, to, component)
+      at += 2
+      if (byte > 127) beyondAscii = true
+    } else {
+      byte = literal(byte, component)
+    }
+    bytes[length++] = byte
+  }
+  checkLength(component, length)
+  const decoded = length === bytes.length ? bytes : bytes.subarray(0, length)
+  if (beyondAscii && !isUtf8(decoded)) {
+    refuse(component, 'is not UTF-8; bytes that are not are reached by /v1/kv64')
+  }
+  return decoded
+}
+
+/** The bytes of canonical base64url without padding, or undefined: one sequence of bytes has one spelling. */
+export function decodeBase64url(raw: string): Buffer | undefined {
+  const bytes = Buffer.from(raw, 'base64url')
+  return bytes.toString('base64url') === raw ? bytes : undefined
+}
+
+/** As decodePercent, for the base64url spelling. Any bytes are allowed. */
+export function decodeBase64urlComponent(
+  raw: string,
+  from: number,
+  to: number,
+  component: UrlComponent,
+): Buffer {
+  if (to - from > component.maxBytes * 2) checkLength(component, Math.floor(((to - from) * 3) / 4))
+  const text = raw.slice(from, to)
+  if (text.includes('/')) refuse(component, 'contains a slash')
+  const bytes = decodeBase64url(text)
+  if (bytes === undefined) refuse(component, 'is not canonical base64url without padding')
+  checkLength(component, bytes.length)
+  return bytes
+}
+
+/**
+ * Query parameters: few, known by name for each route, each at most once. Anything else is a 400, so that a typo is never ignored.
+ * A parameter is one object, which says how it is read and what the OpenAPI document tells of it.
+ */
+
+/** Raw texts by parameter name; not yet decoded. */
+export type Texts = ReadonlyMap<string, string>
+
+export interface Parameter<Value> {
+  readonly description: string
+  readonly schema: Json
+  readonly required?: boolean
+  /** What the raw text means, or its absence. Throws BAD_PARAM. `texts`: of all parameters, for one that depends on others. */
+  readonly read: (raw: string | undefined, name: string, texts: Texts) => Value
+}
+
+export type ParameterTable = Readonly<Record<string, Parameter<unknown>>>
+export type ValuesOf<Known extends ParameterTable> = {
+  readonly [Name in keyof Known]: Known[Name] extends Parameter<infer Value> ? Value : never
+}
+
+const NO_TEXTS: Texts = new Map()
+
+/** The parameters that a route takes. */
+export class Query<Known extends ParameterTable = ParameterTable> {
+  readonly parameters: Known
+  readonly #names: readonly string[]
+  /** What a request without any has: most are such. */
+  #ofNone: ValuesOf<Known> | undefined
+
+  constructor(parameters: Known) {
+    this.parameters = parameters
+    this.#names = Object.keys(parameters)
+  }
+
+  /** The values that a target has; throws BAD_PARAM. */
+  read(target: Target): ValuesOf<Known> {
+    if (target.pathEnd < target.url.length - 1) return this.#valuesIn(this.#textsIn(target))
+    this.#ofNone ??= this.#valuesIn(NO_TEXTS)
+    return this.#ofNone
+  }
+
+  #textsIn({ url, pathEnd }: Target): Texts {
+    const texts = new Map<string, string>()
+    for (let at = pathEnd + 1, end = 0; at < url.length; at = end + 1) {
+      end = url.indexOf('&', at)
+      if (end === -1) end = url.length
+      if (end === at) continue
+      const equals = url.indexOf('=', at)
+      const nameEnd = equals === -1 || equals > end ? end : equals
+      const name = this.#names.find((known) => known.length === nameEnd - at && url.startsWith(known, at))
+      if (name === undefined) {
+        const names = this.#names.join(', ') || 'none'
+        throw badParameter(`Unknown parameter ${quoted(url.slice(at, nameEnd))}; this request takes ${names}`)
+      }
+      if (texts.has(name)) throw badParameter(`The parameter ${name} is there twice`)
+      texts.set(name, url.slice(nameEnd + 1, end))
+    }
+    return texts
+  }
+
+  #valuesIn(texts: Texts): ValuesOf<Known> {
+    const values: Record<string, unknown> = {}
+    for (const name of this.#names) values[name] = this.parameters[name]!.read(texts.get(name), name, texts)
+    return values as ValuesOf<Known>
+  }
+}
+
+export function badParameter(message: string): RotundaError {
+  return new RotundaError('BAD_PARAM', `${message}.`)
+}
+
+/** Text of a request as it is repeated in an answer: as JSON, and not much of it. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text)
+}
+
+/** A decimal number without sign or leading zeros, within bounds of at most nine digits; undefined for anything else. */
+function numberWithin(text: string, least: number, most: number): number | undefined {
+  if (text.length === 0 || text.length > 9 || (text.length > 1 && text.charCodeAt(0) === 48)) return undefined
+  let value = 0
+  for (let at = 0; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - 48
+    if (digit < 0 || digit > 9) return undefined
+    value = value * 10 + digit
+  }
+  return value >= least && value <= most ? value : undefined
+}
+
+/** Percent-decoded; where that cannot be, as it is: no parameter that is read this way takes a percent sign. */
+export function decoded(raw: string): string {
+  if (!raw.includes('%')) return raw
+  try {
+    return decodeURIComponent(raw)
+  } catch {
+    return raw
+  }
+}
+
+/** Taken as it stands. */
+export function rawText(description: string, schema: Json = TEXT): Parameter<string | undefined> {
+  return { description, schema, read: (raw) => raw }
+}
+
+/** A parameter whose text, percent-decoded, is understood by `of`: what it does not know is refused with the words of what it `takes`. */
+function parameter<Value, Default = undefined>(
+  description: string,
+  schema: Json,
+  takes: string,
+  of: (text: string) => Value | undefined,
+  defaultValue?: Default,
+): Parameter<Value | Default> {
+  return {
+    description,
+    schema: { ...schema, default: defaultValue },
+    read(raw, name) {
+      if (raw === undefined) return defaultValue as Default
+      const text = decoded(raw)
+      const value = of(text)
+      if (value !== undefined) return value
+      throw badParameter(`The parameter ${name} is ${quoted(text)}; it takes ${takes}`)
+    },
+  }
+}
+
+/** A whole number within bounds, or `defaultValue` where the parameter is absent. */
+export function number<Default extends number | undefined>(
+  description: string,
+  minimum: number,
+  maximum: number,
+  defaultValue: Default,
+): Parameter<number | Default> {
+  const schema = { type: 'integer', minimum, maximum }
+  const of = (text: string): number | undefined => numberWithin(text, minimum, maximum)
+  return parameter(description, schema, `a number from ${minimum} to ${maximum}`, of, defaultValue)
+}
+
+/** One of these words; `defaultValue` where the parameter is absent. */
+export function word<const Word extends string, Default extends Word | undefined = undefined>(
+  description: string,
+  words: readonly Word[],
+  defaultValue?: Default,
+): Parameter<Word | Default> {
+  const of = (text: string): Word | undefined => words.find((one) => one === text)
+  return parameter(description, { type: 'string', enum: words }, words.join(' or '), of, defaultValue)
+}
+
+const QUORUMS = ['one', 'quorum', 'all'] as const
+export const QUORUM: Json = {
+  anyOf: [
+    { enum: QUORUMS },
+    { type: 'integer', minimum: 1, maximum: limits.replicas, description: 'Up to N.' },
+  ],
+}
+export const QUORUM_SYNTAX = 'one, quorum, all or a number from 1 to N'
+
+/** `r` or `w`. That a number is not above the N in force is for the node to say. */
+export function quorum(description: string): Parameter<QuorumChoice | undefined> {
+  const of = (text: string): QuorumChoice | undefined =>
+    QUORUMS.find((one) => one === text) ?? numberWithin(text, 1, limits.replicas)
+  return parameter(description, QUORUM, QUORUM_SYNTAX, of)
+}
+
+export const TIMEOUT = number(
+  'How long to wait, in milliseconds.',
+  1,
+  limits.maxTimeoutMs,
+  limits.defaultTimeoutMs,
+)
+
+const DECIMAL = /^\d{1,9}(?:\.\d{1,24})?$/
+
+function ttlMsIn(text: string): number | undefined {
+  return DECIMAL.test(text) ? ttlMsOf(Number(text)) : undefined
+}
+
+/** Of a put; read as milliseconds. */
+export const TTL = parameter<number | 'none'>(
+  'The value ends after this many seconds; none: never. Default: ttlSeconds of the bucket.',
+  { anyOf: [TTL_SECONDS, { const: 'none' }] },
+  `${TTL_SYNTAX}, or none`,
+  (text) => (text === 'none' ? text : ttlMsIn(text)),
+)
+
+/** Of a touch; read as milliseconds. */
+export const TOUCH_TTL: Parameter<number | undefined> = {
+  ...parameter(
+    'Versions that have an end live for at least this many seconds from now.',
+    TTL_SECONDS,
+    TTL_SYNTAX,
+    ttlMsIn,
+  ),
+  required: true,
+}
+
+export const EXPIRES_AT = parameter(
+  'The value ends at this time. Not together with ttl.',
+  TIME,
+  TIME_SYNTAX,
+  timeMsOf,
+)
+
+const ID = { type: 'string', pattern: '^[0-9a-f]{32}$' }
+
+/** Undefined: whoever is asked. */
+export const MEMBER = parameter(
+  'The id of the member that is meant: any other one passes the request on to it. Default: whoever is asked.',
+  ID,
+  'the id of a member, 32 hex digits',
+  (text) => (fits(ID, text) ? text : undefined),
+)

@@ -1,0 +1,207 @@
+import { RotundaError } from '../errors.js'
+import {
+  type Attributes,
+  CODES,
+  checkContext,
+  decodeAttributes,
+  decodeObject,
+  KernelError,
+  readContext,
+  type Sibling,
+  STANDING,
+  siblingStandings,
+} from '../kernel/index.js'
+import { limits } from '../limits.js'
+import type { ClusterView } from '../node/cluster-view.js'
+import type { WriteRequest } from '../node/requests.js'
+import { WIRE_OF_EXPIRY } from '../wire/versions.js'
+import type { Purpose, TokenContent } from './sealed-token.js'
+import type { ServerState } from './state.js'
+
+/**
+ * What a client's token holds, or undefined where it is none of this cluster's for this purpose, bucket and key. Throws NOT_READY while a
+ * starting node does not know yet of which cluster it is: whoever was told "bad" then would throw a good token away.
+ */
+export function openToken(
+  server: ServerState,
+  purpose: Purpose,
+  bucket: Uint8Array,
+  key: Uint8Array,
+  token: string,
+): TokenContent | undefined {
+  if (server.database.clusterId === '') throw new RotundaError('NOT_READY')
+  return server.tokens.open(purpose, bucket, key, token)
+}
+
+/** The verified context of a write; undefined = blind. Throws BAD_CONTEXT. */
+export function contextOf(
+  server: ServerState,
+  bucket: Uint8Array,
+  key: Uint8Array,
+  token: string | undefined,
+): TokenContent | undefined {
+  if (token === undefined) return undefined
+  const opened = openToken(server, 'context', bucket, key, token)
+  if (opened === undefined || checkContext(opened.payload) === CODES.BAD_CONTEXT)
+    throw new RotundaError('BAD_CONTEXT')
+  return opened
+}
+
+/** Either says what is to be replaced, and they may say different things. */
+export const REPLACE_WITH_CONTEXT =
+  'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
+
+const NO_BYTES = new Uint8Array(0)
+
+/** What a client has said about a write, parsed and checked. */
+interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs' | 'replaces'> {
+  readonly value?: Uint8Array | undefined
+  readonly attributes?: Uint8Array | undefined
+  readonly context?: TokenContent | undefined
+  readonly operation?: Uint8Array | undefined
+  readonly ttlMs?: number | 'none' | undefined
+  readonly expiresAtMs?: number | undefined
+  readonly returnObject?: boolean
+}
+
+/** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
+export function writeRequest(
+  { clock }: ServerState,
+  kind: 'put' | 'delete' | 'touch',
+  given: WriteArguments,
+): WriteRequest {
+  const wallMs = clock.wallMs()
+  // No spread: V8 would build the object's shape anew for every write.
+  return {
+    bucket: given.bucket,
+    key: given.key,
+    tombstone: kind === 'delete',
+    context: given.context?.payload,
+    replaces: given.replaces ?? false,
+    value: given.value ?? NO_BYTES,
+    attributes: given.attributes ?? NO_BYTES,
+    wallMs,
+    expiryMs: expiryOf(wallMs, given.ttlMs, given.expiresAtMs),
+    touches: kind === 'touch',
+    operation: given.operation,
+    w: given.w,
+    sloppy: undefined,
+    deadlineMs: given.deadlineMs,
+    preferred: given.context?.hint ?? '',
+    returnObject: given.returnObject ?? kind === 'touch',
+  }
+}
+
+/** An object as a client sees it: its live versions and, for those who ask, its tombstones. */
+
+export interface Version extends Sibling {
+  /** An equal one stands for it: only who asks for all versions is shown it. */
+  readonly isRepeat?: true
+}
+
+export interface Versions {
+  /** What there is to read, in the order of their dots. */
+  readonly live: readonly Sibling[]
+  /** These and their repeats. */
+  readonly all: readonly Version[]
+  readonly tombstones: readonly Sibling[]
+  readonly clock: Uint8Array
+  /** Of an answer that shows them: it covers all of them. */
+  readonly context: Uint8Array
+}
+
+const NOTHING: Versions = { live: [], all: [], tombstones: [], clock: NO_BYTES, context: NO_BYTES }
+
+/** The versions of an object; of no object, none and the empty clock. */
+export function versionsOf(object: Uint8Array | undefined): Versions {
+  if (object === undefined || object.length === 0) return NOTHING
+  const { clock, siblings } = decodeObject(object)
+  const context = readContext(object)
+  const only = siblings.length === 1 ? siblings[0]! : undefined
+  if (only !== undefined) {
+    return only.tombstone
+      ? { live: [], all: [], tombstones: siblings, clock, context }
+      : { live: siblings, all: siblings, tombstones: [], clock, context }
+  }
+  const standings = new Uint8Array(siblings.length)
+  if (siblingStandings(object, standings) < 0) throw new Error('the database gave no valid object')
+  const live: Sibling[] = []
+  const all: Version[] = []
+  const tombstones: Sibling[] = []
+  for (const [at, sibling] of siblings.entries()) {
+    const standing = standings[at]
+    if (standing === STANDING.AGAIN) continue
+    if (sibling.tombstone) tombstones.push(sibling)
+    else if (standing === STANDING.REPEAT) all.push({ ...sibling, isRepeat: true })
+    else {
+      live.push(sibling)
+      all.push(sibling)
+    }
+  }
+  return { live, all, tombstones, clock, context }
+}
+
+const PLAIN: Attributes = { contentType: '', contentEncoding: '', meta: [] }
+
+/** Attributes of a version. Those that cannot be read (a newer node wrote them) are left out: the value still counts. */
+export function attributesOf(sibling: Sibling): Attributes {
+  try {
+    return decodeAttributes(sibling.attributes)
+  } catch (error) {
+    if (error instanceof KernelError) return PLAIN
+    throw error
+  }
+}
+
+/** Expiry as clients ask for it and are told of it, over HTTP and WebSocket alike. */
+
+export const TTL_SECONDS = { type: 'number', minimum: 0.001, maximum: limits.ttlSeconds } as const
+export const TTL_SYNTAX = `seconds from 0.001 to ${limits.ttlSeconds} (ten years)`
+export const TIME_SYNTAX = 'a time after 1970 in ISO 8601 with its zone, such as 2030-01-31T12:00:00Z'
+
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/
+
+/** A time to live in milliseconds; undefined if `seconds` is none, or out of range. */
+export function ttlMsOf(seconds: unknown): number | undefined {
+  const { minimum, maximum } = TTL_SECONDS
+  const isValid = typeof seconds === 'number' && seconds >= minimum && seconds <= maximum
+  return isValid ? Math.round(seconds * 1_000) : undefined
+}
+
+/** A time in wall milliseconds; undefined if the text is none. */
+export function timeMsOf(text: string): number | undefined {
+  const day = ISO_TIME.exec(text)?.[1]
+  const timeMs = Date.parse(text)
+  if (day === undefined || !(timeMs > 0)) return undefined
+  // Date.parse takes 30 February for a day in March.
+  return new Date(day).toISOString().startsWith(day) ? timeMs : undefined
+}
+
+/** `WriteRequest.expiryMs` for what a put names. Throws BAD_PARAM if it names both. */
+export function expiryOf(
+  wallMs: number,
+  ttlMs: number | 'none' | undefined,
+  expiresAtMs: number | undefined,
+): number | undefined {
+  if (ttlMs === undefined) return expiresAtMs
+  if (expiresAtMs !== undefined)
+    throw new RotundaError('BAD_PARAM', 'A put takes ttl or expiresAt, not both. Nothing was written.')
+  return ttlMs === 'none' ? 0 : wallMs + ttlMs
+}
+
+/** The end of a version as answers show it; undefined if it has none. */
+export function expiresAt(expiryMs: number | undefined): string | undefined {
+  return expiryMs === undefined ? undefined : new Date(expiryMs).toISOString()
+}
+
+/** When the last live version of an object ends; undefined if one of them never does. */
+export function latestExpiryMs(object: Uint8Array): number | undefined {
+  const ends = versionsOf(object).live.map(({ expiryMs }) => expiryMs ?? Number.POSITIVE_INFINITY)
+  const lastMs = Math.max(...ends)
+  return Number.isFinite(lastMs) ? lastMs : undefined
+}
+
+/** What clients may use because every member can honour it. */
+export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
+  return versions.wire >= WIRE_OF_EXPIRY ? ['expiry'] : []
+}

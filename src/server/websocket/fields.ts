@@ -1,0 +1,177 @@
+/** Fields of a request that came as a map: each by its name, its type and its bounds. Every function throws BAD_PARAM or BAD_KEY in a sentence that names the field. */
+import { type ErrorCode, RotundaError } from '../../errors.js'
+import { encodeAttributes } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import type { QuorumChoice } from '../../node/requests.js'
+import { isBytes } from '../../realms.js'
+import { TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
+
+/** Stands where a field of bytes was to be base64 and is not. */
+export const NOT_BASE64 = Symbol('not base64')
+
+/** As decoded; byte fields are texts or Uint8Arrays. */
+export type Fields = Readonly<Record<string, unknown>>
+
+function refuse(name: string, wanted: string, code: ErrorCode = 'BAD_PARAM'): never {
+  throw new RotundaError(code, `The field ${name} takes ${wanted}.`)
+}
+
+/** Text is taken as UTF-8. Undefined where the field is absent. */
+function bytesOf(value: unknown, name: string, code: ErrorCode): Uint8Array | undefined {
+  if (typeof value === 'string') {
+    if (!value.isWellFormed()) refuse(name, 'text without halves of surrogate pairs', code)
+    return Buffer.from(value, 'utf8')
+  }
+  if (value === undefined || isBytes(value)) return value
+  if (value === NOT_BASE64) refuse(name, 'base64', code)
+  return refuse(name, 'text or bytes', code)
+}
+
+function boundedKey(value: unknown, name: string, least: number, most: number): Uint8Array {
+  const bytes = bytesOf(value, name, 'BAD_KEY')
+  if (bytes === undefined || bytes.length < least || bytes.length > most)
+    refuse(name, `${least} to ${most} bytes`, 'BAD_KEY')
+  return bytes
+}
+
+export function bucketField({ bucket }: Fields): Uint8Array {
+  return boundedKey(bucket, 'bucket', 1, limits.bucketBytes)
+}
+
+export function keyField({ key }: Fields): Uint8Array {
+  return boundedKey(key, 'key', 1, limits.keyBytes)
+}
+
+export function prefixField({ prefix }: Fields): Uint8Array {
+  return boundedKey(prefix ?? '', 'prefix', 0, limits.keyBytes)
+}
+
+/** The value of a put. Text is its UTF-8. */
+export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
+  const bytes = bytesOf(value, 'value', 'BAD_PARAM') ?? refuse('value', 'text or bytes, and must be there')
+  if (bytes.length <= maxBytes) return bytes
+  throw new RotundaError(
+    'TOO_LARGE',
+    `The value has ${bytes.length} bytes; this node takes ${maxBytes}. Nothing was written.`,
+    {
+      limitBytes: maxBytes,
+      gotBytes: bytes.length,
+    },
+  )
+}
+
+export function numberField(
+  fields: Fields,
+  name: string,
+  least: number,
+  most: number,
+  otherwise: number,
+): number {
+  const value = fields[name] ?? otherwise
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most)
+    refuse(name, `a whole number from ${least} to ${most}`)
+  return value
+}
+
+export function timeoutField(fields: Fields): number {
+  return numberField(fields, 'timeout', 1, limits.maxTimeoutMs, limits.defaultTimeoutMs)
+}
+
+/** `r` or `w`. That a number is not above the N in force is for the node to say. */
+export function quorumField(fields: Fields, name: 'r' | 'w'): QuorumChoice | undefined {
+  const value = fields[name] ?? undefined
+  if (value === undefined || value === 'one' || value === 'quorum' || value === 'all') return value
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > limits.replicas)
+    refuse(name, 'one, quorum, all or a number from 1 to N')
+  return value
+}
+
+export function flagField(fields: Fields, name: string, otherwise: boolean): boolean {
+  const value = fields[name] ?? otherwise
+  return typeof value === 'boolean' ? value : refuse(name, 'true or false')
+}
+
+export function textField(fields: Fields, name: string): string | undefined {
+  const value = fields[name] ?? undefined
+  return value === undefined || typeof value === 'string' ? value : refuse(name, 'text')
+}
+
+/** The time to live of a put, in milliseconds. */
+export function ttlField(fields: Fields): number | 'none' | undefined {
+  const ttl = fields.ttl ?? undefined
+  if (ttl === undefined || ttl === 'none') return ttl
+  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, or "none"`)
+}
+
+/** The time to live of a touch, in milliseconds. */
+export function touchTtlField({ ttl }: Fields): number {
+  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, and must be there`)
+}
+
+/** In wall milliseconds. */
+export function expiresAtField(fields: Fields): number | undefined {
+  const text = textField(fields, 'expiresAt')
+  return text === undefined ? undefined : (timeMsOf(text) ?? refuse('expiresAt', TIME_SYNTAX))
+}
+
+const VISIBLE = /^[\x21-\x7e]+$/
+
+/** The client's name for a write. */
+export function operationField(fields: Fields): Uint8Array | undefined {
+  const text = textField(fields, 'operation')
+  if (text === undefined) return undefined
+  if (text.length > limits.operationBytes || !VISIBLE.test(text))
+    refuse('operation', `1 to ${limits.operationBytes} visible ASCII characters`)
+  return Buffer.from(text, 'latin1')
+}
+
+/** Values are also read over HTTP, where these stand in headers: a control character would end one. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is refused
+const CONTROL = /[\x00-\x08\x0a-\x1f\x7f]/
+/** What a header's name is made of (RFC 9110, section 5.6.2), in lower case: HTTP knows no other. */
+const META_NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/
+
+function headerText(value: unknown, name: string): string {
+  if (typeof value !== 'string' || CONTROL.test(value) || value.trim() !== value)
+    refuse(name, 'text without control characters, and without space around it')
+  return value
+}
+
+function metaOf(value: unknown): [name: string, value: string][] {
+  if (value === undefined || value === null) return []
+  if (typeof value !== 'object' || Array.isArray(value) || isBytes(value) || value instanceof Map)
+    refuse('meta', 'a map from names to texts')
+  return Object.entries(value).map(([name, text]) => {
+    if (!META_NAME.test(name))
+      refuse(
+        'meta',
+        `names in lower case, of letters, digits and -_., not ${JSON.stringify(name.slice(0, 40))}`,
+      )
+    return [name, headerText(text, `meta.${name}`)]
+  })
+}
+
+/** Encodings of a content type alone, which is what most values have. */
+const plain = new Map<unknown, Uint8Array>()
+
+/** Content type, encoding and meta, as they are kept beside the value. */
+export function attributesField(fields: Fields): Uint8Array {
+  const isPlain = fields.meta === undefined && fields.contentEncoding === undefined
+  const before = isPlain ? plain.get(fields.contentType ?? '') : undefined
+  if (before !== undefined) return before
+  const contentType = headerText(fields.contentType ?? '', 'contentType')
+  const contentEncoding = headerText(fields.contentEncoding ?? '', 'contentEncoding')
+  const encoded = encodeAttributes({ contentType, contentEncoding, meta: metaOf(fields.meta) })
+  if (encoded.length > limits.attributesBytes) {
+    throw new RotundaError(
+      'HEADERS_TOO_LARGE',
+      `contentType, contentEncoding and meta take ${encoded.length} bytes together; at most ${limits.attributesBytes}. Nothing was written.`,
+      { limitBytes: limits.attributesBytes, gotBytes: encoded.length },
+    )
+  }
+  if (isPlain) {
+    if (plain.size >= limits.contentTypes) plain.clear()
+    plain.set(contentType, encoded)
+  }
+  return encoded
+}

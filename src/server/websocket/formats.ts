@@ -1,0 +1,168 @@
+/** The two subprotocols: how frames become requests, and answers become frames. */
+import { isUtf8 } from 'node:buffer'
+import { limits } from '../../limits.js'
+import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../msgpack.js'
+import { isBytes } from '../../realms.js'
+import { type Fields, NOT_BASE64 } from './fields.js'
+import type { Answer } from './operations.js'
+
+/** A frame that holds no message at all: the connection is closed with this code (RFC 6455, section 7.4.1) and reason. */
+export class BadFrame extends Error {
+  readonly closeCode: number
+  constructor(closeCode: number, reason: string) {
+    super(reason)
+    this.closeCode = closeCode
+  }
+}
+
+const PROTOCOL_ERROR = 1002
+const WRONG_KIND = 1003
+const TOO_MUCH = 1009
+
+const TOO_MANY_REQUESTS = `a frame holds at most ${limits.socketFrameRequests} requests`
+const TOO_MANY_VALUES = `a frame holds at most ${limits.socketFrameValues} values`
+const COMMA = 44
+
+/** What goes out beside answers: `hello`, and a topology that changed. */
+export type Message = Readonly<Record<string, unknown>>
+
+export interface Format {
+  readonly protocol: string
+  readonly isBinary: boolean
+  /** All requests of a frame; what is no map stands there as it is, to be answered. Throws BadFrame. */
+  requests(frame: Buffer, isBinary: boolean): unknown[]
+  /** Puts a message behind those before it. */
+  add(message: Message | Answer): void
+  /** All that was added, as one frame in pieces. */
+  take(): Uint8Array[]
+}
+
+/** Node's own conversions, several times as fast as those that browsers have too. */
+export const NODE_TEXTS: Texts = {
+  read(bytes, from, to) {
+    const buffer = Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from)
+    if (!isUtf8(buffer)) throw new MsgpackError('a text that is not UTF-8')
+    return buffer.toString('utf8')
+  },
+  write: (text, target, at) => (target as Buffer).write(text, at, 'utf8'),
+}
+
+/** `rotunda.v1`: MessagePack maps, one after another. */
+export class BinaryFormat implements Format {
+  readonly protocol = 'rotunda.v1'
+  readonly isBinary = true
+  readonly #writer = new MsgpackWriter(NODE_TEXTS, [], (bytes) => Buffer.allocUnsafe(bytes))
+
+  requests(frame: Buffer, isBinary: boolean): unknown[] {
+    if (!isBinary) throw new BadFrame(WRONG_KIND, 'rotunda.v1 takes binary frames of MessagePack')
+    const reader = new MsgpackReader(frame, NODE_TEXTS, [], limits.socketFrameValues)
+    const requests: unknown[] = []
+    try {
+      while (!reader.done && requests.length <= limits.socketFrameRequests) requests.push(reader.read())
+    } catch (error) {
+      if (!(error instanceof MsgpackError)) throw error
+      if (reader.isExhausted) throw new BadFrame(TOO_MUCH, TOO_MANY_VALUES)
+      throw new BadFrame(PROTOCOL_ERROR, `not MessagePack: ${error.message}`)
+    }
+    return bounded(requests)
+  }
+
+  add(message: Message | Answer): void {
+    this.#writer.write(message)
+  }
+
+  take(): Uint8Array[] {
+    return this.#writer.take()
+  }
+}
+
+/** `rotunda.v1.json`: text frames, each one map or an array of them; bytes in base64. */
+export class JsonFormat implements Format {
+  readonly protocol = 'rotunda.v1.json'
+  readonly isBinary = false
+  #texts: string[] = []
+
+  requests(frame: Buffer, isBinary: boolean): unknown[] {
+    if (isBinary) throw new BadFrame(WRONG_KIND, 'rotunda.v1.json takes text frames')
+    if (hasManyCommas(frame)) throw new BadFrame(TOO_MUCH, TOO_MANY_VALUES)
+    let parsed: unknown
+    try {
+      parsed = JSON.parse(frame.toString('utf8'))
+    } catch {
+      throw new BadFrame(PROTOCOL_ERROR, 'not JSON')
+    }
+    return bounded(Array.isArray(parsed) ? parsed : [parsed]).map(withBytes)
+  }
+
+  add(message: Message | Answer): void {
+    this.#texts.push(JSON.stringify(withBase64(message)))
+  }
+
+  take(): Uint8Array[] {
+    const [first = '', ...more] = this.#texts
+    this.#texts = []
+    return [Buffer.from(more.length === 0 ? first : `[${[first, ...more].join(',')}]`, 'utf8')]
+  }
+}
+
+function bounded(requests: unknown[]): unknown[] {
+  if (requests.length > limits.socketFrameRequests) throw new BadFrame(TOO_MUCH, TOO_MANY_REQUESTS)
+  return requests
+}
+
+/** Told before the text is parsed. Values are base64, so commas between quotes are few. */
+function hasManyCommas(frame: Buffer): boolean {
+  if (frame.length <= limits.socketFrameValues) return false
+  let commas = 0
+  for (let at = 0; at < frame.length; at++) if (frame[at] === COMMA) commas++
+  return commas >= limits.socketFrameValues
+}
+
+/** Fields that are bytes where the request says so by their name. */
+const BYTE_FIELDS = ['bucket', 'key', 'prefix'] as const
+
+const NO_BASE64 = /[^A-Za-z0-9+/]/
+
+/**
+ * Canonical or not, with padding or without, in either alphabet. Undefined: none of them. One character is looked for, and no pattern held against the whole: with groups of
+ * four, V8 runs out of stack in a text of four megabytes.
+ */
+function base64(text: unknown): Buffer | undefined {
+  if (typeof text !== 'string') return undefined
+  const defaultValue = text.replaceAll('-', '+').replaceAll('_', '/')
+  const padding = defaultValue.endsWith('==') ? 2 : Number(defaultValue.endsWith('='))
+  const digits = padding === 0 ? defaultValue : defaultValue.slice(0, -padding)
+  const surplus = digits.length % 4
+  const isWhole = padding === 0 ? surplus !== 1 : surplus + padding === 4
+  return isWhole && !NO_BASE64.test(digits) ? Buffer.from(digits, 'base64') : undefined
+}
+
+/** A request with its base64 decoded. */
+function withBytes(request: unknown): unknown {
+  if (typeof request !== 'object' || request === null || Array.isArray(request)) return request
+  const fields: Record<string, unknown> = { ...(request as Fields) }
+  if (fields.value !== undefined) fields.value = base64(fields.value) ?? NOT_BASE64
+  for (const name of BYTE_FIELDS) {
+    const spelled = fields[`${name}64`]
+    if (spelled === undefined || fields[name] !== undefined) continue
+    delete fields[`${name}64`]
+    fields[name] = base64(spelled) ?? NOT_BASE64
+  }
+  return fields
+}
+
+function withBase64(message: Message | Answer): Message {
+  const { versions, keys } = message as Fields
+  if (Array.isArray(versions)) return { ...message, versions: versions.map(versionWithBase64) }
+  return Array.isArray(keys) ? { ...message, keys: keys.map(keyWithBase64) } : message
+}
+
+function versionWithBase64(version: Fields): Message {
+  const { buffer, byteOffset, length } = version.value as Uint8Array
+  return { ...version, value: Buffer.from(buffer, byteOffset, length).toString('base64') }
+}
+
+function keyWithBase64(key: unknown): unknown {
+  if (!isBytes(key)) return key
+  return { key64: Buffer.from(key.buffer, key.byteOffset, key.length).toString('base64url') }
+}

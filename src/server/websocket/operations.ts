@@ -1,0 +1,535 @@
+/** What requests of rotunda.v1 do: fields in, one answer out. Whoever carries them (a WebSocket, a client in the same process) adds and checks the `id`. */
+
+import { isUtf8 } from 'node:buffer'
+import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
+import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import type { Database, Found, Listed, Written } from '../../node/requests.js'
+import { isBytes } from '../../realms.js'
+import type { Caller, Permission } from '../access.js'
+import {
+  afterCursor,
+  type BucketList,
+  bucketList,
+  type Cleared,
+  clearStep,
+  cursorAt,
+  withCallback,
+} from '../buckets.js'
+import { auditedName } from '../http/audit.js'
+import { digestText } from '../http/representation.js'
+import { asText } from '../http/request.js'
+import type { Operation } from '../request-metrics.js'
+import type { ServerState } from '../state.js'
+import {
+  attributesOf,
+  contextOf,
+  expiresAt,
+  featuresOf,
+  latestExpiryMs,
+  REPLACE_WITH_CONTEXT,
+  versionsOf,
+  writeRequest,
+} from '../values.js'
+import {
+  attributesField,
+  bucketField,
+  expiresAtField,
+  type Fields,
+  flagField,
+  keyField,
+  numberField,
+  operationField,
+  prefixField,
+  quorumField,
+  textField,
+  timeoutField,
+  touchTtlField,
+  ttlField,
+  valueField,
+} from './fields.js'
+
+/** Always with a `status`; members that are undefined are not there. */
+export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
+
+export interface OpContext {
+  readonly server: ServerState
+  readonly caller: Caller
+  readonly fields: Fields
+  readonly startMs: number
+  /** Called once, possibly before the request's function returns. */
+  readonly answer: (answer: Answer) => void
+}
+
+interface Op {
+  /** What it counts as. */
+  readonly operation: Operation
+  /** What its caller's API token must be good for: of the bucket, where it has one. */
+  readonly needs: Permission
+  readonly fields: ReadonlySet<string>
+  readonly run: (call: OpContext) => void
+}
+
+function fieldsOf(...names: string[]): ReadonlySet<string> {
+  return new Set(['id', 'op', ...names])
+}
+
+export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
+  [
+    'get',
+    {
+      operation: 'get',
+      needs: 'read',
+      fields: fieldsOf('bucket', 'key', 'r', 'timeout', 'values'),
+      run: get,
+    },
+  ],
+  [
+    'put',
+    {
+      operation: 'put',
+      needs: 'write',
+      fields: fieldsOf(
+        ...['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta'],
+        ...['context', 'replace', 'operation', 'w', 'timeout', 'return', 'ttl', 'expiresAt'],
+      ),
+      run: (call) => write(call, 'put'),
+    },
+  ],
+  [
+    'delete',
+    {
+      operation: 'delete',
+      needs: 'write',
+      fields: fieldsOf('bucket', 'key', 'context', 'operation', 'w', 'timeout'),
+      run: (call) => write(call, 'delete'),
+    },
+  ],
+  [
+    'touch',
+    {
+      operation: 'touch',
+      needs: 'write',
+      fields: fieldsOf('bucket', 'key', 'ttl', 'w', 'timeout'),
+      run: touch,
+    },
+  ],
+  [
+    'list',
+    {
+      operation: 'list',
+      needs: 'read',
+      fields: fieldsOf('bucket', 'prefix', 'limit', 'cursor', 'conflicts', 'timeout'),
+      run: list,
+    },
+  ],
+  [
+    'clear',
+    {
+      operation: 'clear',
+      needs: 'write',
+      fields: fieldsOf('bucket', 'prefix', 'cursor', 'w', 'timeout'),
+      run: clear,
+    },
+  ],
+  [
+    'buckets',
+    {
+      operation: 'bucket',
+      needs: 'status',
+      fields: fieldsOf('prefix', 'limit', 'cursor', 'timeout'),
+      run: buckets,
+    },
+  ],
+  ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
+  [
+    'ping',
+    {
+      operation: 'health',
+      needs: 'nothing',
+      fields: fieldsOf(),
+      run: ({ answer }) => answer({ status: 'pong' }),
+    },
+  ],
+  ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token'), run: authenticate }],
+])
+
+/** Those that a later version will know, refused for what they are. */
+const LATER: ReadonlySet<unknown> = new Set(['watch', 'unwatch'])
+
+export function isWrite(op: unknown): boolean {
+  return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
+}
+
+/** The answer for an error of the table. A failed write says whether it may have happened. */
+export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
+  const { sentence, mayBeWritten } = ERRORS[code]
+  const written = isWrite(op) ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
+  return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
+}
+
+function quoted(value: unknown): string {
+  return typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : typeof value
+}
+
+function opOf({ op }: Fields): Op {
+  const known = typeof op === 'string' ? OPS.get(op) : undefined
+  if (known !== undefined) return known
+  if (LATER.has(op)) throw new RotundaError('BAD_PARAM', `The op ${op} is not there in this version.`)
+  throw new RotundaError(
+    'BAD_PARAM',
+    op === undefined
+      ? 'The request has no op.'
+      : `No op is called ${quoted(op)}; there are ${[...OPS.keys()].join(', ')}.`,
+  )
+}
+
+function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
+  for (const name in fields) {
+    if (known.has(name)) continue
+    const names = [...known].filter((one) => one !== 'id' && one !== 'op').join(', ') || 'none'
+    throw new RotundaError('BAD_PARAM', `Unknown field ${quoted(name)}; ${fields.op} takes ${names}.`)
+  }
+}
+
+/** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. `from`: the client's address. */
+export function perform(
+  server: ServerState,
+  caller: Caller,
+  fields: Fields,
+  answer: (answer: Answer) => void,
+  from: string | null = null,
+): void {
+  const startMs = server.clock.monotonicMs()
+  let operation: Operation = 'other'
+  const answerOnce = (given: Answer): void => {
+    const status = given.status === 'error' ? ERRORS[given.code as ErrorCode].status : 200
+    server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
+    if (operation === 'clear') auditClear(server, caller, from, fields, given)
+    answer(given)
+  }
+  try {
+    const op = opOf(fields)
+    // The page searches for conflicts when it opens; that must not show as slow reads in its own charts.
+    operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
+    refuseUnknown(fields, op.fields)
+    if (!server.access.isOpenTo(caller.certificate)) authorize(server, caller, op, fields)
+    op.run({ server, caller, fields, startMs, answer: answerOnce })
+  } catch (error) {
+    answerOnce(thrown(server, fields, error))
+  }
+}
+
+/** Throws UNAUTHENTICATED or FORBIDDEN. */
+function authorize(
+  { access }: ServerState,
+  caller: Caller,
+  { needs, fields: known }: Op,
+  fields: Fields,
+): void {
+  const isOfBucket = caller.isNamed && known.has('bucket')
+  const bucket = isOfBucket ? bucketField(fields) : undefined
+  access.authorize(caller, needs, bucket)
+  // What is shown may be more than what was written.
+  if (known.has('return') && (fields.return ?? false) !== false) access.authorize(caller, 'read', bucket)
+}
+
+/** From now on it is whoever has this token who asks. */
+function authenticate({ server, caller, fields, answer }: OpContext): void {
+  const { access, nodeName } = server
+  if (!access.isOpen) access.authenticate(caller, textField(fields, 'token') ?? '')
+  // The hello has withheld the name.
+  answer(
+    access.required && !access.isUnauthenticated(caller)
+      ? { status: 'ok', name: nodeName }
+      : { status: 'ok' },
+  )
+}
+
+function thrown(server: ServerState, { op }: Fields, error: unknown): Answer {
+  if (error instanceof RotundaError) return errorAnswer(op, error)
+  const requestId = server.requestId()
+  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  server.log.error('request-failed', { requestId, operation: String(op), reason })
+  return { ...errorAnswer(op, { code: 'INTERNAL' }), requestId }
+}
+
+/** Asks the database within the places for requests in flight, and answers with `then` or with the failure. */
+function ask<Outcome extends { readonly status: 'ok' }>(
+  { server, fields, answer }: OpContext,
+  start: (done: (outcome: Outcome | Failure) => void) => void,
+  then: (outcome: Outcome) => Answer,
+): void {
+  if (server.inFlight >= server.bounds.requestsInFlight || !server.database.admits(server.inProgress)) {
+    const retryAfterSeconds = server.database.retryAfterSeconds()
+    throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
+  }
+  server.inFlight++
+  server.inProgress++
+  start((outcome) => {
+    server.inFlight--
+    server.inProgress--
+    let given: Answer
+    try {
+      given = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
+    } catch (error) {
+      given = thrown(server, fields, error)
+    }
+    answer(given)
+  })
+}
+
+function get(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const bucket = bucketField(fields)
+  const key = keyField(fields)
+  const r = quorumField(fields, 'r')
+  const showsValues = flagField(fields, 'values', true)
+  const read = { bucket, key, r, sloppy: undefined, deadlineMs: startMs + timeoutField(fields) }
+  ask<Found>(
+    call,
+    (done) => server.database.get(read, done),
+    ({ object, fastest }) => versionsAnswer(server, bucket, key, object, fastest, showsValues),
+  )
+}
+
+/** Live versions with the context that covers them. */
+function versionsAnswer(
+  server: ServerState,
+  bucket: Uint8Array,
+  key: Uint8Array,
+  object: Uint8Array | undefined,
+  fastest: string,
+  showsValues: boolean,
+): Answer {
+  if (object === undefined || object.length === 0) return { status: 'missing' }
+  const { live, context: seen } = versionsOf(object)
+  const context = server.tokens.seal('context', bucket, key, fastest, seen)
+  if (live.length === 0) return { status: 'missing', context }
+  const status = live.length === 1 ? 'value' : 'siblings'
+  const etag = digestText(object)
+  return showsValues ? { status, context, etag, versions: live.map(versionOf) } : { status, context, etag }
+}
+
+function versionOf(sibling: Sibling): Record<string, unknown> {
+  const { contentType, contentEncoding, meta } = attributesOf(sibling)
+  return {
+    value: sibling.value,
+    contentType: contentType === '' ? DEFAULT_CONTENT_TYPE : asText(contentType),
+    contentEncoding: contentEncoding === '' ? undefined : asText(contentEncoding),
+    meta: Object.fromEntries(meta.map(([name, text]) => [name, asText(text)])),
+    writtenAt: isoTime(sibling.wallMs),
+    expiresAt: expiresAt(sibling.expiryMs),
+  }
+}
+
+let lastWallMs = Number.NaN
+let lastTime = ''
+
+/** The latest one is kept: values read together were often written together, and siblings of one key shown again. */
+function isoTime(wallMs: number): string {
+  if (wallMs !== lastWallMs) {
+    lastTime = new Date(wallMs).toISOString()
+    lastWallMs = wallMs
+  }
+  return lastTime
+}
+
+/** A put or a delete. `perform` has refused a delete that has any of the fields of a put. */
+function write(call: OpContext, kind: 'put' | 'delete'): void {
+  const { server, fields, startMs } = call
+  const value = kind === 'put' ? valueField(fields, server.valueBytes) : undefined
+  const attributes = kind === 'put' ? attributesField(fields) : undefined
+  const returns = fields.return ?? false
+  if (returns !== true && returns !== false && returns !== 'body')
+    throw new RotundaError('BAD_PARAM', 'The field return takes true or false.')
+  const replaces = flagField(fields, 'replace', false)
+  const bucket = bucketField(fields)
+  const key = keyField(fields)
+  const w = quorumField(fields, 'w')
+  const context = contextOf(server, bucket, key, textField(fields, 'context'))
+  if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
+  const request = writeRequest(server, kind, {
+    bucket,
+    key,
+    value,
+    attributes,
+    context,
+    replaces,
+    ttlMs: ttlField(fields),
+    expiresAtMs: expiresAtField(fields),
+    operation: operationField(fields),
+    w,
+    deadlineMs: startMs + timeoutField(fields),
+    returnObject: returns !== false,
+  })
+  ask<Written>(
+    call,
+    (done) => server.database.write(request, done),
+    (written) => writtenAnswer(server, bucket, key, written),
+  )
+}
+
+/** With the merged object, where it was asked for and something of it is live, as a read shows it. */
+function writtenAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array, written: Written): Answer {
+  const { object, fastest, context } = written
+  if (object !== undefined && liveCount(object) > 0)
+    return versionsAnswer(server, bucket, key, object, fastest, true)
+  const token = server.tokens.seal('context', bucket, key, fastest, context)
+  return { status: 'written', context: token, expiresAt: expiresAt(written.expiryMs) }
+}
+
+function touch(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const request = writeRequest(server, 'touch', {
+    bucket: bucketField(fields),
+    key: keyField(fields),
+    w: quorumField(fields, 'w'),
+    deadlineMs: startMs + timeoutField(fields),
+    ttlMs: touchTtlField(fields),
+  })
+  ask<Written>(
+    call,
+    (done) => server.database.write(request, done),
+    ({ object }) =>
+      object === undefined
+        ? { status: 'missing' }
+        : { status: 'written', expiresAt: expiresAt(latestExpiryMs(object)) },
+  )
+}
+
+function list(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const bucket = bucketField(fields)
+  const prefix = prefixField(fields)
+  const limit = numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault)
+  const cursor = textField(fields, 'cursor')
+  const after = cursor === undefined ? undefined : afterCursor(server, bucket, prefix, cursor)
+  const deadlineMs = startMs + timeoutField(fields)
+  const conflicts = flagField(fields, 'conflicts', false)
+  ask<Listed>(
+    call,
+    (done) => server.database.list({ bucket, prefix, after, limit, conflicts, deadlineMs }, done),
+    ({ keys, next }) => {
+      const more = cursorAt(server, bucket, prefix, next)
+      return { status: 'ok', keys: keys.map(textOrBytes), cursor: more }
+    },
+  )
+}
+
+function buckets(call: OpContext): void {
+  const { server, caller, fields, startMs } = call
+  const query = {
+    prefix: prefixField(fields),
+    cursor: textField(fields, 'cursor'),
+    limit: numberField(fields, 'limit', 1, limits.listPageBuckets, limits.listPageBuckets),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  ask<BucketList>(
+    call,
+    withCallback(server, 'bucket', () => bucketList(server, caller, query)),
+    (page) => page,
+  )
+}
+
+/** One step; the client asks for the next one with the cursor. */
+function clear(call: OpContext): void {
+  const { server, caller, fields, startMs } = call
+  const bucket = bucketField(fields)
+  // Counts and cursors tell which keys exist.
+  if (!server.access.isOpenTo(caller.certificate)) server.access.authorize(caller, 'read', bucket)
+  const prefix = prefixField(fields)
+  const cursor = textField(fields, 'cursor')
+  const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
+  const step = {
+    bucket,
+    prefix,
+    after,
+    w: quorumField(fields, 'w'),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  ask<Cleared>(
+    call,
+    withCallback(server, 'clear', () => clearStep(server, step)),
+    ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, bucket, prefix, next) }),
+  )
+}
+
+/** Also of a clear that was refused, whose fields may hold anything. */
+function auditClear(
+  server: ServerState,
+  caller: Caller,
+  from: string | null,
+  fields: Fields,
+  answer: Answer,
+): void {
+  const [bucket, prefix] = [fields.bucket, fields.prefix ?? ''].map((name) =>
+    typeof name === 'string' || isBytes(name)
+      ? auditedName(Buffer.from(name.slice(0, limits.keyBytes)))
+      : undefined,
+  )
+  const outcome = String(answer.code ?? 'done')
+  const act = { act: 'clear', by: server.access.principalOf(caller), from, bucket, what: { prefix }, outcome }
+  server.audit.record(act, Boolean(fields.cursor))
+}
+
+/** Text where the key is UTF-8. */
+function textOrBytes(key: Uint8Array): string | Uint8Array {
+  const buffer = Buffer.from(key.buffer, key.byteOffset, key.length)
+  return isUtf8(buffer) ? buffer.toString('utf8') : key
+}
+
+function topology({ server, answer }: OpContext): void {
+  answer({ status: 'ok', ...topologyOf(server.database) })
+}
+
+/** What a client needs to place keys by itself and to go around nodes that are away. */
+
+export interface Topology {
+  readonly clusterId: string
+  /** The id of the member that answers. */
+  readonly self: string
+  readonly n: number
+  readonly q: number
+  readonly ringDigest: string
+  readonly features: readonly string[]
+  readonly members: readonly {
+    readonly id: string
+    readonly name: string
+    readonly address: string
+    readonly tls: boolean
+    readonly zone: string
+    readonly status: string
+    readonly liveness: string
+  }[]
+  /** For each partition the indices into `members` of its owners, in order. */
+  readonly partitions: readonly (readonly number[])[]
+}
+
+export function topologyOf(database: Database): Topology {
+  const { clusterId, self, members, versions } = database.cluster()
+  const ring = database.ring()
+  const known = new Map(members.map((member) => [member.id, member]))
+  return {
+    clusterId,
+    self,
+    n: ring.n,
+    q: ring.partitions,
+    ringDigest: ring.ringDigest,
+    features: featuresOf({ versions }),
+    members: ring.members.map(({ id, name, address, tls }) => {
+      const { zone = '', status = 'member', liveness = 'down' } = known.get(id) ?? {}
+      return { id, name, address, tls, zone, status, liveness }
+    }),
+    partitions: ring.owners,
+  }
+}
+
+/** Changes when a client would want to hear of it; costs no look at the partitions. */
+export function topologySignature(database: Database): string {
+  const { ringDigest, members, versions } = database.cluster()
+  const seen = members.map(
+    ({ id, address, tls, status, liveness }) => `${id} ${address} ${tls} ${status} ${liveness}`,
+  )
+  return `${ringDigest} ${versions.wire}\n${seen.join('\n')}`
+}

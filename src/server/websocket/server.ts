@@ -1,0 +1,194 @@
+/** Clients' WebSockets at `/v1/ws`: who is let in, which subprotocol is spoken, and how all of them end. */
+import type { Server } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { WebSocket, WebSocketServer } from 'ws'
+import { RotundaError } from '../../errors.js'
+import { limits } from '../../limits.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
+import { allowsOrigin, Caller, hostRefusal, originRefusal } from '../access.js'
+import { answerRaw } from '../http/malformed.js'
+import type { HttpRequest } from '../http/request.js'
+import type { ClientSocket } from '../http/types.js'
+import type { ServerState } from '../state.js'
+import { featuresOf } from '../values.js'
+import { ClientConnection } from './connection.js'
+import { BinaryFormat, JsonFormat } from './formats.js'
+import { topologyOf, topologySignature } from './operations.js'
+
+/** Not empty: clients take that for a node without a cluster, and would never see why they are refused. */
+const WITHHELD = 'withheld'
+const POLL_MS = 1_000
+const GOING_AWAY = 1001
+/** Part of the protocol: clients tell a node's 1001 from a proxy's by these words. */
+const STOPPING = 'this node is stopping'
+
+/** What ws itself closes with, by its code; it gives no reason. */
+const REASONS: Readonly<Record<number, string>> = {
+  1002: 'this breaks the WebSocket protocol (RFC 6455)',
+  1007: 'a text frame that is not UTF-8',
+  1008: 'the frame comes in too many pieces',
+  1009: 'the frame is too large',
+}
+
+class ReasonedSocket extends WebSocket {
+  override close(code?: number, reason?: string | Buffer): void {
+    super.close(code, reason ?? (code === undefined ? undefined : REASONS[code]))
+  }
+}
+
+function protocolOf(offered: Set<string>): string | false {
+  if (offered.has('rotunda.v1')) return 'rotunda.v1'
+  return offered.has('rotunda.v1.json') ? 'rotunda.v1.json' : false
+}
+
+export class ClientSockets {
+  readonly #server: ServerState
+  readonly #maxFrameBytes: number
+  readonly #upgrades: WebSocketServer
+  readonly #connections = new Set<ClientConnection>()
+  #polling: NodeJS.Timeout | undefined
+  #topologySignature = ''
+
+  constructor(server: ServerState) {
+    this.#server = server
+    this.#maxFrameBytes = limits.socketFrameBytes + server.valueBytes
+    this.#upgrades = new WebSocketServer({
+      noServer: true,
+      clientTracking: false,
+      perMessageDeflate: false,
+      maxPayload: this.#maxFrameBytes,
+      maxFragments: limits.socketFragments,
+      maxBufferedChunks: limits.socketBufferedChunks,
+      handleProtocols: protocolOf,
+      WebSocket: ReasonedSocket,
+    })
+    this.#upgrades.on('wsClientError', (error, socket) => {
+      answerRaw(server, socket as ClientSocket, new RotundaError('BAD_REQUEST', `${error.message}.`))
+    })
+  }
+
+  get connections(): number {
+    return this.#connections.size
+  }
+
+  /** Takes the upgrades of a server, which gives it those to WebSocket at our path alone (HttpRequest.upgrade). */
+  serve(httpServer: Server): void {
+    httpServer.on('upgrade', (request: HttpRequest, socket: Duplex, head: Buffer) => {
+      // Node has let go of this socket, its error listener included.
+      socket.on('error', () => socket.destroy())
+      const caller = this.#refusal(request) ?? this.#callerOf(request)
+      if (caller instanceof Caller) this.#open(request, socket, head, caller)
+      else answerRaw(this.#server, socket as ClientSocket, caller)
+    })
+  }
+
+  /** Answers what was begun and closes all; after `graceMs` they are cut. */
+  async close(graceMs: number): Promise<void> {
+    for (const connection of this.#connections) connection.end(GOING_AWAY, STOPPING)
+    const terminate = setTimeout(() => {
+      for (const connection of this.#connections) connection.terminate()
+    }, graceMs)
+    while (this.#connections.size > 0) await new Promise((resolve) => this.#closeWaiters.push(resolve))
+    clearTimeout(terminate)
+    clearInterval(this.#polling)
+  }
+
+  readonly #closeWaiters: ((value?: unknown) => void)[] = []
+
+  #refusal(request: HttpRequest): RotundaError | undefined {
+    const server = this.#server
+    const { host = '' } = request.fields
+    if (server.closing) return new RotundaError('NOT_READY', 'This node is stopping.')
+    if (!server.hosts.allows(host)) return new RotundaError('BAD_HOST', hostRefusal(host))
+    const { origin } = request.fields
+    if (origin === undefined || allowsOrigin(server.allowedOrigins, origin, host, request.socket))
+      return undefined
+    return new RotundaError('FORBIDDEN', originRefusal(origin))
+  }
+
+  /** Browsers can send no token here; they show theirs in a first message. */
+  #callerOf({ fields, socket }: HttpRequest): Caller | RotundaError {
+    try {
+      return this.#server.access.callerBy((socket as ClientSocket).certificate, fields.authorization)
+    } catch (error) {
+      if (error instanceof RotundaError) return error
+      throw error
+    }
+  }
+
+  #open(request: HttpRequest, socket: Duplex, head: Buffer, caller: Caller): void {
+    this.#upgrades.handleUpgrade(request.withAllHeaders(), socket, head, (webSocket) => {
+      const format = webSocket.protocol === 'rotunda.v1' ? new BinaryFormat() : new JsonFormat()
+      const connection = new ClientConnection(
+        this.#server,
+        webSocket,
+        format,
+        caller,
+        request.socket.remoteAddress,
+      )
+      this.#connections.add(connection)
+      webSocket.on('close', () => {
+        this.#connections.delete(connection)
+        for (const wake of this.#closeWaiters.splice(0)) wake()
+      })
+      connection.push(this.#hello(format.protocol, caller))
+      if (this.#server.closing) connection.end(GOING_AWAY, STOPPING)
+      this.#startPolling()
+    })
+  }
+
+  #hello(protocol: string, caller: Caller): Readonly<Record<string, unknown>> {
+    const { clusterId, self, versions } = this.#server.database.cluster()
+    return {
+      op: 'hello',
+      protocol,
+      ...this.#identityFor(caller, self, clusterId),
+      maxFrameBytes: this.#maxFrameBytes,
+      maxInFlight: limits.socketRequests,
+      maxValueBytes: this.#server.valueBytes,
+      features: featuresOf({ versions }),
+    }
+  }
+
+  /** The client library compares the two random ids before it sends its token. The name follows in the answer to `auth`. */
+  #identityFor(caller: Caller, node: string, cluster: string) {
+    const { access, nodeName } = this.#server
+    if (access.rejectsCertificate(caller.certificate))
+      return { node: WITHHELD, name: WITHHELD, cluster: WITHHELD }
+    return { node, name: access.isUnauthenticated(caller) ? node : nodeName, cluster }
+  }
+
+  #startPolling(): void {
+    this.#polling ??= setInterval(() => this.#poll(), POLL_MS).unref()
+  }
+
+  #poll(): void {
+    if (this.#connections.size === 0) {
+      clearInterval(this.#polling)
+      this.#polling = undefined
+      return
+    }
+    const nowMs = this.#server.clock.monotonicMs()
+    for (const connection of this.#connections) connection.tick(nowMs)
+    this.#pushTopology()
+  }
+
+  /** To those who asked for it once, when it has changed. */
+  #pushTopology(): void {
+    const wanting = [...this.#connections].filter(
+      ({ wantsTopology, isUnauthenticated }) => wantsTopology && !isUnauthenticated,
+    )
+    if (wanting.length === 0) {
+      this.#topologySignature = ''
+      return
+    }
+    const { database } = this.#server
+    const signature = topologySignature(database)
+    const before = this.#topologySignature
+    this.#topologySignature = signature
+    // What it was when the first one asked is not known: it is told once more.
+    if (signature === before) return
+    const message = { op: 'topology', ...topologyOf(database) }
+    for (const connection of wanting) connection.push(message)
+  }
+}
