@@ -3,7 +3,7 @@
  * done by appending effects; somebody else does it and gives the results back as inputs. Machines never call anything.
  */
 import type { Failure } from '../errors.js'
-import type { Settled } from '../kernel/index.js'
+import type { Write } from '../kernel/index.js'
 import type { Digest64, Message } from '../wire/messages.js'
 
 /** Why local storage did not keep a row. */
@@ -22,22 +22,8 @@ export interface Placement {
   readonly beyond: readonly string[]
 }
 
-/** One client's write, as the coordinator hands it to its replica. */
-export interface WriteFields {
-  readonly tombstone: boolean
-  readonly wallMs: number
-  /** When the value ends, in wall milliseconds; absent or 0: never. */
-  readonly expiryMs?: number
-  readonly operation: Uint8Array
-  readonly attributes: Uint8Array
-  readonly value: Uint8Array
-  /** The row that it goes into is written over an unreadable one. The lane's business: false everywhere else. */
-  readonly incomplete: boolean
-  /** It carries an operation id that must not be carried out twice. */
-  readonly operationIsClients: boolean
-  /** What its version need not carry; absent where versions carry nothing yet. */
-  readonly settled?: Settled | undefined
-}
+/** The fields of a write that the kernel stores. Only the key queue sets `incomplete`, when it overwrites an unreadable row. */
+export type WriteFields = Write
 
 export type Input =
   /** The local row. `known` is false where a row may exist that cannot be trusted; `counts` says whether it may count towards R. */
