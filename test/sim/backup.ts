@@ -1,8 +1,8 @@
-/** What a backup is to whoever takes it: rows as the members showed them, and how far each member's history of reaping had come before. */
+/** A backup in the simulator: the rows that members returned, and the position of each member's GC history before that. */
 import { rowNameOf } from './check/row-book.js'
 import { type ReadSibling, readObject } from './object-reader.js'
 
-/** As the member says it. */
+/** A position in a GC history, as its member reports it. */
 export interface Mark {
   readonly history: string
   readonly rounds: number
@@ -12,13 +12,13 @@ export interface BackupRow {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array
   readonly key: string
-  /** The values that it would bring back. */
+  /** The values that a restore would write. */
   readonly live: readonly ReadSibling[]
 }
 
 export interface Backup {
   readonly number: number
-  /** When it was begun: what is let go of later may be in it. */
+  /** When the backup started. It may hold values that were collected later. */
   readonly begunMs: number
   /** By the member's id. */
   readonly marks: ReadonlyMap<string, Mark>
@@ -31,7 +31,7 @@ export function backupRow(rowKey: Uint8Array, object: Uint8Array): BackupRow {
   return { rowKey, object, key: name?.key ?? '', live }
 }
 
-/** The same row, shown by several owners, is one. */
+/** Removes duplicates: several owners return the same row. */
 export function distinct(rows: readonly BackupRow[]): readonly BackupRow[] {
   const seen = new Set<string>()
   return rows.filter(({ key, object }) => {

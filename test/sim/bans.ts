@@ -1,6 +1,6 @@
 /**
- * While a simulation runs, every way past the ports throws: real time, real chance, real timers, real sockets. A node that
- * reached for one would make a seed mean different things on different days. Undone by `lift`.
+ * While a simulation runs, real time, randomness, timers and sockets throw. A node that bypassed its ports would make
+ * seeds irreproducible.
  */
 import { createRequire, syncBuiltinESMExports } from 'node:module'
 
@@ -51,7 +51,7 @@ function forbid(holder: Holder, name: string, shown: string, undo: (() => void)[
 
 /** Stands for the banned thing: calling it, constructing it or looking into it throws. */
 function thrower(shown: string): unknown {
-  // A function of the old kind, so that it can be constructed, and refuse that too.
+  // Not an arrow function, so that `new` reaches it too.
   function refuse(): never {
     throw new Error(`${shown} was used during a simulation: everything outside goes through a port`)
   }

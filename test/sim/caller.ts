@@ -1,4 +1,4 @@
-/** How one request reaches a node, and how its end is heard: by an answer or by silence, once. */
+/** Sends client requests to simulated nodes. Each ends exactly once, with an answer or with silence. */
 
 import { limits } from '../../src/limits.js'
 import type { Failure, Found, Listed, QuorumChoice, WriteRequest, Written } from '../../src/node/requests.js'
@@ -112,7 +112,7 @@ export class Caller {
     this.#watch(asked, () => open, finish)
   }
 
-  /** As the edge asks, before anything is done. */
+  /** Applies admission control first, as the server does. */
   #isLetIn(host: SimHost, process: SimProcess): boolean {
     const admitted = host.node?.admits(process.requests) ?? true
     const most = limits.requestsInFlight
@@ -121,7 +121,7 @@ export class Caller {
     return admitted
   }
 
-  /** A request is answered by its deadline, or its process is gone or stands still. */
+  /** Checks that a request is answered by its deadline, unless the process died or was paused. */
   #watch<T>(asked: Asked<T>, isOpen: () => boolean, finish: (run: () => void) => void): void {
     const { host } = asked
     const { timeline } = this.#deps.world

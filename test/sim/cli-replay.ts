@@ -1,4 +1,4 @@
-/** Replays one seed and tells its story. */
+/** Replays one seed and prints its transcript. */
 import { canaryNamed } from './canaries/index.js'
 import { plant } from './canary-hooks.js'
 import { INVARIANTS, type Violation } from './check/violation.js'

@@ -1,6 +1,6 @@
 /**
- * One client: it gets, puts, deletes, updates and retries through any node, holds contexts (also old ones) and believes only what
- * it was told. Some of its puts are repeated unasked, by software on the way. All that it learns goes into the ledger.
+ * A simulated client. It gets, puts, deletes, updates and retries through any node, keeps contexts (old ones too), and
+ * records every answer in the ledger. Some of its puts are repeated without its knowledge, as by a proxy.
  */
 import { ERRORS } from '../../src/errors.js'
 import { fingerprintBytes, readContext } from '../../src/kernel/index.js'
@@ -22,27 +22,27 @@ export interface HeldContext extends Knowledge {
 /** How one write is sent. */
 interface Way {
   readonly context: HeldContext | undefined
-  /** From 1; what is repeated unasked is the same attempt again. */
+  /** Counts from 1. A proxy's repeat is the same attempt. */
   readonly attempt: number
   readonly withOperation: boolean
-  /** How often it was repeated unasked. */
+  /** How often a proxy has repeated it. */
   readonly repeats: number
   /** It is sent again, just as it was, until one attempt is acknowledged. */
   readonly insists?: boolean
 }
 
 const MAX_REPEATS = 3
-/** Beyond it the client is taken for gone. */
+/** The client gives up after this many. */
 const MAX_RETRIES = 20
 
-/** Of a context with as many names of operations as there may be: 24 of eight bytes, behind two. */
+/** The most that operation fingerprints take in a context: two bytes, then 24 of eight bytes. */
 const MAX_NAMES_BYTES = 2 + 24 * 8
 
 export class Client {
   readonly name: string
   readonly #deps: ClientWorld
   readonly #prng: Prng
-  /** What seeds in which it is off need no chance for. */
+  /** A separate stream for optional behaviour, so that seeds without it are unchanged. */
   readonly #extraPrng: Prng
   readonly #caller: Caller
   readonly #contexts = new Map<string, HeldContext[]>()
@@ -145,7 +145,7 @@ export class Client {
     const valueBytes = this.#valueBytes()
     const w = this.#quorum(false)
     const sloppy = this.#isSloppy()
-    // What they remove weakens what can be asked of their key, as with deletes, so they keep to one.
+    // Replacing puts weaken the checks on their key, so they use only one key.
     const replacesAll = context === undefined && key === 'k1' && this.#extraPrng.chance(world.config.replaces)
     if (replacesAll) this.#deps.counters.count('puts that replace')
     const fields = { kind: 'put', replacesAll, w, valueBytes, sloppy } as const
@@ -165,7 +165,7 @@ export class Client {
     const { ledger, counters, world } = this.#deps
     const context = this.#context(key)
     const replacesAll = context === undefined
-    // Sweeping deletes weaken what can be asked of their key, so they keep to one.
+    // Deletes without a context weaken the checks on their key, so they use only one key.
     if (replacesAll && key !== 'k1') return this.#read(key, host)
     if (replacesAll) counters.count('deletes without context')
     const w = this.#quorum(false)
@@ -209,7 +209,7 @@ export class Client {
     this.#caller.write(host, fields, { timeoutMs, answered: then, silence: () => then(undefined) })
   }
 
-  /** At the instant of the answer: what it says goes into the ledger, and an acknowledgement is held against the disks. */
+  /** Records the answer in the ledger, and checks an acknowledgement against the disks at that instant. */
   #settle(
     entry: WriteEntry,
     outcome: Written | Failure | undefined,
@@ -256,7 +256,7 @@ export class Client {
     const covered = ledger
       .key(entry.key)
       .writes.filter((other) => [...book.dotsOf(other.id)].some((dot) => clock.has(dot)))
-    // Of what was sent again the first attempt may have given way to the second, which is still there.
+    // After a retry, the first attempt may have been replaced by the second, which is still live.
     const isWhole = (other: WriteEntry) => [...book.dotsOf(other.id)].every((dot) => clock.has(dot))
     check.writtenContext(entry, covered.filter(isWhole))
     if (written.object !== undefined) this.#returned(entry, readObject(Uint8Array.from(written.object)), way)
@@ -271,7 +271,8 @@ export class Client {
   #returned(entry: WriteEntry, object: ReadObject, { context, withOperation }: Way): void {
     const { book, check } = this.#deps
     book.saw(entry.key, object, `the answer to ${entry.kind} ${entry.id}`)
-    // One that replaces what is there carries a context once it has looked. A sloppy look may miss the first attempt, and so may any while that is under way.
+    // A replacing put gets its context from a read. That read may miss the first attempt if it is sloppy, or if the
+    // attempt is still in flight.
     const mayMiss = entry.replacesAll && (entry.sloppy || entry.lingers)
     const isBlind = context === undefined && !mayMiss
     if (entry.kind === 'put' && isBlind && !withOperation) check.tookItsPlace(entry, object)
@@ -319,7 +320,7 @@ export class Client {
     })
   }
 
-  /** Through any node, and with the context that it had. */
+  /** Retries through any node, with the same context. */
   #insist(entry: WriteEntry, way: Way): void {
     const { world, ledger, counters } = this.#deps
     const thinkMs = this.#extraPrng.exponential(world.config.thinkMs)
@@ -338,7 +339,7 @@ export class Client {
     })
   }
 
-  /** Software on the way takes the answer for lost, whatever it was, and sends the same put again through any node; nobody asked it to. */
+  /** Acts as a proxy that considers the answer lost and sends the same put again through any node. */
   #repeats(entry: WriteEntry, way: Way): boolean {
     const { world, ledger, counters } = this.#deps
     const again = way.repeats < MAX_REPEATS && !this.#stopped && this.#extraPrng.chance(world.config.repeats)

@@ -1,4 +1,4 @@
-/** How often things happened, over all seeds: a rare branch that no seed reaches is a branch that nobody has tested. */
+/** Counts events over all seeds, to find rare branches that no seed tests. */
 export class Counters {
   readonly counts = new Map<string, number>()
 

@@ -1,4 +1,4 @@
-/** What becomes of a frame of which a bit has flipped on its way: it goes through the pieces of the wire format and their checksums, as on a real connection. */
+/** Flips a bit in a frame, and passes it through the wire format's pieces and checksums as a real connection would. */
 import { crc32c } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import {

@@ -1,10 +1,10 @@
-/** What becomes of machines: who is dead, whose removal is asked for, and who is no member any more although its disk is full. */
+/** Tracks which hosts are dead, are being removed, or are no longer members although their disks hold data. */
 import type { SimHost } from './host.js'
 
 export class DeadHosts {
   readonly #hosts: () => readonly SimHost[]
   readonly #nowMs: () => number
-  /** Those that nobody starts any more: buried, or soon to be. */
+  /** Hosts that are not restarted: removed, or soon to be. */
   readonly #dead = new Set<SimHost>()
   /** Those whose removal or replacement is asked for, dead or not. */
   readonly #beingRemoved = new Set<SimHost>()
@@ -12,7 +12,7 @@ export class DeadHosts {
   readonly #sinceMs = new Map<SimHost, number>()
   /** Members that were removed or replaced: what their disks hold means nothing. */
   readonly #removed = new Set<SimHost>()
-  /** Those that were ever buried. */
+  /** Hosts that were ever removed. */
   readonly #died = new Set<SimHost>()
   /** Those that lived when they were taken for dead. */
   readonly #mistaken = new Set<SimHost>()
@@ -23,21 +23,21 @@ export class DeadHosts {
     this.#nowMs = nowMs
   }
 
-  /** Nobody starts it any more. */
+  /** The host is not restarted any more. */
   dies(host: SimHost): void {
     this.#dead.add(host)
     this.#beingRemoved.add(host)
     this.#sinceMs.set(host, this.#nowMs())
   }
 
-  /** It lives, and is going to be removed all the same, by those who do not hear it. */
+  /** The host is alive, but members that cannot reach it will remove it. */
   takenForDead(host: SimHost): void {
     this.#beingRemoved.add(host)
     this.#mistaken.add(host)
     this.#sinceMs.set(host, this.#nowMs())
   }
 
-  /** It is switched on again, or a newcomer on a directory that is nobody's. */
+  /** The host is switched on again, or starts as a new node on a directory without an identity. */
   revived(host: SimHost): void {
     this.#dead.delete(host)
     this.#beingRemoved.delete(host)
@@ -48,12 +48,12 @@ export class DeadHosts {
     this.#died.add(host)
   }
 
-  /** What is on its disk is its own again. */
+  /** The contents of its disk count again. */
   beginsAnew(host: SimHost): void {
     this.#removed.delete(host)
   }
 
-  /** Those that nobody has buried were not dead after all. */
+  /** Revives the hosts that were not removed. */
   over(): void {
     this.#dead.clear()
     this.#beingRemoved.clear()
@@ -72,7 +72,7 @@ export class DeadHosts {
     return this.#beingRemoved.has(host) || this.#died.has(host)
   }
 
-  /** Since when what its disk holds means nothing; undefined where it means something. */
+  /** Since when the contents of its disk no longer count; undefined if they do. */
   goneSinceMs(host: SimHost): number | undefined {
     const isGone = this.#dead.has(host) || this.#removed.has(host) || this.#isReplaced(host)
     return isGone ? (this.#sinceMs.get(host) ?? 0) : undefined
@@ -83,7 +83,7 @@ export class DeadHosts {
     return [...this.#mistaken].some((host) => host.state !== 'off')
   }
 
-  /** Its place has gone to another machine, or to nobody, and it has not been switched on since to hear of it. */
+  /** True if the host was replaced or removed, and has not run since to learn that. */
   #isReplaced(host: SimHost): boolean {
     if (!this.#sinceMs.has(host)) return false
     return this.#hosts().some((other) => {

@@ -12,7 +12,7 @@ const HANDSHAKE_BYTES = 200
 
 export type DialOutcome =
   | { readonly status: 'up'; readonly peerId: string }
-  /** Another connection of these two stands. */
+  /** The two are already connected. */
   | { readonly status: 'duplicate'; readonly peerId: string }
   | { readonly status: 'failed'; readonly reason: string }
 

@@ -62,15 +62,15 @@ export class SimDisk {
   slots: [Uint8Array | undefined, Uint8Array | undefined] = [undefined, undefined]
   /** Writes fail with `full`. */
   full = false
-  /** So many of the next writes and syncs fail with `io`. */
+  /** The number of coming writes and syncs that fail with `io`. */
   ioErrors = 0
   /** Added to every operation. */
   slowMs = 0
   /** Added to every sync. */
   slowSyncMs = 0
-  /** What is read is what was there when the call was made; it is told of it up to so much later, while writes pass. */
+  /** A read returns the state at the time of the call, but completes up to this much later while writes go on. */
   lateReadMs = 0
-  /** The file that names all others is damaged: opening fails, until the directory is another one. */
+  /** The manifest is damaged: opening fails until the directory is replaced. */
   unopenable = false
   /** A disk that lies: synced means written. Only the canary uses it. */
   liesAboutSync = false
@@ -146,7 +146,7 @@ export class SimDisk {
     this.#rebuildVisible()
   }
 
-  /** The machine loses power: a prefix of what was not synced stays. Returns how many batches were lost. */
+  /** The host loses power: a prefix of the unsynced batches survives. Returns the number of lost batches. */
   cutPower(prng: Prng): number {
     const good = this.#unsynced.filter((batch) => batch.fate === 'good')
     const kept = prng.chance(0.5) ? 0 : prng.whole(0, good.length)
@@ -157,8 +157,8 @@ export class SimDisk {
   }
 
   /**
-   * The log is damaged: the newest synced batches are gone, and nobody says so. Only while no process has it open. At least one of
-   * them is older than `sinceMs`: the loss of nothing but the last moments before a crash looks like the crash itself.
+   * Silently loses the newest synced batches. No process may have the disk open. At least one lost batch is older than
+   * `sinceMs`: losing only the last moments would look like an ordinary crash.
    */
   loseTail(prng: Prng, sinceMs: number): number {
     const young = this.#recent.filter((batch) => batch.timeMs >= sinceMs).length

@@ -1,4 +1,7 @@
-/** The raw engine port over a simulated disk, with the manners of the real one: slow, out of order, and deadly after close. */
+/**
+ * The engine port over a simulated disk. Like the real engine it is slow, completes out of order, and crashes if used
+ * after close.
+ */
 import {
   type BatchOperation,
   type Completion,
@@ -103,7 +106,7 @@ export class SimEngine implements Engine {
     this.#begin()
     this.#later(READ_MS, 'scan', () => {
       const result = this.#collect(from, to, range.maxRows, range.maxBytes)
-      // An iterator shows the database as it was when it was made; what is written while it is read comes too late.
+      // An iterator reads a snapshot, and does not see later writes.
       this.#later(READ_MS * 2, 'scan', () => {
         this.#toldLate('scan', () => {
           this.#end()
@@ -113,7 +116,7 @@ export class SimEngine implements Engine {
     })
   }
 
-  /** The process is gone. What it had asked for and not been told of may have happened, in order. */
+  /** The process died. Its unfinished writes may have been applied, in order. */
   abandon(): void {
     this.#abandoned = true
     this.#open = false
@@ -257,7 +260,7 @@ export class SimEngine implements Engine {
     this.#at(this.#lastWriteMs - now, 'write', run)
   }
 
-  /** A thread of the pool was held up between its read and its word of it. */
+  /** Simulates a pool thread that stalls between a read and its callback. */
   #toldLate(kind: string, run: () => void): void {
     const { lateReadMs } = this.#disk
     if (lateReadMs === 0 || this.#prng.chance(0.5)) run()

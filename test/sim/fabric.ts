@@ -1,8 +1,8 @@
 /**
- * The wires between all hosts: which ways are cut, which connections exist, and who finds out when one breaks.
+ * The network between all hosts: which links are cut, which connections exist, and which end notices a break.
  *
- * A killed process closes its sockets: its peers are told soon. A host without power tells nobody: its peers' ends stay up and
- * swallow what is sent until somebody's patience ends or the host is back and answers "I know no such connection".
+ * A killed process closes its sockets, so its peers notice soon. A host without power sends nothing: its peers' ends
+ * stay open and lose data until they time out, or the host returns and resets them.
  */
 import { Connection, type End } from './connection.js'
 import { Link, type LinkProfile } from './link.js'
@@ -15,7 +15,7 @@ export interface FabricSizes {
   /** A connection over a cut way, or to a silent host, breaks after about this long. */
   readonly patienceMs: number
   readonly dataWindowBytes: number
-  /** From so many unread bytes on a data connection is crowded. */
+  /** A data connection is congested at this many unread bytes. */
   readonly crowdedBytes: number
   readonly controlWindowBytes: number
 }
@@ -28,7 +28,7 @@ export class Fabric {
   readonly #listeners = new Map<string, SimNetwork>()
   readonly #connections = new Set<Connection>()
   readonly #dark = new Set<string>()
-  /** That were noticed. */
+  /** Counts only those that were detected. */
   damagedFrames = 0
 
   constructor(timeline: Timeline, prng: Prng, sizes: FabricSizes) {
@@ -139,12 +139,12 @@ export class Fabric {
     this.#tell(connection, connection.otherEnd(end), reason)
   }
 
-  /** The process behind a network is gone. With the power gone too, nobody is told. */
+  /** The process behind a network died. After a power cut its peers are not told. */
   processGone(network: SimNetwork, dark: boolean): void {
     if (this.#listeners.get(network.address) === network) this.#listeners.delete(network.address)
     if (dark) this.#dark.add(network.address)
     for (const connection of this.#touching(network.address)) {
-      // One of an earlier process of that host is somebody else's to end.
+      // Connections of an earlier process on that host are closed elsewhere.
       if (connection.dialler.network !== network && connection.acceptor.network !== network) continue
       if (dark) this.#orphan(connection, network)
       else this.closeFrom(connection, connection.endOf(network), 'closed by the peer')

@@ -1,4 +1,4 @@
-/** Reads what nodes keep for each other, from the documents and not from the code: fallbacks' records and hints (docs/storage-format.md). */
+/** An independent reader of fallback records and hints, written from docs/storage-format.md. */
 import { UnreadableBytes } from './object-reader.js'
 
 const FALLBACK_TAG = 'f'

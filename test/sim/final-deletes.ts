@@ -1,4 +1,4 @@
-/** Deletes at the end of a seed, as a careful client makes them: what a read of all replicas has shown, and nothing else. */
+/** The deletes at the end of a seed. Each removes exactly the versions that a read of all replicas returned. */
 import type { Caller, ClientWorld } from './caller.js'
 import { operationOf, type WriteEntry } from './ledger.js'
 import type { ReadObject } from './object-reader.js'

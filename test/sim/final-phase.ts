@@ -1,4 +1,7 @@
-/** The last three acts of a simulation: all faults end, the cluster must serve and converge, and what is left is judged. */
+/**
+ * The last three phases of a simulation: all faults end, the cluster must serve and converge, and its final state is
+ * checked.
+ */
 
 import { BUCKET, Caller, type ClientWorld } from './caller.js'
 import { FinalCheck, type FinalRow, partitionOfKey } from './check/final-check.js'
@@ -16,9 +19,9 @@ import type { BackupScenario } from './scenarios/backups.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
 
-/** By when, after everything is healed, each step must have come about. */
+/** Deadlines of the steps after healing. */
 const WHOLE_MS = 180_000
-/** Then the operator looks for what keeps it from that. */
+/** After this time the operator steps in. */
 const UNAIDED_MS = 60_000
 const SERVE_MS = 60_000
 const ROUND_MS = 30_000
@@ -75,7 +78,7 @@ export class FinalPhase {
     world.timeline.trace.act(world.timeline.nowMs, 'all faults end')
     world.fabric.calm()
     world.faultsAreOver()
-    // What has gone bad under a cached row is noticed when it is read again: with a cold cache.
+    // Restart with a cold cache, so that damage under cached rows is noticed.
     for (const host of world.hosts) if (host.disk.damaged.size > 0) host.crash(false)
     world.heal(this.#prng)
   }
@@ -90,7 +93,7 @@ export class FinalPhase {
     return false
   }
 
-  /** What clients have under way may still be written, and no step from here on reckons with that. */
+  /** Waits for client writes in flight: the later steps do not expect any. */
   #awaitIdle(): boolean {
     const { world, violations } = this.#deps
     this.#within(SERVE_MS, () => world.hosts.every(({ process }) => (process?.requests ?? 0) === 0))
@@ -139,7 +142,7 @@ export class FinalPhase {
     this.#caller.write(this.#prng.pick(world.hosts), fields, {
       timeoutMs: 5_000,
       answered: (outcome) => {
-        // A key with as many siblings as it may have serves as it should by saying so.
+        // TOO_MANY_SIBLINGS is the right answer for a key at its limit.
         if (outcome.status === 'error' && outcome.code !== 'TOO_MANY_SIBLINGS') return retry()
         ledger.end(entry, outcome.status === 'ok' ? 'acked' : 'refused')
         if (outcome.status === 'ok') check.acknowledged(entry, begunAtMs)
@@ -149,7 +152,7 @@ export class FinalPhase {
     })
   }
 
-  /** Every hint finds its way: all targets are there. One whose record has gone bad on the disk cannot. */
+  /** All targets are up, so every hint must be replayed, unless its record is damaged. */
   #awaitHintReplay(): boolean {
     const { world, violations } = this.#deps
     const left = (): string[] =>
@@ -168,7 +171,7 @@ export class FinalPhase {
     return false
   }
 
-  /** Nobody reads, and all owners come to hold the same bytes: trees find what differs. */
+  /** Anti-entropy alone, without reads, must bring all owners to the same bytes. */
   #awaitAntiEntropy(): boolean {
     const { ledger, violations, world } = this.#deps
     if (world.config.exchangeEveryMs === 0) return true
@@ -199,7 +202,7 @@ export class FinalPhase {
     return false
   }
 
-  /** What is deleted leaves no tombstone for long: every other key goes, and with it its rows. */
+  /** Deletes every second key and waits for its rows to be collected. */
   #awaitTombstoneGc(): boolean {
     const { ledger, violations, world } = this.#deps
     if (world.config.reapEveryMs === 0) return true
@@ -210,7 +213,7 @@ export class FinalPhase {
       this.#notServed(`keys ${[...waiting].join(', ')} cannot be deleted`, SERVE_MS)
       return false
     }
-    // What has gone bad stops reaping; the deletes still have to reach everybody before trees are looked at.
+    // Damaged rows stop tombstone GC. The deletes must still reach all owners before the trees are checked.
     if (world.hosts.some(({ disk }) => disk.damaged.size > 0)) return this.#awaitAntiEntropy()
     const left = (): string[] =>
       world.hosts.flatMap((host) => {
@@ -224,7 +227,7 @@ export class FinalPhase {
     return false
   }
 
-  /** Backups come back, and nothing with them that was deleted meanwhile; then all are alike again. */
+  /** Restores the backups, which must not resurrect deleted values, and waits for replicas to agree again. */
   #restore(): boolean {
     const { backups, histories } = this.#backupScenario
     if (backups.length === 0) return true
@@ -235,7 +238,7 @@ export class FinalPhase {
     return false
   }
 
-  /** Clocks of keys that nobody touches come down to what their siblings need, and the few entries that are left alone (A11). */
+  /** Version vectors of idle keys must shrink to the entries of their siblings plus the allowed spare ones (A11). */
   #awaitPruning(): boolean {
     const { ledger, violations, world, book } = this.#deps
     const { spareEntries, reapEveryMs } = world.config
@@ -269,7 +272,7 @@ export class FinalPhase {
       return false
     }
     if (!world.hosts.every(hasNoDamage)) return true
-    // One that was begun before they were alike may still bring what it had found.
+    // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
     this.#within(TREES_MS, () => exchanging() === 0)
     const ring = this.#rings()

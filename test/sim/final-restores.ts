@@ -1,4 +1,4 @@
-/** At the end of a seed every backup is brought back, row by row, each through some member: what that says of it is judged. */
+/** Restores every backup at the end of a seed, row by row through random members, and checks each answer. */
 import type { Backup, BackupRow } from './backup.js'
 import type { ClientWorld } from './caller.js'
 import type { GcHistoryCheck } from './check/gc-history-check.js'
@@ -19,7 +19,7 @@ export class FinalRestores {
     this.#histories = histories
   }
 
-  /** Of how many backups some rows have not been answered yet. */
+  /** The number of backups with unanswered rows. */
   get left(): number {
     return this.#left
   }

@@ -1,4 +1,4 @@
-/** Reads a member's history of reaping as it lies on its disk, from the documents and not from the code (docs/storage-format.md). */
+/** An independent reader of a member's GC history on disk, written from docs/storage-format.md. */
 import { UnreadableBytes } from './object-reader.js'
 
 /** The database key of the record. */
@@ -13,7 +13,7 @@ const RANGE_BYTES = 2 + 8
 export interface ReadHistory {
   readonly name: string
   readonly fromFoundation: boolean
-  /** The last round in which something of the range of this row key was vouched for; 0: in none. */
+  /** The last round that confirmed a key in this row key's range; 0 if none did. */
   lastRoundOf(rowKey: Uint8Array): number
 }
 
@@ -27,7 +27,7 @@ export function readHistory(bytes: Uint8Array): ReadHistory {
   return {
     name: record.toString('hex', NAME_AT, NAME_AT + 8),
     fromFoundation: (record[HEAD_BYTES + 1]! & 1) !== 0,
-    // A range is what begins with the same twelve bits.
+    // A range is the keys with the same first twelve bits.
     lastRoundOf: (rowKey) => rounds.get((rowKey[0]! * 256 + rowKey[1]!) >> 4) ?? 0,
   }
 }

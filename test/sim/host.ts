@@ -1,4 +1,4 @@
-/** One machine: a disk, clocks and an address that outlive every process, and the process that runs a node on them now. */
+/** A simulated host: a disk, clocks and an address that outlive its processes, and the process that now runs a node. */
 import type { NodePorts, StartFailure } from '../../src/node/options.js'
 import type { Database } from '../../src/node/requests.js'
 import { type DiskImage, SimDisk } from './disk.js'
@@ -23,7 +23,7 @@ export interface Identity {
   readonly name: string
   readonly address: string
   readonly peerAddress: string
-  /** Processes that its member is to be made of. */
+  /** The number of processes of its member. */
   readonly cores?: number
 }
 
@@ -32,7 +32,7 @@ export type NodeMaker = (
   ports: NodePorts,
   identity: Identity,
   join: readonly string[],
-  /** Whose place it is to take. */
+  /** The member that it replaces. */
   place: string | undefined,
 ) => SimulatedNode
 
@@ -124,12 +124,12 @@ export class SimHost {
     return this.#running?.process.stopped === true
   }
 
-  /** Its directory is an older copy, and nobody has told a process on it what others know of its later starts. */
+  /** True if its directory is an old copy, and no peer has told it of its later boots yet. */
   get mayShowOldCopy(): boolean {
     return this.#hasOldCopy
   }
 
-  /** Others have said that they know of no later start, or its directory was set aside: from now on there is no excuse. */
+  /** Peers know of no later boot, or the directory was replaced: stale reads are no longer excused. */
   recognised(): void {
     this.#hasOldCopy = false
   }
@@ -161,7 +161,7 @@ export class SimHost {
     })
   }
 
-  /** SIGTERM: the node finishes what is under way and ends by itself. */
+  /** SIGTERM: the node finishes its work and exits. */
   stop(ended: () => void): void {
     const running = this.#running
     if (running === undefined || this.#state !== 'up') return
@@ -175,7 +175,7 @@ export class SimHost {
     })
   }
 
-  /** SIGKILL, or with `powerCut` the whole machine. Returns how many written batches the disk lost. */
+  /** SIGKILL, or with `powerCut` a power failure of the host. Returns the number of written batches that the disk lost. */
   crash(powerCut: boolean): number {
     const running = this.#running
     if (running !== undefined) {

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { AS_RECORDED, type ConfigOverrides, configure } from './swarm.js'
 
-/** With what is asked for in place of what the seed draws. */
+/** A seed with its config overrides. */
 export interface KeptSeed extends ConfigOverrides {
   readonly seed: number
   /** What it found, in a sentence. */
@@ -19,12 +19,12 @@ export function keptSeeds(): readonly KeptSeed[] {
   return JSON.parse(readFileSync(path('kept-seeds.json'), 'utf8')) as KeptSeed[]
 }
 
-/** What it is played with, by its test and by whoever replays it. */
+/** The overrides that a kept seed runs with, in its test and in a replay. */
 export function overridesOf({ seed: _seed, why: _why, ...overrides }: KeptSeed): ConfigOverrides {
   return { ...AS_RECORDED, ...overrides }
 }
 
-/** As it was played with this wish, also in what kept seeds do without unless they say so. */
+/** Records a seed as it ran, including the options that kept seeds turn off by default. */
 export function keptAsPlayed(seed: number, overrides: ConfigOverrides, why: string): KeptSeed {
   const played = Object.entries(configure(seed, overrides)).filter(
     ([name, value]) => name in AS_RECORDED && value !== AS_RECORDED[name as keyof ConfigOverrides],

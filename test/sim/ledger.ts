@@ -1,17 +1,17 @@
 /**
- * The history as the clients know it, in their own terms: every write has a number, and each context that a client holds stands
- * for a set of writes. Nothing here looks at a clock or a dot; what a context covers follows from the values that came with it:
+ * The history as clients know it. Every write has a number, and every context stands for a set of writes. The ledger
+ * uses no clocks or dots: the values that came with a context tell which writes it covers.
  *
  *   read gives values 4, 7         the context covers 4, 7 and all that the writers of 4 and 7 had covered
  *   write 9 with that context      covers 9 and the same
  *   its answer's context           covers at least that much (at most: also versions already replaced)
  *
- * So "9 supersedes 4" is a fact that two clients could agree on over a table, and a database that disagrees is wrong.
+ * So clients alone can establish that 9 supersedes 4, and a database that disagrees is wrong.
  *
- * A retry of one operation is the same write with another value text (`w9.1`, `w9.2`), so that every dot ever seen still maps
- * to exactly one value. What software on the way repeats unasked is the same write with the same text and no name: each attempt may come to stand beside what has replaced
- * another one. A delete without a context, and a put that replaces what is there, are the writes whose reach clients cannot know: they remove what their
- * coordinator sees. They cover surely what was acknowledged at a quorum before them, and possibly all that had begun when they ended.
+ * A retry is the same write with another value (`w9.1`, `w9.2`), so that every dot maps to exactly one value. A
+ * proxy's repeat has the same value and no operation id, so one copy may end up beside the successor of another.
+ * Deletes without a context and replacing puts remove whatever their coordinator sees. They certainly cover writes
+ * that a quorum acknowledged before them, and may cover any write that began before they ended.
  */
 
 export type Outcome =
@@ -46,16 +46,17 @@ export interface WriteEntry {
   readonly besides: ReadonlySet<number>
   /** Distinct durable nodes that an acknowledgement promises. */
   w: number
-  /** Nodes that stand in for owners may be among them. */
+  /** Fallbacks may be among them. */
   readonly sloppy: boolean
   /** Those nodes were all owners: reads at a quorum of owners must show it at once. */
   strict: boolean
   /**
-   * The host whose process ended since it was begun, where rows are acknowledged from memory; `replicationFactors`: more than one. One replica that has forgotten does not
-   * count before it has asked a majority of the others, of whom one has the write; with two that is no promise any more, until all are alike.
+   * If rows are acknowledged from memory: the host whose process has ended since the write began, or 'several'. A
+   * single replica that lost the write counts again only after asking a majority of the others, one of which has it.
+   * With two there is no guarantee until replicas converge.
    */
   forgottenBy: string | undefined
-  /** It was in memories only, and they are gone: its acknowledgement says no more than that it may have happened. */
+  /** The write was only in memory and is lost there. Its acknowledgement now means only that it may have happened. */
   isForgotten: boolean
   readonly begunAt: number
   /** After this ledger step it certainly has no effect any more; Infinity while that is open. */
@@ -83,15 +84,18 @@ export class KeyLedger {
     this.key = key
   }
 
-  /** A row of the key was let go of, and with it what it remembered of operations. `forgets`: which of the writes it knew and may meet again. */
+  /**
+   * A row of the key was collected, and its operation ids with it. `forgets` selects the writes that it knew and that
+   * may be retried.
+   */
   collected(forgets: (entry: WriteEntry) => boolean): void {
     this.hasBeenCollected = true
     for (const entry of this.writes) if (forgets(entry)) entry.mayComeBack = true
   }
 
   /**
-   * Of a key of which something was let go of: a disk lost the end of its log, or is an old copy. It may hold again what had been superseded, and nobody can
-   * tell (docs/correctness.md).
+   * A disk lost the end of its log or is an old copy. If part of the key was collected, superseded values may return
+   * undetected (docs/correctness.md).
    */
   diskWentBack(): void {
     for (const entry of this.writes) entry.mayComeBack = true
@@ -102,7 +106,7 @@ export class KeyLedger {
     return this.writes.some((other) => other.id !== entry.id && this.#mayReplace(other, entry))
   }
 
-  /** What somebody who sees the given writes has seen: they themselves, and all that their writers had. */
+  /** The given writes and all that their writers had seen. */
   closure(ids: Iterable<number>, find: (id: number) => WriteEntry | undefined): Knowledge {
     const covers = new Set<number>()
     const besides = new Set<number>()
@@ -145,7 +149,7 @@ export class Ledger {
     return this.#writes[id - 1]
   }
 
-  /** What this host held in memory only is gone. */
+  /** This host has lost the rows that it held only in memory. */
   memoryLost(host: string): void {
     for (const entry of this.#writes) {
       if (entry.forgottenBy === undefined) entry.forgottenBy = host
@@ -154,7 +158,7 @@ export class Ledger {
     }
   }
 
-  /** As many nodes as this write rested on have lost it, and no disk has it. */
+  /** As many nodes as acknowledged this write have lost it, and no disk has it. */
   forgotten(entry: WriteEntry): void {
     entry.isForgotten = true
     entry.lingers = true
@@ -202,7 +206,10 @@ export class Ledger {
     this.mayBeForgotten(entry, elsewhere)
   }
 
-  /** Its context had no room for the names of all that its client had seen: a node that never held these versions does not recognise another copy of them (docs/guarantees.md). */
+  /**
+   * The context could not hold all operation ids that its client had seen. A node that never held those versions will
+   * not recognise another copy of them (docs/guarantees.md).
+   */
   namesNotAll(entry: WriteEntry): void {
     for (const id of entry.covers) {
       const covered = this.find(id)
@@ -211,8 +218,8 @@ export class Ledger {
   }
 
   /**
-   * Sent again just as it was, by a client that goes on until it is acknowledged: what comes of the other attempts must not outlive a write that has seen it. Only where all owners had it, and so many
-   * have written since that rows no longer know its name, it may come back (docs/guarantees.md).
+   * The client retries unchanged until it gets an acknowledgement. No other attempt may outlive a write that has seen
+   * this one, unless all owners had it and later writes have pushed its id out of the rows (docs/guarantees.md).
    */
   insists(entry: WriteEntry): void {
     this.mayBeForgotten(entry, false)
@@ -221,7 +228,7 @@ export class Ledger {
     if (entry.outcome === 'refused') entry.outcome = 'open'
   }
 
-  /** Asked again when the retry is sent: others may have been written meanwhile, and who was asked first may have started anew. */
+  /** Checked again when the retry is sent: there may be newer writes, and the first coordinator may have restarted. */
   mayBeForgotten(entry: WriteEntry, elsewhere: boolean): void {
     const { writes, hasBeenCollected } = this.key(entry.key)
     const since = writes.filter((other) => other.begunAt > entry.begunAt).length
@@ -235,7 +242,7 @@ export class Ledger {
     if (outcome === 'unknown') entry.lingers = true
     if (!entry.lingers) entry.endedAt = at
     if (outcome === 'acked') {
-      // One that rested on nodes that stand in promised readers nothing yet: its next one may.
+      // An acknowledgement that counted fallbacks guarantees readers nothing. The next one may.
       entry.ackedAt = entry.strict ? Math.min(entry.ackedAt, at) : at
       entry.outcome = 'acked'
     } else if (entry.outcome === 'open') entry.outcome = outcome

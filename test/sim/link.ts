@@ -1,4 +1,4 @@
-/** One direction between two hosts: how long a frame takes, and what is wrong with the way just now. */
+/** One direction between two hosts: its latency and its present faults. */
 import type { Prng } from './prng.js'
 
 export interface LinkProfile {
@@ -17,7 +17,7 @@ export class Link {
   cut = false
   /** Extra delay of a clogged way. */
   clogMs = 0
-  /** So many frames have a bit flipped on their way. */
+  /** The share of frames that get a flipped bit. */
   damageChance = 0
 
   constructor(prng: Prng, linkProfile: LinkProfile) {

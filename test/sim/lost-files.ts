@@ -1,4 +1,4 @@
-/** Some of the files of a directory are not what they were: a table while the process runs, others while it does not. */
+/** Damages or loses files of a data directory: a table while the process runs, other files while it is down. */
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
 import type { World } from './world.js'

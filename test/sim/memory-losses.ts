@@ -1,14 +1,14 @@
 /**
- * Durability `memory`: no acknowledgement waits for a disk. A write that no disk has is lost with the memories it is in, and no promise is broken once as many nodes
- * have ended as it rested on. It counts from then on as one that may have happened.
+ * With durability `memory`, no acknowledgement waits for a disk. A write that is on no disk may be lost once as many
+ * processes have ended as acknowledged it. From then on its outcome counts as unknown.
  */
 import type { Ledger, WriteEntry } from './ledger.js'
 
 export interface MemoryPorts {
   readonly ledger: Ledger
-  /** Some disk has it, or what has seen it, or it was let go of since. */
+  /** True if a disk holds the write or a successor, or the write was collected. */
   isKept(entry: WriteEntry): boolean
-  /** So many nodes an acknowledgement of this `w` rests on. */
+  /** The number of nodes behind an acknowledgement at this `w`. */
   promised(w: number): number
 }
 

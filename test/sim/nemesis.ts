@@ -1,6 +1,6 @@
 /**
- * Whoever makes things go wrong: at random times one of the seed's faults, for a while. It keeps the budget without which nothing
- * could be promised: only one host's disk ever loses what was durable.
+ * Injects the seed's faults at random times, each for a while. It keeps to the fault budget that the guarantees need:
+ * only one host's disk ever loses durable data.
  */
 
 import type { Counters } from './counters.js'
@@ -17,9 +17,9 @@ import type { World } from './world.js'
 const WATERMARK_MS = 2_500
 const LOOK_MS = 200
 const LATE_MS = 40
-/** Crowds of one seed: each is a thousand reads. */
+/** Per seed. Each burst is a thousand reads. */
 const MAX_BURSTS = 3
-/** So often in a row must the cluster look whole before an old copy is restored: gossip has gone round by then. */
+/** The cluster must look healthy this many times in a row before an old copy is restored, so that gossip has spread. */
 const QUIET_LOOKS = 12
 
 export class Nemesis {
@@ -31,7 +31,7 @@ export class Nemesis {
   #bursts = MAX_BURSTS
   #stopped = false
 
-  /** `spared`: faults that the seed allows and this nemesis leaves out; `crowd`: where there is anything to read. */
+  /** `spared`: faults of the seed that this nemesis leaves out. `crowd` is given only once there is something to read. */
   constructor(
     world: World,
     prng: Prng,
@@ -151,7 +151,7 @@ export class Nemesis {
     this.#world.startLater(host, this.#prng.pick([10, 300, 3_000, 9_000]))
   }
 
-  /** Every machine at once; they come back one after the other. */
+  /** Cuts the power of all hosts at once. They return one by one. */
   #blackout(): void {
     this.#act('the power fails everywhere')
     for (const host of this.#world.hosts) this.#crash(host, true)
@@ -209,7 +209,7 @@ export class Nemesis {
     })
   }
 
-  /** One way, or all that lead to a machine: that one goes on for a while by what was true before. */
+  /** Delays one link, or all links to a host, which then acts on old information for a while. */
   #clog([from, to]: readonly [SimHost, SimHost]): void {
     const { config, fabric, hosts } = this.#world
     const clogMs = this.#prng.pick([20, 200, 1_500])
@@ -329,9 +329,8 @@ export class Nemesis {
   }
 
   /**
-   * What gives an old copy away is that peers know a later boot of that node. So the node is started again after the copy was
-   * taken, and for a while everybody hears everybody. (A copy of the very boot that the peers knew last looks like a crash: see
-   * docs/guarantees.md.)
+   * An old copy is detected because peers know a later boot. So the node restarts after the copy is taken, and all
+   * nodes stay connected for a while. A copy of the last boot that peers knew looks like a crash (docs/guarantees.md).
    */
   #restoreLater(host: SimHost): void {
     const image = host.disk.image()

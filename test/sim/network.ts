@@ -216,7 +216,7 @@ export class SimNetwork implements Network {
     target.dial?.cancel()
   }
 
-  /** The peer is no longer connected: whoever led to it dials again. */
+  /** The peer disconnected: every address that led to it is dialled again. */
   #redial(peerId: string): void {
     for (const seed of this.#seeds.values()) {
       if (seed.reachedId !== peerId) continue

@@ -14,7 +14,7 @@ export function makeNode(config: Config): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
   const prng = new Prng(`seed ${config.seed}`).split('options')
   const cacheBytes = prng.pick([0, 4_096, 8 * 1024 * 1024])
-  // Values are small here: so that coordinators are shown skeletons all the same.
+  // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
   const shownWholeBytes = prng.pick([0, 0, 4_096])
   return (ports, identity, join, place) =>
     new RotundaNode(ports, {

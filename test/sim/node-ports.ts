@@ -9,11 +9,11 @@ import type { Timeline } from './timeline.js'
 /** The epoch of all simulations: 2026-01-01T00:00:00Z. */
 const EPOCH_MS = 1767225600000
 
-/** A machine's clocks. The monotonic one may run fast or slow but never jumps; the wall clock does what it likes. */
+/** A host's clocks. The monotonic one may run fast or slow but never jumps. The wall clock may also jump. */
 export class SimClock implements Clock {
   readonly #timeline: Timeline
   #wallOffsetMs: number
-  /** By so much timers and turns of this machine's processes are late: its cores have other things to do. */
+  /** The delay of this host's timers and turns, as on a busy CPU. */
   lateMs = 0
   #rate = 1
   #beforeJumpsMs = 0
@@ -44,7 +44,7 @@ export class SimClock implements Clock {
     this.#wallOffsetMs += byMs
   }
 
-  /** From now on this machine's seconds are `rate` true seconds. */
+  /** Sets the speed of this host's clocks relative to true time. */
   setRate(rate: number): void {
     this.#elapsedMs = this.monotonicMs()
     this.#rateSinceMs = this.#timeline.nowMs
@@ -95,7 +95,7 @@ export interface LogLine {
   readonly fields: Record<string, unknown> | undefined
 }
 
-/** Log lines of a node go to whoever is told; an `error` line is the simulation's business too. */
+/** Passes a node's log lines to a listener. The simulation checks `error` lines too. */
 export class SimLog implements Log {
   readonly #timeline: Timeline
   readonly #node: string

@@ -138,7 +138,7 @@ class Cursor {
     this.#pass(length)
   }
 
-  /** The next so many bytes, to be read for themselves. */
+  /** A cursor over the next `length` bytes. */
   part(length: number): Cursor {
     const from = this.#pass(length)
     return new Cursor(this.#bytes, from, this.at)
@@ -156,7 +156,10 @@ class Cursor {
   }
 }
 
-/** Does the object keep this version from coming back? Its clock has the dot; or it has shed that, and the writer of one of its siblings had seen the operation. */
+/**
+ * True if the object keeps this version from returning: its clock has the dot, or the dot was pruned and the writer of
+ * a sibling had seen the operation.
+ */
 export function hasSeen({ clock, siblings }: ReadObject, { dot, extensions }: ReadSibling): boolean {
   if (clock.has(dot)) return true
   const [own] = fingerprintsIn(extensions, OWN_FINGERPRINT)
@@ -166,14 +169,16 @@ export function hasSeen({ clock, siblings }: ReadObject, { dot, extensions }: Re
   )
 }
 
-/** Entries of the clock of actors of whom no sibling is left. */
+/** Actors in the clock that have no sibling left. */
 export function spareActors({ clock, siblings }: ReadObject): readonly string[] {
   const held = new Set(siblings.map(({ dot }) => dot.slice(0, dot.indexOf('.'))))
   return clock.actors.filter((actor) => !held.has(actor))
 }
 
-/** What `newer` has shed of what `older` had seen; undefined where it lacks anything but spare entries. It may have been written since, in the same batch,
- * with a context that names some of the same dots. */
+/**
+ * The entries of `older` that were pruned in `newer`; undefined if other than spare entries are missing. `newer` may
+ * have been written again in the same batch, with a context that names some of those dots.
+ */
 export function prunedClock(older: ReadObject, newer: ReadObject): ReadClock | undefined {
   const lacks = (actor: string): boolean => !newer.clock.covers(older.clock.only((other) => other === actor))
   const spare = new Set(spareActors(older).filter(lacks))

@@ -1,4 +1,4 @@
-/** The shapes in which a network falls apart (after Jepsen's grudges), as ways from one host to another that are cut. */
+/** Shapes of network partitions (after Jepsen's grudges), as lists of one-way links to cut. */
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
 import type { Fault } from './swarm.js'
@@ -34,12 +34,12 @@ function apart(left: readonly SimHost[], right: readonly SimHost[]): Side {
   }
 }
 
-/** Everybody sees a majority, no two see the same one. */
+/** Every host sees a majority, and no two see the same one. */
 function ring(hosts: readonly SimHost[]): Side {
   const reach = Math.ceil(Math.floor(hosts.length / 2) / 2)
   const distance = (left: number, right: number): number => {
     const along = Math.abs(left - right)
-    // Of three, everybody is everybody's neighbour: there the ring is a line.
+    // Three hosts are all neighbours, so the ring becomes a line.
     return hosts.length === 3 ? along : Math.min(along, hosts.length - along)
   }
   const cut = hosts.flatMap((host, index) =>

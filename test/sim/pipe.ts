@@ -18,7 +18,7 @@ interface Flight {
   readonly ordered: boolean
   /** It overtakes nothing at all. */
   readonly last: boolean
-  /** How many ordered frames must have been handed over before it; 0 for one that keeps no order. */
+  /** The number of ordered frames that must arrive before it; 0 for an unordered frame. */
   readonly after: number
 }
 
@@ -39,7 +39,7 @@ export class Pipe {
   #sent = 0
   #arrived = 0
   #unreadBytes = 0
-  /** Called when so few bytes are left unread, or fewer. */
+  /** Called when at most `bytes` are unread. */
   #awaited: { readonly bytes: number; readonly run: () => void } | undefined
   #closed = false
 
@@ -56,7 +56,7 @@ export class Pipe {
     return this.#unreadBytes
   }
 
-  /** `run` is called once, when no more than so many bytes are left unread. */
+  /** Calls `run` once, when at most `bytes` are unread. */
   whenLeft(bytes: number, run: () => void): void {
     this.#awaited = { bytes, run }
   }
@@ -72,7 +72,7 @@ export class Pipe {
     if (this.#link.repeats()) this.#begin(Uint8Array.from(frame), false, false, 0)
   }
 
-  /** The link is whole again: what waited sets out anew. */
+  /** The link works again: waiting frames are sent. */
   resume(): void {
     const stalled = this.#stalled
     this.#stalled = []

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { AS_RECORDED, type ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
-/** Almost all that a simulation makes is soon forgotten: with room for it, little of it is ever copied. */
+/** Most objects of a simulation die young. With a large young generation few of them are copied. */
 const YOUNG = ['--max-semi-space-size=32']
 
 export interface PoolOptions {

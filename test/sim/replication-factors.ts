@@ -1,7 +1,7 @@
 /**
- * What a request asks for where N changes while it is under way. A number of nodes means nothing then; `one`, `quorum` and `all` do, in every list by its own
- * length. The simulator reckons with numbers all the same: those that the names have under the largest N of the seed. Two of them meet in every list if they
- * add up to more than that N, and what each promises follows from the smallest.
+ * Quorum sizes for seeds in which N changes. Requests then use `one`, `quorum` and `all`, which apply to each list of
+ * owners by its own length. The simulator represents these by their numbers under the seed's largest N. Two quorums
+ * overlap in every list if they add up to more than that N. The guarantee of each follows from the smallest N.
  */
 import type { QuorumChoice } from '../../src/node/requests.js'
 
@@ -30,12 +30,12 @@ export class ReplicationFactors {
     return count >= quorum(this.most) ? 'quorum' : 'one'
   }
 
-  /** So many nodes at least an acknowledgement rests on. */
+  /** The least number of nodes behind an acknowledgement. */
   promised(count: number): number {
     return this.#all.length === 1 ? count : this.#inListOf(this.least, count)
   }
 
-  /** On how many of so many nodes a write is, at least, if in any list of owners as many of them have it as it asked for. */
+  /** The least number of `members` that hold a write if it has its quorum in every possible list of owners. */
   rowsFor(count: number, members: number): number {
     return Math.max(...this.#all.map((n) => this.#inListOf(n, count) + members - n))
   }

@@ -1,10 +1,10 @@
-/** Too many clients at once at one node, all of whom want the same key: some of them must be refused at once, and nobody else may notice. */
+/** Overloads one node with reads of one key. Some must be refused at once, and other clients must not be affected. */
 import { Caller, type ClientWorld } from './caller.js'
 import type { SimHost } from './host.js'
 import { readObject } from './object-reader.js'
 import type { Prng } from './prng.js'
 
-/** More than a node is never late with by itself (`limits.requestsAtLeast`). */
+/** More than a node always admits (`limits.requestsAtLeast`). */
 const AT_ONCE = 320
 const TIMEOUT_MS = 1_000
 const HOT = 'k0'

@@ -78,7 +78,7 @@ test('the same seed gives the same trace in another process', async (t) => {
   t.is(there, here)
 })
 
-/** Where the code has changed so much that a rare canary's seed shows it no more, so many seeds of its own kind must do. */
+/** If a rare canary's recorded seed no longer catches it, one of this many seeds with its `focus` must. */
 const FOCUSED_SEEDS = 80
 
 for (const canary of CANARIES) {

@@ -2,10 +2,10 @@
  * One seed, from the first node's start to the last check.
  *
  *   form      the nodes start and find each other
- *   safety    clients write and read while everything goes wrong
- *   liveness  all faults end; every node must come back, and every key take a write at the quorum, within a deadline
- *   quiesce   nobody reads, and the owners of every key come to agree (where trees are compared; else by reads at r=all)
- *   judge     what is left is held against the ledger
+ *   safety    clients write and read while faults are injected
+ *   liveness  all faults end; every node must return, and every key take a quorum write, within a deadline
+ *   quiesce   the owners of every key converge without reads (by reads at r=all if anti-entropy is off)
+ *   judge     the final state is checked against the ledger
  */
 
 import type { ClientWorld } from './caller.js'
@@ -50,7 +50,7 @@ export interface Verdict {
   readonly transcript: readonly string[]
 }
 
-/** A seed that runs on beyond this is stuck in a storm of its own making. */
+/** A seed with more events than this is stuck in a feedback loop. */
 const MAX_EVENTS = 1_500_000
 const FORM_MS = 120_000
 const ROUGH_MS = 8_000
@@ -140,7 +140,7 @@ export class Simulation {
     return false
   }
 
-  /** Nobody has written anything yet, so no disk can lose anything that counts; but a node may be let in, or not, half way. */
+  /** Faults while the cluster forms. No client data can be lost yet, but a join may be interrupted half way. */
   #roughStart(prng: Prng): void {
     const nemesis = new Nemesis(this.#world, prng.split('nemesis'), this.#counters, DISASTERS)
     nemesis.start()

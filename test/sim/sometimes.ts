@@ -1,6 +1,6 @@
 /**
- * Branches that a few hundred seeds must reach. One that they never reach is one that nobody has tested, however green the
- * seeds are ("sometimes assertions").
+ * Branches that a few hundred seeds must reach ("sometimes assertions"). Passing seeds say nothing about a branch that
+ * they never reach.
  */
 const EXPECTED: Readonly<Record<string, string>> = {
   acknowledged: 'a write was acknowledged',

@@ -51,14 +51,14 @@ export interface Config {
   readonly n: number
   readonly partitions: number
   readonly durability: Durability
-  /** Where it would be `buffered`, it is `memory`. */
+  /** Uses `memory` in place of `buffered`. */
   readonly unsynced: boolean
   readonly faults: ReadonlySet<Fault>
   /** Mean time between two faults. */
   readonly calmMs: number
   /**
-   * Disasters may strike every disk, and so nothing can be asked for that rests on copies: only that no dot is minted twice, no corrupt
-   * byte served, nothing acknowledged that was not there, and no node breaks. Else only one disk ever loses anything.
+   * Every disk may lose data, not just one. Then the only checks are that no dot is minted twice, no corrupt byte is
+   * served, nothing absent is acknowledged, and no node crashes.
    */
   readonly unbudgeted: boolean
   /** Share of writes that are blind. */
@@ -77,27 +77,27 @@ export interface Config {
   readonly thinkMs: number
   readonly linkMs: number
   readonly dataWindowBytes: number
-  /** From so many bytes on a connection is crowded, and values wait. */
+  /** A connection is congested at this many bytes, and values wait. */
   readonly crowdedBytes: number
   readonly retries: number
-  /** Share of requests for which nodes that stand in for owners count. */
+  /** Share of requests with a sloppy quorum. */
   readonly sloppiness: number
-  /** Bytes that a node keeps for others. */
+  /** A node's capacity for hints. */
   readonly hintBytes: number
   /** How often replicas compare their trees; 0 = never: then only reads repair, and reads must suffice in the end. */
   readonly exchangeEveryMs: number
-  /** How often tombstones are let go of; 0 = never. And for how long each is left alone. */
+  /** The interval of tombstone GC (0 = never), and the least age of a tombstone. */
   readonly reapEveryMs: number
   readonly reapAfterMs: number
-  /** Entries of a clock that are left alone, although nothing is left of their actors. */
+  /** Version-vector entries without a sibling that are tolerated before pruning. */
   readonly spareEntries: number
-  /** Machines that join or leave while clients work. */
+  /** The number of hosts that join or leave while clients work. */
   readonly changes: number
-  /** The frail machine dies for ever, and is removed or replaced. */
+  /** The lossy host dies permanently, and is removed or replaced. */
   readonly death: boolean
   /** It is not dead then, but cut off and taken for dead. */
   readonly mistaken: boolean
-  /** All machines get other addresses while they are down, and come up as two islands that know no way to each other. */
+  /** All hosts get new addresses while they are down, and restart as two islands that cannot find each other. */
   readonly islands: boolean
   /** How often members get other weights or zones. */
   readonly reshapes: number
@@ -105,34 +105,40 @@ export interface Config {
   readonly splits: number
   /** The ring is split through a member that is cut off and has not heard that partitions move. */
   readonly splitApart: boolean
-  /** Other N that the cluster gets, one after the other. */
+  /** The later values of N, in order. */
   readonly copies: readonly number[]
   /** How often a backup of the cluster is taken; each is brought back now and then. */
   readonly backups: number
-  /** Whoever takes a backup, or brings one back, asks members through each other. */
+  /** Backups and restores reach members through other members. */
   readonly passing: boolean
-  /** Each start of a node is one of a build that speaks wire version 1 alone, or of the present one, by chance; and members dial their seeds when they miss somebody. */
+  /**
+   * Each start of a node randomly speaks wire version 1 or the present one. Members dial their seeds when a peer is
+   * missing.
+   */
   readonly mixed: boolean
-  /** Share of puts without a name that are sent again unasked, as software on the way does that has lost an answer. */
+  /** Share of puts without an operation id that are sent again, as by a proxy that lost the answer. */
   readonly repeats: number
-  /** Share of puts without a context, of one key, that replace what is there. */
+  /** Share of one key's puts without a context that replace all versions. */
   readonly replaces: number
-  /** Share of puts that have a name and are sent again, just as they were, until one attempt is acknowledged. Then all nodes are of the present build. */
+  /**
+   * Share of puts with an operation id that are retried unchanged until acknowledged. All nodes then run the present
+   * build.
+   */
   readonly insists: number
-  /** How long all members have to be there before versions carry less. */
+  /** How long all members must be up before fingerprints are pruned. */
   readonly settledAfterMs: number
-  /** Machines whose members come to be made of several processes. */
+  /** The number of hosts whose members grow to several processes. */
   readonly cores: number
   /** How long all owners have to be there before reads ask no more of them than they need; Infinity = reads ask all. */
   readonly steadyMs: number
-  /** Where one way to a machine is clogged, all are: it hears of everything late. */
+  /** A clog delays all links to a host, not just one. */
   readonly clogsAll: boolean
-  /** Further clients write values with ends and touch them, on wall clocks that begin so far apart. */
+  /** Extra clients write and touch expiring values, on wall clocks that start `clocksApartMs` apart. */
   readonly sessions: boolean
   readonly clocksApartMs: number
 }
 
-/** Clients of seeds in which processes stand still for a minute: else it is over before the minute is. */
+/** Think time in seeds with minute-long pauses. Faster clients would finish before the pause ends. */
 const PATIENT_MS = 600
 
 /** More entries than any clock has. */
@@ -147,7 +153,7 @@ const RARE: readonly Fault[] = ['crowd', 'long-pause']
 /** Faults that end a process, and with it what was in its memory only. A clean stop does so where the disk does not take it. */
 const ENDS: readonly Fault[] = ['kill', 'power-cut', 'blackout', 'clean-restart']
 
-/** What is asked for instead of what the seed draws; the rest stays as it was drawn. */
+/** Options that replace those drawn for a seed. The others stay as drawn. */
 export type ConfigOverrides = Partial<Omit<Config, 'seed' | 'faults'>> & {
   readonly without?: readonly Fault[]
   /** Exactly these faults. */
@@ -208,7 +214,7 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
   return apply(config, overrides)
 }
 
-/** For known bugs and for seeds that once found something: they are about something else, and stay what they were when they were recorded. */
+/** Turns off newer options for canaries and kept seeds, so that they run as they were recorded. */
 export const AS_RECORDED: ConfigOverrides = {
   mixed: false,
   crowdedBytes: limits.peerCrowdedBytes,
@@ -235,7 +241,7 @@ function mixedOf(seed: number): boolean {
   return new Prng(`seed ${seed}`).split('mixed builds').chance(0.25)
 }
 
-/** Drawn from a stream of its own, too. Values are small here, and so are the narrow ways: some hold one message, some a few. */
+/** Has its own stream. Values are small here, so the thresholds are too: one message, or a few. */
 function crowdedBytesOf(seed: number): number {
   const prng = new Prng(`seed ${seed}`).split('narrow ways')
   return prng.chance(0.3) ? prng.pick([1, 1_000, 10_000]) : limits.peerCrowdedBytes
@@ -288,7 +294,7 @@ function youngestOf(seed: number): Pick<Config, 'mistaken' | 'islands'> {
 /** Recorded seeds below this one are older than backups, and stay what they were. */
 const BACKUPS_FROM = 5_000_000
 
-/** Where there is something to bring back that should not be: keys are deleted, and their tombstones go. */
+/** Backup seeds need deletes and tombstone GC, so that a restore could resurrect something. */
 function backupsOf(
   seed: number,
 ): Pick<Config, 'backups'> & Partial<Pick<Config, 'deletes' | 'reapEveryMs' | 'reapAfterMs' | 'blindness'>> {
@@ -313,7 +319,7 @@ function passingOf(seed: number): boolean {
 /** Recorded seeds below this one are older than reads that spare owners, and stay what they were. */
 const SPARING_FROM = 7_000_000
 
-/** Also at once: that an owner has missed something must do no harm. */
+/** Includes 0: an owner that has missed writes must do no harm. */
 function steadyMsOf(seed: number): number {
   if (seed < SPARING_FROM) return Number.POSITIVE_INFINITY
   return new Prng(`seed ${seed}`).split('sparing').pick([0, 0, 1_000, 10_000])
@@ -327,7 +333,7 @@ function coresOf(seed: number): number {
   return new Prng(`seed ${seed}`).split('cores').pick([1, 1, 2, 3])
 }
 
-/** Recorded seeds below this one are older than machines that hear late, and stay what they were. */
+/** Recorded seeds below this one predate `clogsAll`, and must not change. */
 const CLOGS_FROM = 9_000_000
 
 function clogsAllOf(seed: number): boolean {
@@ -391,13 +397,14 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   const faults = new Set(drawn.filter((fault) => without?.includes(fault) !== true))
   // A window holds at least one of the largest frames, as the real one does.
   const dataWindowBytes = config.largeValues ? 16 * 1024 * 1024 : config.dataWindowBytes
-  // Reaping rests on the order of what is sent, as TCP keeps it; this network does not.
+  // Tombstone GC needs messages in order, as over TCP. The harsh network reorders them.
   const reapEveryMs = faults.has('harsh-network') ? 0 : config.reapEveryMs
-  // A disk that goes back behind what it has vouched for may bring back what others have shed: that is known (docs/correctness.md).
+  // Known limit: a disk that rolls back behind a GC round may bring back versions that others have pruned
+  // (docs/correctness.md).
   const spareEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.spareEntries
   const thinkMs = faults.has('long-pause') ? PATIENT_MS : config.thinkMs
   const all = { ...config, faults, dataWindowBytes, reapEveryMs, spareEntries, thinkMs, ...fields }
-  // The promises are told with one N; a smaller cluster that grows has several.
+  // The guarantees assume one N, but the effective N of a smaller cluster changes as it grows.
   const isAble = all.nodes >= all.n && !all.unbudgeted
   const changes = isAble ? all.changes : 0
   const copies = isAble ? all.copies.filter((other) => other <= all.nodes) : []
@@ -410,7 +417,7 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   const mistaken = death && all.mistaken
   const islands = all.islands && all.nodes > 1
   const cores = isAble && all.nodes > 1 ? all.cores : 0
-  // All members have to know of it.
+  // All members must support several processes.
   const mixed = cores === 0 && all.mixed
   const insists = mixed ? 0 : all.insists
   return {
@@ -429,7 +436,7 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   }
 }
 
-/** Where every acknowledged write is on two disks at least, a machine may take one of them along. */
+/** A host may die only if every acknowledged write is on at least two disks. */
 function mayDie({ n, copies, durability, weakWrites }: Config): boolean {
   const isSynced = durability !== 'buffered' && durability !== 'memory'
   return Math.min(n, ...copies) >= 2 && isSynced && !weakWrites

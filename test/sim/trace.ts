@@ -1,9 +1,9 @@
 /**
- * The rolling hash over everything that happens, and the story: the lines that a person reads when a seed is replayed. The hash
- * is for comparing two runs of one seed, so it needs to be quick and to notice everything, not to resist anyone.
+ * A rolling hash over all events, and the transcript that a replay prints. The hash compares two runs of one seed, so
+ * it must be fast and sensitive but need not resist attacks.
  */
 
-/** Enough to hold the last virtual seconds of a busy cluster; a longer story helps nobody. */
+/** Enough for the last virtual seconds of a busy cluster. */
 const TRANSCRIPT_LINES = 4_000
 
 export class Trace {
@@ -13,7 +13,7 @@ export class Trace {
   #transcriptStart = 0
   readonly #keep: boolean
 
-  /** `keep` also keeps the story's detail lines; the acts (faults, phases, verdicts) are always kept. */
+  /** `keep` also keeps detail lines. Faults, phases and verdicts are always kept. */
   constructor(keep: boolean) {
     this.#keep = keep
   }
@@ -49,13 +49,13 @@ export class Trace {
     this.#mix(bytes.length)
   }
 
-  /** A line of the story worth telling always. */
+  /** Adds a line that is always kept. */
   act(timeMs: number, line: string): void {
     this.text(line)
     this.#append(timeMs, line)
   }
 
-  /** A line that is only kept when the story was asked for. It never enters the hash, so asking changes nothing. */
+  /** Adds a line only if details were requested. It never enters the hash, so the request changes nothing. */
   detail(timeMs: number, line: () => string): void {
     if (this.#keep) this.#append(timeMs, line())
   }

@@ -18,45 +18,45 @@ import { ReplicationFactors } from './replication-factors.js'
 import type { Config } from './swarm.js'
 import type { Timeline } from './timeline.js'
 
-/** The last lines of all nodes' logs, for the story of a failing seed. */
+/** The last lines of all nodes' logs, for the transcript of a failing seed. */
 const LOG_LINES = 400
 /** An operator looks, thinks, and starts the node again. */
 const OPERATOR_MS = 1_500
-/** So often may a node refuse to start before its directory is given up. */
+/** The number of failed starts after which a node's directory is given up. */
 const PATIENT_STARTS = 6
 
 export class World {
   readonly timeline: Timeline
   readonly config: Config
   readonly fabric: Fabric
-  /** Machines whose nodes are members, or are to be. */
+  /** Hosts whose nodes are members or are joining. */
   readonly hosts: SimHost[]
-  /** Machines that wait to join. */
+  /** Hosts that wait to join. */
   readonly reserve: SimHost[]
-  /** Of machines whose members come to be made of several processes: where the further ones run. */
+  /** The simulated hosts of each member's extra processes. */
   readonly cores: ReadonlyMap<SimHost, readonly SimHost[]>
-  /** All there are and ever were. */
+  /** Includes former members and the reserve. */
   readonly allHosts: readonly SimHost[]
-  /** Those that are on their way out, as far as anybody was told. */
+  /** Hosts that are known to be leaving. */
   readonly leaving = new Set<SimHost>()
   readonly deadHosts: DeadHosts
-  /** Of newcomers that ask for somebody's place: whose. */
+  /** The member that each replacement asks to replace. */
   readonly places = new Map<SimHost, string>()
-  /** Of machines that are not told the addresses of all others: whose they are told. */
+  /** The seeds of hosts that are not given all addresses. */
   readonly seeds = new Map<SimHost, readonly SimHost[]>()
   /** The one host whose disk may lose what was durable; others may not, or A1 could not be asked for. */
   readonly lossyHost: SimHost
   /** Each N that the cluster has in its time. */
   readonly replicationFactors: ReplicationFactors
-  /** Those that were recorded while clients worked. */
+  /** Changes of N that were recorded while clients worked. */
   readonly copiesRecorded: number[] = []
-  /** Those of which nobody was told whether they were. */
+  /** Changes of N whose outcome is unknown. */
   readonly copiesInDoubt: number[] = []
   readonly logLines: LogLine[] = []
   readonly gcCheck: TombstoneGcCheck
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
-  /** Told of what is written for keys with ends. The other checkers do not see those. */
+  /** Called for writes of expiring keys, which the other checkers do not see. */
   onExpiringRow: (host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array) => void =
     () => {}
   readonly #violations: Violations
@@ -133,13 +133,13 @@ export class World {
     return hasNoIdentity(host.disk)
   }
 
-  /** It is no member any more, and nobody waits for it. */
+  /** The host is no longer a member, and is not waited for. */
   markRemoved(host: SimHost): void {
     this.deadHosts.removed(host)
     if (this.hosts.includes(host)) this.hosts.splice(this.hosts.indexOf(host), 1)
   }
 
-  /** A machine of the reserve is to become a member. */
+  /** Moves a host from the reserve into the cluster. */
   enlist(host: SimHost): void {
     this.reserve.splice(this.reserve.indexOf(host), 1)
     this.hosts.push(host)
@@ -160,7 +160,10 @@ export class World {
     return this.hosts.filter((host) => host.state === 'up' && !host.isStopped)
   }
 
-  /** The cluster has formed: directories hold data from now on, and nobody founds another one, nor gives one up for what was wrong before. */
+  /**
+   * The cluster has formed, and directories hold data from now on. No host founds another cluster or gives up its
+   * directory for earlier failures.
+   */
   formed(): void {
     this.#founded = true
     this.#failedStarts.clear()
@@ -178,7 +181,7 @@ export class World {
     })
   }
 
-  /** Why it is not whole, in words. */
+  /** Explains why `isWhole` is false. */
   whyNotHealthy(): string {
     const complaints = this.hosts.flatMap((host) => {
       const node = host.state === 'up' ? host.node : undefined
@@ -209,14 +212,14 @@ export class World {
   }
 
   /**
-   * On how many disks a write has to be for `w` owners to hold it, whichever they are. While a key moves several lists of N count, and who is in
-   * them only the nodes know: of all members so many have the write that of any N at least `w` do.
+   * The number of disks that need a write for any N members to include `w` of them. While a key moves, several lists
+   * of owners count, and only the nodes know them.
    */
   rowsFor(w: number): number {
     return this.#hasChanged ? this.replicationFactors.rowsFor(w, this.everMembers) : w
   }
 
-  /** How many machines are members, were, or are to be. */
+  /** The number of hosts that are members, were, or are joining. */
   get everMembers(): number {
     return this.allHosts.length - this.reserve.length
   }
@@ -232,15 +235,15 @@ export class World {
   }
 
   /**
-   * A read at `r` may be shown what is old, for one of two reasons that docs/guarantees.md names: a node runs on an older copy of its directory, without a member to tell
-   * it so; or one was removed while it lives, has not heard of it, and less than a quorum is asked.
+   * True if a read at `r` may be stale for a reason in docs/guarantees.md: a node runs on an old copy of its directory
+   * and no member has told it, or a live node does not know of its removal and `r` is below a quorum.
    */
   mayShowOld(r: number): boolean {
     if (2 * r <= this.n && this.deadHosts.hasLiveRemovedNode) return true
     return this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
   }
 
-  /** Those are cut off from all other machines, both ways, or are not any more. */
+  /** Cuts these hosts off from all others in both directions, or reconnects them. */
   cutOff(apart: readonly SimHost[], isCut: boolean): void {
     for (const host of this.allHosts) {
       if (apart.includes(host)) continue
@@ -272,7 +275,7 @@ export class World {
     this.#sound = true
   }
 
-  /** Nobody is started any more. */
+  /** Stops restarting nodes. */
   leaveAlone(): void {
     this.#tended = false
   }
@@ -333,7 +336,7 @@ export class World {
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)
   }
 
-  /** What a sound node never has to say in a world without damaged frames. */
+  /** Reports log lines that a correct node never writes unless frames are damaged. */
   #suspicious(line: LogLine): void {
     if (line.event === 'bug' || line.event === 'bad-frame')
       this.#violations.add('crash', `${line.node} logged '${line.event}': ${JSON.stringify(line.fields)}`)
@@ -376,7 +379,10 @@ export class World {
   }
 }
 
-/** Another machine's directory, as good as an empty one: a power cut may have taken also who it belonged to. A node that starts there is a newcomer. */
+/**
+ * True if the directory is as good as empty: a power cut may have lost its identity too. A node that starts there is a
+ * new one.
+ */
 function hasNoIdentity(disk: SimDisk): boolean {
   const isKnown = disk.get('sidentity') !== undefined && disk.get('smembership') !== undefined
   return !isKnown && !disk.keys().some((key) => key.startsWith('d'))
@@ -391,7 +397,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
   return {
     written: (changes, before) => {
       hints.written(host.name, changes, before)
-      // One batch may let go of a row and hold the next one of the same key.
+      // One batch may drop a row and write the next one of the same key.
       const within = new Map<string, Uint8Array | undefined>()
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]

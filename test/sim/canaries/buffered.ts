@@ -1,4 +1,4 @@
-/** Bugs in durability `buffered`: of what is in memory only, somebody believes that it stays. */
+/** Bugs in durability `buffered`: a node treats rows that are only in memory as durable. */
 import { type Canary, CROWD } from './canary.js'
 
 /** Much is acknowledged by all three and read at r=1; nothing but reads and writes repairs a key, and most keys are left alone for long. */

@@ -1,4 +1,4 @@
-/** What a canary is, and the wishes that several of them share. */
+/** The type of a canary (a planted bug), and config overrides that several canaries share. */
 import type { Invariant } from '../check/violation.js'
 import type { ConfigOverrides } from '../swarm.js'
 
@@ -12,14 +12,14 @@ export interface Patch {
 
 export interface Canary {
   readonly name: string
-  /** What the bug is, and where the like of it was seen. */
+  /** The bug, and where a similar one was seen. */
   readonly description: string
-  /** Any of these is a catch. */
+  /** A violation of any of these invariants catches it. */
   readonly breaks: readonly Invariant[]
   readonly patches: readonly Patch[]
-  /** For a rare one: the kind of seed in which it shows soon. Only used when its recorded seed does not show it any more. */
+  /** A config that exposes a rare bug quickly. Used only if the recorded seed no longer catches it. */
   readonly focus?: ConfigOverrides
-  /** So rare that its recorded seed, too, is one of that kind. */
+  /** The bug is so rare that its recorded seed needs `focus` too. */
   readonly rare?: true
 }
 
@@ -53,5 +53,5 @@ export const RETRIES: ConfigOverrides = {
   only: ['kill', 'partition-halves', 'partition-single', 'reset'],
 }
 
-/** The same with puts that come again unasked, and puts that replace what is there. */
+/** Adds puts that a proxy repeats, and puts that replace all versions. */
 export const PUTS: ConfigOverrides = { ...CROWD, keys: 2, blindness: 0.5, repeats: 0.6, replaces: 0.7 }

@@ -1,10 +1,10 @@
-/** Bugs in what nodes keep for each other while one is away. */
+/** Bugs in hinted handoff. */
 import { type Canary, CROWD } from './canary.js'
 
 const LANES = 'src/protocol/hints/hint-lanes.js'
 const HINTS = 'src/node/hints/hints.js'
 
-/** Owners are away all the time, and there is somebody to stand in for them. */
+/** Owners are often down, and there are spare nodes to act as fallbacks. */
 const AWAY = {
   ...CROWD,
   nodes: 5,

@@ -1,7 +1,7 @@
-/** Bugs in what members remember of reaping, and in restores that rest on it. */
+/** Bugs in the GC history, and in restores that rely on it. */
 import { type Canary, CROWD } from './canary.js'
 
-/** Backups are taken, and much of what is in them is deleted and let go of; little else happens. */
+/** Backups are taken, and many of their keys are then deleted and collected. Little else happens. */
 const BACKED = {
   ...CROWD,
   keys: 4,

@@ -1,4 +1,4 @@
-/** Bugs in coordinators, lanes and merges, and in what every request stands on. */
+/** Bugs in coordinators, key queues, merges and the rest of the request path. */
 import { type Canary, CROWD, PUTS, RETRIES } from './canary.js'
 
 const COORDINATOR = 'src/protocol/coordinator'

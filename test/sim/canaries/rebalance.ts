@@ -1,7 +1,7 @@
 /** Bugs in moving partitions to other owners while clients work. */
 import { type Canary, CROWD } from './canary.js'
 
-/** Machines come and go, and little else happens. */
+/** Hosts join and leave, and little else happens. */
 const MOVES = {
   ...CROWD,
   nodes: 4,
@@ -14,10 +14,10 @@ const MOVES = {
   only: ['reset'],
 } as const
 
-/** One machine dies for ever, and little else happens. */
+/** One host dies permanently, and little else happens. */
 const DEATHS = { ...MOVES, changes: 1, death: true } as const
 
-/** One of the others is behind when it does, so that who is left has to hand over what nobody else has. */
+/** Another owner is behind at that time, so the remaining one has to transfer rows that only it holds. */
 const DEATHS_BEHIND = {
   ...DEATHS,
   thinkMs: 20,
@@ -25,7 +25,7 @@ const DEATHS_BEHIND = {
   only: ['partition-single', 'reset', 'clog'],
 } as const
 
-/** Of each key there is one copy, and some hear late of the lists in force: what they ask, and what they hand over, goes to those who own the key no more. */
+/** N is 1, and some nodes learn of new owners late: their requests and transfers go to former owners. */
 const UNHEARD = {
   ...MOVES,
   nodes: 5,
@@ -37,12 +37,12 @@ const UNHEARD = {
   only: ['clog'],
 } as const
 
-/** All machines move, and come up as two islands. */
+/** All hosts change address and restart as two islands. */
 const ISLANDS = { ...MOVES, changes: 0, islands: true, calmMs: 400 } as const
 
-/** There is time for it to be missed, replaced, and switched on again. */
+/** Leaves time for the dead host to be missed, replaced and switched on again. */
 const RETURNS = { ...DEATHS, calmMs: 400, thinkMs: 150, clients: 4 } as const
-/** Of each key there is one copy, on one list and the next; connections break while it is on its way. */
+/** N is 1 in both the current and the pending list, and connections break during transfers. */
 const BREAKS = {
   ...MOVES,
   nodes: 3,
@@ -53,13 +53,13 @@ const BREAKS = {
   only: ['reset', 'flapping'],
 } as const
 
-/** The ring is split while machines come and go. */
+/** The ring is split while hosts join and leave. */
 const SPLITS = { ...MOVES, partitions: 8, splits: 2 } as const
 
-/** Among more members lists of owners differ in more. */
+/** More members, so that lists of owners differ more. */
 const SPLITS_WIDE = { ...SPLITS, nodes: 7 } as const
 
-/** Two members, one of which splits the ring while it is cut off and the other hands over to a newcomer; of each key there is one copy. */
+/** Two members and N = 1. One splits the ring while it is cut off, and the other transfers partitions to a new node. */
 const SPLITS_APART = {
   ...MOVES,
   nodes: 2,
@@ -77,7 +77,7 @@ const SPLITS_APART = {
   only: ['slow-disk'],
 } as const
 
-/** N becomes another one, while disks are slow and who is no owner passes on what it is asked. */
+/** N changes while disks are slow and non-owners forward requests. */
 const ANOTHER_N = {
   ...MOVES,
   nodes: 7,
@@ -88,7 +88,7 @@ const ANOTHER_N = {
   only: ['slow-disk', 'slow-sync'],
 } as const
 
-/** The larger N asks more of a quorum; what owners send arrives late, or not while it matters. */
+/** The larger N needs a larger quorum, and messages from owners arrive late or too late. */
 const LARGER_N = {
   ...MOVES,
   nodes: 5,
@@ -103,7 +103,7 @@ const LARGER_N = {
   only: ['clog', 'partition-one-way', 'partition-halves'],
 } as const
 
-/** What one owner has, others have late. */
+/** Writes reach the other owners late. */
 const LATE = {
   ...MOVES,
   thinkMs: 40,

@@ -1,11 +1,11 @@
-/** Bugs in how tombstones are let go of. */
+/** Bugs in tombstone GC and version-vector pruning. */
 import type { Canary } from './canary.js'
 
 const TOMBSTONE_GC = 'src/node/tombstones/reaper.js'
 const ANSWERS = 'src/node/tombstones/gc-responder.js'
 const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
 
-/** Much is deleted, keys come to rest now and then, and what is deleted is soon let go of. */
+/** Many deletes, keys that go idle now and then, and quick tombstone GC. */
 const TOMBSTONES = {
   nodes: 3,
   n: 3,
@@ -26,13 +26,13 @@ const TOMBSTONES = {
   sloppiness: 0,
 } as const
 
-/** And some owner is always away. */
+/** Adds an owner that is down. */
 const ABSENT = { ...TOMBSTONES, only: ['kill', 'partition-halves', 'partition-single', 'pause'] } as const
 
-/** And somebody stands in. */
+/** Adds fallbacks. */
 const FALLBACKS = { ...ABSENT, nodes: 5, sloppiness: 1, hintBytes: 64 * 1024 * 1024 } as const
 
-/** And what is sent takes its time. */
+/** Adds slow messages. */
 const SLOW = {
   ...TOMBSTONES,
   nodes: 5,
@@ -40,7 +40,7 @@ const SLOW = {
   only: ['clog', 'slow-disk', 'partition-one-way', 'pause'],
 } as const
 
-/** And what was sent long ago is still on its way, while the key comes to rest. No exchange is under way: those are waited for. */
+/** Old messages are still in flight when the key goes idle. Exchanges are rare, because GC would wait for them. */
 const ON_ITS_WAY = {
   ...TOMBSTONES,
   clients: 5,

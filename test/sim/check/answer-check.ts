@@ -1,25 +1,28 @@
-/** Judges every answer at the moment it is given: what a read must show and must not, and what an acknowledgement must rest on. */
+/**
+ * Checks each answer when it is given: which versions a read must and must not return, and which copies an
+ * acknowledgement needs.
+ */
 import type { Knowledge, Ledger, WriteEntry } from '../ledger.js'
 import type { ReadObject } from '../object-reader.js'
 import { forgivenByDelete, HistoryCheck, type ShownRead } from './history-check.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
-/** What the nodes' disks hold, as the checker may look at them. */
+/** The checker's view of the nodes' disks. */
 export interface Replicas {
   /** Copies of the key's row, one for each node, that survive in the durability mode in force. */
   durableRows(key: string): readonly {
     readonly node: string
     readonly row: Uint8Array | undefined
-    /** What the node keeps of it for owners that are away. */
+    /** The row that the node holds as a fallback. */
     readonly kept: Uint8Array | undefined
     readonly lostSomethingAt: number
   }[]
   /** Where rows are acknowledged from memory: how many of the W copies must be on disks all the same. */
   readonly durableCopies?: number
-  /** So many nodes an acknowledgement of this `w` rests on; absent: as many. */
+  /** The number of nodes behind an acknowledgement at this `w`. Default: `w`. */
   promised?(w: number): number
-  /** On how many disks a write has to be for `w` owners to hold it in every list that may count; absent: there is one list. */
+  /** The number of disks that need a write for `w` owners to hold it in every list. Absent if there is only one list. */
   rowsFor?(w: number): number
 }
 
@@ -51,15 +54,15 @@ export class AnswerCheck {
   }
 
   /**
-   * Once all owners have had a write, and another one in its place, nobody need remember it. Then a node that can reach none of them takes it for new if it is sent again
-   * (docs/guarantees.md).
+   * A write may be forgotten once all owners have had it and replaced it. A node that reaches no owner then treats a
+   * retry as a new write (docs/guarantees.md).
    */
   #mintedApart(entry: WriteEntry): void {
     if (entry.attempts > 1 && this.#ledger.key(entry.key).isSuperseded(entry) && this.#rows(entry) >= this.#n)
       entry.mayComeBack = true
   }
 
-  /** The writes that a read's siblings are; reports what should not be there. */
+  /** Maps a read's siblings to writes, and reports those that should not be there. */
   read(key: string, object: ReadObject | undefined, asked: AskedRead, where: string): WriteEntry[] {
     if (object !== undefined) this.#book.saw(key, object, where)
     const seen = this.#identified(key, object, where)
@@ -94,7 +97,7 @@ export class AnswerCheck {
     )
   }
 
-  /** Some disk has the write or something that has seen it, or it was let go of since. */
+  /** True if a disk holds the write or a successor, or the write was collected. */
   isKept(entry: WriteEntry): boolean {
     if (this.#book.wasCollected(entry.key, entry.id)) return true
     const copies = this.#replicas.durableRows(entry.key)
@@ -109,7 +112,7 @@ export class AnswerCheck {
         other.kind === 'put' &&
         other.id !== entry.id &&
         !entry.covers.has(other.id) &&
-        // Of what was repeated unasked the latest copy stands, which may be on no disk yet.
+        // The latest copy of a repeated put wins, and it may be on no disk yet.
         !other.mayComeBack &&
         !ledger.isSuperseded(other),
     )
@@ -118,7 +121,7 @@ export class AnswerCheck {
     this.#violations.add('A2', `${answer} covers ${wrong.id}, which its client never saw and nobody replaced`)
   }
 
-  /** A blind put without a name, as its coordinator holds it: it is there once, however often it was sent. */
+  /** Checks that the coordinator holds a blind put without an operation id only once, however often it was sent. */
   tookItsPlace(entry: WriteEntry, { siblings }: ReadObject): void {
     const copies = siblings.filter((sibling) => this.#book.writeOf(sibling.dot) === entry).length
     if (copies > 1)
@@ -161,7 +164,10 @@ export class AnswerCheck {
     return entry.kind === 'delete' && this.#isGone(entry, object)
   }
 
-  /** All that a delete had seen has been here and is not any more, but for tombstones: where that is so already, it mints nothing. */
+  /**
+   * True if the row has seen everything that a delete covers and keeps only tombstones of it. The delete then mints no
+   * dot.
+   */
   #isGone(entry: WriteEntry, { clock, siblings }: ReadObject): boolean {
     const live = new Set(siblings.filter(({ tombstone }) => !tombstone).map(({ dot }) => dot))
     return [...entry.covers].every((id) => {
@@ -173,7 +179,7 @@ export class AnswerCheck {
     })
   }
 
-  /** What a read shows, a crash must not take back; unless rows are shown from memory. */
+  /** Checks that the result of a read would survive a crash, unless rows are served from memory. */
   #mustBeDurable(key: string, seen: readonly WriteEntry[], sinceMs: number, where: string): void {
     if (this.#replicas.durableCopies !== undefined || seen.length === 0) return
     const copies = this.#replicas.durableRows(key)
@@ -188,8 +194,8 @@ export class AnswerCheck {
   }
 
   /**
-   * A read at a quorum may show a write that is on one replica only, and the next one need not: that is no promise broken until the
-   * write is acknowledged. How often it happens is counted, for those who wonder.
+   * Counts quorum reads that miss a write which an earlier one returned. That is allowed until the write is
+   * acknowledged, since it may be on one replica only.
    */
   #lookBack(key: string, seen: readonly WriteEntry[], closure: Knowledge, begunAt: number): void {
     const before = this.#shown.get(key) ?? new Map<number, number>()

@@ -1,4 +1,4 @@
-/** A11: what must stay small stays small, at every event and when all is quiet. */
+/** A11: checks resource bounds, during the run and when the cluster is idle. */
 import { limits } from '../../../src/limits.js'
 import type { MetricName } from '../../../src/node/metrics.js'
 import type { World } from '../world.js'
@@ -6,11 +6,11 @@ import { checkDistinctHosts } from './distinct-hosts-check.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
-/** How often the costlier looks are taken, in events. */
+/** Events between two runs of the costlier checks. */
 const LOOK_EVERY = 512
 /** How often nodes are asked for their own counts, in events. */
 const ASK_EVERY = 4_096
-/** One record that is larger than all the room is taken all the same. */
+/** A single record is accepted even if it exceeds the whole capacity. */
 const RECORD_SLACK_BYTES = 256 * 1024
 /** Timers of one node: a few for itself, and a few for each request and peer. */
 const MAX_TIMERS = 2_000
@@ -39,7 +39,7 @@ export class BoundsCheck {
     for (const host of this.#world.hosts) this.#timers(host.name, host.process?.timers ?? 0, MAX_TIMERS)
   }
 
-  /** What nodes hold for others, for their clients and for their peers. */
+  /** Checks how much nodes hold in hints and for clients and peers. */
   #ask(): void {
     const { hintBytes, cores } = this.#world.config
     if (cores > 0) checkDistinctHosts(this.#world.hosts, this.#violations)

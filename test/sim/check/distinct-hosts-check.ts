@@ -1,4 +1,4 @@
-/** A9: no two owners of a key are processes of one machine, whatever a node knows of the cluster. */
+/** A9: no node's ring has two owners of a key on one host. */
 import type { SimHost } from '../host.js'
 import type { Violations } from './violation.js'
 

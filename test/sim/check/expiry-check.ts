@@ -31,7 +31,7 @@ export interface Value {
   readonly touches: { readonly endMs: number; readonly clockMs: number }[]
   mayBeReplaced: boolean
   isReplaced: boolean
-  /** A disk has let it go for its end. */
+  /** A disk has removed it as expired. */
   hasExpired: boolean
 }
 

@@ -1,4 +1,7 @@
-/** Judges the cluster when everything has been healed, every key read at r=all, and time given: nothing lost, nothing back, all alike. */
+/**
+ * Checks the final state, after healing, a read of every key at r=all and a wait: nothing is lost or resurrected, and
+ * replicas agree.
+ */
 import { createHash } from 'node:crypto'
 import type { Ledger, WriteEntry } from '../ledger.js'
 import { HistoryCheck } from './history-check.js'
@@ -8,7 +11,7 @@ import type { Violations } from './violation.js'
 export interface FinalRow {
   readonly node: string
   readonly row: Uint8Array | undefined
-  /** This node is an owner of the key under the table in force. */
+  /** This node is a current owner of the key. */
   readonly owner: boolean
 }
 
@@ -31,7 +34,7 @@ export class FinalCheck {
   constructor(ledger: Ledger, book: RowBook, violations: Violations) {
     this.#book = book
     this.#violations = violations
-    // What is left in the end is judged without counting nodes.
+    // The final check counts no nodes.
     this.#history = new HistoryCheck(ledger, violations, 0)
   }
 

@@ -1,7 +1,7 @@
 /**
- * Judges what members remember of reaping (docs/correctness.md) by what really went. A value of a backup that was let go of since must be known
- * to be so by every history that is asked about it, from the instant at which the first disk lets go of it, whatever has happened to the member since: each may be the one
- * through which the backup is brought back. And nothing that has gone comes back on any disk.
+ * Checks members' GC histories (docs/correctness.md) against the rows that were really collected. As soon as the first
+ * disk collects a value of a backup, every history must report that, whatever has happened to its member: a restore
+ * may go through any of them. Collected values must not reappear on any disk.
  */
 import type { Backup, BackupRow } from '../backup.js'
 import { HISTORY_KEY, type ReadHistory, readHistory } from '../history-reader.js'
@@ -11,13 +11,13 @@ import type { World } from '../world.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
-/** Something of a key that a disk has let go of, or shed. */
+/** Versions of a key that a disk has collected or pruned. */
 interface Gone {
   readonly clock: ReadClock
   readonly timeMs: number
 }
 
-/** A value of a backup that went after that was begun. */
+/** A value of a backup that was collected after the backup started. */
 interface Fact {
   readonly backup: Backup
   readonly rowKey: Uint8Array
@@ -32,7 +32,7 @@ export class GcHistoryCheck {
   readonly #gone = new Map<string, Gone[]>()
   readonly #backups: Backup[] = []
   readonly #facts: Fact[] = []
-  /** Answers of histories that were held against what had gone. */
+  /** The number of history look-ups that were checked. */
   asked = 0
 
   constructor(world: World, book: RowBook, violations: Violations) {
@@ -41,14 +41,14 @@ export class GcHistoryCheck {
     this.#violations = violations
   }
 
-  /** From now on it is told of every row. */
+  /** Subscribes to all row changes. */
   watch(): void {
     this.#world.gcCheck.onGone = (holder, key, clock) => this.#wentAt(holder, key, clock)
     this.#world.gcCheck.isBackedUp = (key, object) => this.#isBackedUp(key, object)
     this.#book.onWritten = (node, key, object, before) => this.#written(node, key, object, before)
   }
 
-  /** It is whole: what of it has gone meanwhile counts, too. */
+  /** Registers a finished backup, including its values that were collected while it ran. */
   taken(backup: Backup): void {
     this.#backups.push(backup)
     for (const [key, all] of this.#gone) for (const gone of all) this.#find(backup, key, gone)
@@ -63,7 +63,10 @@ export class GcHistoryCheck {
     return this.#facts.some((fact) => fact.backup === backup && fact.rowKey === rowKey)
   }
 
-  /** Has anything of the key gone since, or does some disk hold what has seen all these values? Then there is nothing to count in the row of a backup that holds them. */
+  /**
+   * True if part of the key was collected since `sinceMs`, or a disk covers all these values. A restore then need not
+   * count the row as held back.
+   */
   isAccountedFor(key: string, { rowKey, live }: BackupRow, sinceMs: number): boolean {
     if ((this.#gone.get(key) ?? []).some(({ timeMs }) => timeMs >= sinceMs)) return true
     const engineKey = `d${Buffer.from(rowKey).toString('latin1')}`
@@ -103,20 +106,20 @@ export class GcHistoryCheck {
     }
   }
 
-  /** A disk that had lost something showed it to the backup after it had gone everywhere else. */
+  /** A disk that had lost data gave the backup a value that was already collected everywhere else. */
   #wentBefore(backup: Backup, key: string, dot: string): boolean {
     const all = this.#gone.get(key) ?? []
     return all.some(({ clock, timeMs }) => timeMs < backup.begunMs && clock.has(dot))
   }
 
-  /** Whoever is a member, as this node sees it, and up. */
+  /** The running hosts that this node considers members. */
   #membersFor(of: SimHost | undefined): readonly SimHost[] {
     const members = of?.node?.cluster().members.filter(({ status }) => status !== 'removed') ?? []
     const ids = new Set(members.map(({ id }) => id))
     return this.#world.hosts.filter(({ node }) => node !== undefined && ids.has(node.cluster().self))
   }
 
-  /** What would this member say of each value of a backup that has gone? */
+  /** Checks this member's history for each collected value of a backup. */
   judge(host: SimHost): void {
     const history = this.#historyOf(host)
     if (history === undefined) return
@@ -136,7 +139,7 @@ export class GcHistoryCheck {
     }
   }
 
-  /** As its disk has it, where that is what the node goes by. */
+  /** The history on the host's disk, if that is the one the node uses. */
   #historyOf(host: SimHost): ReadHistory | undefined {
     const world = this.#world
     const { node, disk } = host

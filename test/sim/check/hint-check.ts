@@ -1,6 +1,6 @@
 /**
- * A8: a hint goes only when its target holds durably what was kept for it. Judged at the very batch that removes the hint, from the
- * disks alone; and in the end no hint is left.
+ * A8: a hint is removed only when its target holds the data durably. This is checked from the disks alone, at the
+ * batch that removes the hint. No hint may be left in the end.
  */
 import { fallbackKey, hintOf, readFallback } from '../fallback-reader.js'
 import type { ReadObject } from '../object-reader.js'
@@ -8,7 +8,7 @@ import { isExpiring } from './expiry-check.js'
 import { type RowBook, rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
 
-/** A disk that lost something so shortly before may have held it. */
+/** A disk that lost data within this time may have held the write. */
 const FORGIVEN_MS = 30_000
 
 export interface HintDisk {
@@ -61,7 +61,7 @@ export class HintCheck {
     })
   }
 
-  /** Where the record has gone bad and was begun anew for others, there is nothing left for this target. */
+  /** A damaged record that was rewritten for other targets holds nothing for this one. */
   #kept(holder: string, target: string, record: Uint8Array | undefined): ReadObject | undefined {
     if (record === undefined) return undefined
     const { row, targets } = readFallback(record)
@@ -90,9 +90,9 @@ export class HintCheck {
     const disk = disks.find(({ name }) => name === this.#names.get(target))
     if (disk === undefined || this.#nowMs() - disk.lostSomethingAtMs < FORGIVEN_MS) return
     const holders = disks.filter((one) => this.#holds(one, rowKey, kept))
-    // A target that owns the key no more need not have it: then all who own it do.
+    // If the target no longer owns the key, all present owners must have it instead.
     if (holders.includes(disk) || holders.length >= this.#n) return
-    // Everybody may have let go of it since.
+    // The key may have been collected everywhere since.
     const key = rowNameOf(`d${rowKey}`)?.key
     if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return
     this.#violations.add(

@@ -1,7 +1,6 @@
 /**
- * The rules that clients could apply to each other over a table: they look at the ledger and at what was shown, and at nothing inside
- * the database. The simulator's checkers use them beside what they see on disks; the chaos suite, which sees real nodes from outside,
- * has nothing but them.
+ * Consistency rules that need only the ledger and the answers that clients got. The simulator uses them beside its
+ * checks of the disks. The chaos suite sees real nodes from outside, and has only these.
  */
 import type { KeyLedger, Knowledge, Ledger, WriteEntry } from '../ledger.js'
 import type { Violations } from './violation.js'
@@ -25,7 +24,7 @@ export class HistoryCheck {
     this.#n = n
   }
 
-  /** What somebody who is shown these writes has seen of their key. */
+  /** All writes of the key that a reader of these writes has seen, directly or not. */
   closure(key: string, seen: readonly WriteEntry[]): Knowledge {
     return this.#ledger.key(key).closure(
       seen.map((entry) => entry.id),
@@ -34,8 +33,8 @@ export class HistoryCheck {
   }
 
   /**
-   * A read was answered: it shows what it must (A1), nothing that is gone (A2, A3), and nothing beside what had seen it (A2). What its reader has seen with
-   * it.
+   * Checks a read: it returns all required writes (A1), no replaced or deleted ones (A2, A3), and none beside its
+   * successor (A2). Returns the reader's knowledge.
    */
   shown(
     key: string,
@@ -55,7 +54,7 @@ export class HistoryCheck {
     return closure
   }
 
-  /** What is left in the end, when all replicas are alike. */
+  /** Checks the final versions, once all replicas agree. */
   left(key: string, finals: readonly WriteEntry[]): void {
     const ledger = this.#ledger.key(key)
     const { covers } = this.closure(key, finals)
@@ -127,9 +126,9 @@ export class HistoryCheck {
 }
 
 /**
- * Tombstones pass from siblings to history without anybody's context naming them: another tombstone takes their place, and a
- * put's answer covers them. Then what they deleted need not be in the closure of what is shown, though it is rightly gone. Likewise
- * with what a write without a context removed.
+ * A tombstone can be replaced without any context naming it: another tombstone takes its place, or a put's answer
+ * covers it. The writes that it deleted are then rightly gone, though not in the closure of the result. The same holds
+ * for versions removed by a write without a context.
  */
 export function forgivenByDelete(ledger: KeyLedger, entry: WriteEntry): boolean {
   return ledger.writes.some((gone) => {
@@ -142,7 +141,7 @@ export function forgivenByDelete(ledger: KeyLedger, entry: WriteEntry): boolean 
 /** An acknowledged write without a context has removed all that a quorum of owners had acknowledged when it began, in ledger steps. */
 export function coverReplaced(ledger: Ledger, entry: WriteEntry, begunAt: number, n: number): void {
   const quorum = Math.floor(n / 2) + 1
-  // Such a read may have gone by those who held none of it.
+  // A sloppy read may have reached only nodes that held none of them.
   if (entry.sloppy) return
   for (const other of ledger.key(entry.key).writes) {
     if (!other.strict || other.ackedAt > begunAt || other.w + quorum <= n) continue

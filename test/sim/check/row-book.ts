@@ -40,7 +40,7 @@ export class RowBook {
   readonly #collected = new Map<string, ReadClock[]>()
   readonly #parsed = new WeakMap<Uint8Array, ReadRow>()
   mostSiblings = 0
-  /** Told of a row that has shed entries of its clock. */
+  /** Called when a row's version vector is pruned. */
   onPruned: (node: string, engineKey: string, key: string, gone: ReadClock) => void = () => {}
   /** Told of every write that a node minted while it could reach no owner. */
   onMintedApart: (entry: WriteEntry) => void = () => {}
@@ -58,7 +58,7 @@ export class RowBook {
     return this.#dots.get(id) ?? new Set()
   }
 
-  /** A row of the key was let go of; this is what its clock covered. */
+  /** Records that a row of the key was collected with this clock. */
   collected(key: string, clock: ReadClock): void {
     this.pruned(key, clock)
     this.#ledger
@@ -66,7 +66,7 @@ export class RowBook {
       .collected((entry) => entry.attempts > 1 && [...this.dotsOf(entry.id)].some((dot) => clock.has(dot)))
   }
 
-  /** Nobody remembers these dots any more. */
+  /** Records that these dots were pruned. */
   pruned(key: string, clock: ReadClock): void {
     const clocks = this.#collected.get(key) ?? []
     if (!clocks.some((known) => known.covers(clock))) clocks.push(clock)
@@ -77,13 +77,13 @@ export class RowBook {
     for (const key of this.#collected.keys()) this.#ledger.key(key).diskWentBack()
   }
 
-  /** Something of what rows that were let go of had seen: a write that is no longer to be found anywhere. */
+  /** True if a collected row had seen this write, which can then be found nowhere. */
   wasCollected(key: string, id: number): boolean {
     const clocks = this.#collected.get(key) ?? []
     return [...this.dotsOf(id)].some((dot) => clocks.some((clock) => clock.has(dot)))
   }
 
-  /** Rows that were let go of had seen all of it. */
+  /** True if collected rows had seen the whole clock. */
   allWasCollected(key: string, clock: ReadClock): boolean {
     return (this.#collected.get(key) ?? []).some((known) => known.covers(clock))
   }
@@ -113,7 +113,7 @@ export class RowBook {
     if (rowKeyOfFallback(engineKey) !== undefined) this.#kept(node, engineKey, before, after)
     const name = rowNameOf(engineKey)
     if (name === undefined) return
-    // That is for reap-check to judge.
+    // tombstone-gc-check.ts checks drops.
     if (after === undefined) return
     const row = this.#read(node, name, after)
     if (row === undefined) return
@@ -123,7 +123,7 @@ export class RowBook {
     if (older !== undefined) this.#rises(node, engineKey, name, older.object, row.object)
   }
 
-  /** What a node keeps for others is a row like any, as long as it is there. */
+  /** A fallback's row is checked like any other while it exists. */
   #kept(
     node: string,
     engineKey: string,

@@ -1,6 +1,7 @@
 /**
- * Judges the very moment at which a node lets go of a tombstone (A3), from all disks, also of nodes that are away: nowhere may a value be left that this
- * tombstone covers, in a row or in what is kept for others. What is on its way shows by coming back. Likewise of entries that a clock sheds.
+ * A3: when a node collects a tombstone, no disk may still hold a value that it covers, in a row or a hint. Disks of
+ * stopped nodes count too. A value in flight is caught when it reappears. Pruned version-vector entries are checked
+ * the same way.
  */
 import type { RingView } from '../../../src/node/cluster-view.js'
 import { fallbackKey, readFallback } from '../fallback-reader.js'
@@ -10,29 +11,30 @@ import type { Violations } from './violation.js'
 
 export interface GcDisk {
   readonly name: string
-  /** Owners of this key, as its node goes by: fewer than N where there are fewer members. */
+  /** The number of owners of this key in the node's ring: below N if there are fewer members. */
   copies(engineKey: string): number
-  /** It has lost, once, what it had said to be durable: nobody can know what it holds. */
+  /** The disk once lost durable data, so it may hold anything. */
   readonly lostSomething: boolean
-  /** When its machine died for ever: what is there now means nothing. */
+  /** When its host died permanently. The contents no longer count. */
   readonly goneSinceMs: number | undefined
   /** It may have had a row of this key, and said so, before its disk lost it. */
   mayHaveLost(engineKey: string): boolean
-  /** What is there now, durable or not; undefined also where it is damaged. */
+  /** The present value, durable or not. Undefined if it is damaged. */
   get(engineKey: string): Uint8Array | undefined
 }
 
 /**
- * Owners of a key in the list that is read, and never more than N. A larger N is none yet, as long as its list is not complete: what a disk drops now was let go of under the smaller one.
+ * The number of owners in the list that serves reads, at most N. A larger N does not count until its list is complete:
+ * rows dropped now were released under the smaller one.
  */
 export function ownersRead({ n, owners, partitions }: RingView, engineKey: string): number {
   const hash = engineKey.charCodeAt(1) * 256 + engineKey.charCodeAt(2)
   return Math.min(n, owners[Math.floor((hash * partitions) / 65_536)]?.length ?? n)
 }
 
-/** A replica that has let go of a state does not take it back for so long, unless its process was another one meanwhile. */
+/** A replica must not accept a state that it collected for this long, unless it has restarted. */
 const NOT_BACK_MS = 20_000
-/** What a machine had said to hold, it may have said so shortly before it died for ever. */
+/** A host may have acknowledged a row this long before it died. */
 const SAID_MS = 10_000
 
 interface CollectedRow {
@@ -46,15 +48,15 @@ export class TombstoneGcCheck {
   readonly #violations: Violations
   readonly #disks: () => readonly GcDisk[]
   readonly #nowMs: () => number
-  /** What each node has let go of last, by node and database key. */
+  /** The row that each node collected last, by node and database key. */
   readonly #collectedRows = new Map<string, CollectedRow>()
   collected = 0
   prunedClocks = 0
   /** Rows that went to other owners. */
   passedOn = 0
-  /** Told of all that a disk lets go of, or sheds. */
+  /** Called for everything that a disk collects or prunes. */
   onGone: (holder: string, key: string, gone: ReadClock) => void = () => {}
-  /** A backup that is brought back may bring a tombstone along, which goes again. */
+  /** A restore may bring a tombstone back, which is then collected again. */
   isBackedUp: (key: string, object: Uint8Array) => boolean = () => false
 
   constructor(book: RowBook, violations: Violations, disks: () => readonly GcDisk[], nowMs: () => number) {
@@ -64,7 +66,7 @@ export class TombstoneGcCheck {
     this.#nowMs = nowMs
   }
 
-  /** A disk holds an older state than it had promised: what was let go of since may be there again. */
+  /** A disk was rolled back, so collected rows may be there again. */
   diskWentBack(): void {
     this.#book.diskWentBack()
   }
@@ -100,7 +102,7 @@ export class TombstoneGcCheck {
     this.onGone(holder, key, object.clock)
   }
 
-  /** As many other disks as there are owners hold all that was in it, or what has seen it: it went because others own it now. */
+  /** True if as many other disks as there are owners cover the row: it was dropped after a transfer. */
   #isElsewhere(holder: string, engineKey: string, { siblings }: ReadObject): boolean {
     let copies = Number.POSITIVE_INFINITY
     const holders = this.#disks().filter((disk) => {
@@ -117,7 +119,7 @@ export class TombstoneGcCheck {
     return holders.length >= copies
   }
 
-  /** The row of `holder` has shed entries of its clock: these dots. */
+  /** These dots were pruned from the version vector of `holder`'s row. */
   pruned(holder: string, engineKey: string, key: string, gone: ReadClock): void {
     this.prunedClocks += 1
     this.#book.pruned(key, gone)

@@ -1,6 +1,6 @@
 /**
- * Holds the nodes' hash trees against their disks: a tree must be what a scan gives. What is hashed is the kernel's business and is
- * asked of it; which rows there are, which object is in each, and what is in which partition is found here, from the bytes on the disk.
+ * Checks each node's hash trees against a scan of its disk. The kernel does the hashing, but rows, objects and
+ * partitions are read here from the bytes on disk.
  */
 import { merkleCommit, merkleCreate, merkleFree, merkleLevel } from '../../../src/kernel/index.js'
 import type { SimHost } from '../host.js'

@@ -1,4 +1,4 @@
-/** What the checkers hand over: which promise was broken, and how, in a person's words. */
+/** The checkers' findings: which invariant was broken, and how. */
 
 export const INVARIANTS = {
   A1: 'an acknowledged write was lost',
@@ -28,10 +28,10 @@ export interface Violation {
   readonly sentence: string
 }
 
-/** Of each promise: later violations are mostly echoes of the first. */
+/** Per invariant: later violations mostly follow from the first. */
 const MOST = 5
 
-/** What holds whatever the disks do. */
+/** Invariants that hold even if every disk loses data. */
 export const WITHOUT_BUDGET: readonly Invariant[] = ['A6', 'A7', 'A11', 'A12', 'crash']
 
 export class Violations {

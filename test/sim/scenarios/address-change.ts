@@ -1,6 +1,6 @@
 /**
- * All machines of a seed are switched off, get other addresses, and come up as two islands: those of each know the new addresses of each other and no others. Somebody
- * gives one of them seeds of both, and everything must be one cluster again.
+ * All hosts stop, get new addresses, and restart as two islands whose hosts know only each other. Then one host is
+ * given seeds of both, and the cluster must reunite.
  */
 import type { Counters } from '../counters.js'
 import type { Prng } from '../prng.js'
@@ -26,7 +26,7 @@ export class AddressChangeScenario {
     if (islands) this.#scheduler.later(this.#prng.exponential(2 * calmMs), () => this.#move())
   }
 
-  /** Whoever is apart still is brought together. */
+  /** Reunites the islands if they are still apart. */
   stop(): void {
     this.#scheduler.stop()
     if (this.#areApart) this.#bridge()
@@ -60,7 +60,7 @@ export class AddressChangeScenario {
     this.#scheduler.later(this.#prng.between(500, 8_000), () => this.#bridge())
   }
 
-  /** All are told all addresses, for their next start; and one is started again at once, a member with a disk that keeps what it holds. */
+  /** Gives all hosts all addresses for their next start, and restarts one member whose disk loses nothing. */
   #bridge(): void {
     const { hosts, lossyHost, seeds } = this.#world
     const moved = hosts.filter((one) => seeds.has(one) && !this.#world.isNewcomer(one))

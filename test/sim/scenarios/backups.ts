@@ -1,4 +1,7 @@
-/** Whoever takes backups of the whole cluster while clients work, and now and then brings one back, without leave to bring back what may have been deleted since. */
+/**
+ * Takes backups of the cluster while clients work, and restores one now and then. Restores are not allowed to write
+ * values that may have been deleted since.
+ */
 import type { CopiedRange, CopyRequest, Restored, RestoreRequest } from '../../../src/node/administration.js'
 import type { Failure } from '../../../src/node/requests.js'
 import { decodePage } from '../../../src/wire/copied-rows.js'
@@ -14,7 +17,7 @@ const AGAIN_MS = 400
 const PATIENCE_MS = 4_000
 const NOTHING = new Uint8Array(0)
 
-/** What one member has shown; undefined: it could not, or not all. */
+/** The rows of one member; undefined if it could not return them all. */
 type Shown = readonly BackupRow[] | undefined
 
 export class BackupScenario {
@@ -23,7 +26,7 @@ export class BackupScenario {
   readonly #counters: Counters
   readonly histories: GcHistoryCheck
   readonly #scheduler: ScenarioScheduler
-  /** Those that are whole. */
+  /** Finished backups. */
   readonly backups: Backup[] = []
 
   constructor(world: World, prng: Prng, counters: Counters, histories: GcHistoryCheck) {
@@ -46,7 +49,7 @@ export class BackupScenario {
     this.#scheduler.stop()
   }
 
-  /** Marks first, and then all rows of all members; as long as not enough of them can be read under one table, again. */
+  /** Reads the history marks, then all rows of all members. Retries until enough members were read under one ring. */
   #take(number: number): void {
     const { timeline } = this.#world
     const begunMs = timeline.nowMs
@@ -55,7 +58,7 @@ export class BackupScenario {
     const view = this.#prng.pick(this.#world.hosts).node?.cluster()
     const members = (view?.members ?? []).filter(({ status }) => status !== 'removed')
     const asked = readable.filter(({ node }) => members.some(({ id }) => id === node?.cluster().self))
-    // A majority of the owners of every key: who is away may have what nobody else has.
+    // A majority of every key's owners is needed: an absent one may hold the only copy.
     const mayBeAway = Math.floor((Math.min(view?.n ?? 0, members.length) - 1) / 2)
     const isEnough = (got: number): boolean => got > 0 && got >= members.length - mayBeAway
     if (view === undefined || !isEnough(asked.length)) return again()
@@ -87,7 +90,7 @@ export class BackupScenario {
     }
   }
 
-  /** What it keeps for others first: once that is handed over it is with the owners, who are read afterwards. */
+  /** Reads fallback rows first: once replayed they are with the owners, which are read afterwards. */
   #read(host: SimHost, ring: string, done: (rows: Shown) => void): void {
     this.#pages(host, 'kept', ring, NOTHING, [], (kept) => {
       if (kept === undefined) done(undefined)
@@ -148,7 +151,7 @@ export function countRows(counters: Counters, { written, known, held, failed }: 
     if (count > 0) counters.count(`restored rows ${name}`, count)
 }
 
-/** Brings rows of a backup back through this member. `done` once: with its answer, or with nothing where none comes. */
+/** Restores rows through this member. Calls `done` once, with undefined if no answer comes. */
 export function restore(
   world: World,
   host: SimHost,
@@ -181,7 +184,7 @@ type Ask<T> = (
   answered: (outcome: T | Failure) => void,
 ) => void
 
-/** To this member: by itself, or through another one, which is asked first. */
+/** Sends a request to this member, directly or through another one. */
 function send<T extends { readonly status: 'ok' }>(
   world: World,
   host: SimHost,
@@ -199,7 +202,7 @@ function send<T extends { readonly status: 'ok' }>(
   }
   const itself = (): void => enter(host, what, undefined, ask, end)
   const others = config.passing ? world.up().filter((other) => other !== host) : []
-  // No chance of its own: what is drawn for others stays what it is.
+  // Draws no random number, so that other draws are unchanged.
   const other = others[Math.floor(timeline.nowMs) % others.length]
   if (other === undefined) itself()
   else

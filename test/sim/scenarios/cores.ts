@@ -1,6 +1,6 @@
 /**
- * Machines of a seed whose members come to be made of several processes while clients work, and of fewer again, or leave with all of them. Each process is a host of its own here, and may
- * die alone. Never the frail machine: only one disk ever loses anything.
+ * Changes the number of processes of members while clients work, or has them leave with all processes. Each process is
+ * a simulated host, and can die alone. The lossy host is never chosen, since only one disk may lose data.
  */
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
@@ -69,7 +69,7 @@ export class CoresScenario {
     this.#restart(host, kept + 1)
   }
 
-  /** N is to stay what it is. */
+  /** Enough members must remain for N. */
   #mayLeave(host: SimHost): boolean {
     const world = this.#world
     const isStaying = (one: SimHost) => one !== host && world.isMainProcess(one) && !world.leaving.has(one)

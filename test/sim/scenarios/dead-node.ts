@@ -1,7 +1,7 @@
 /**
- * One machine of a seed dies for ever while clients work, and its operator has it removed or replaced. Somebody may switch it on again later, with its old
- * disk. It is the frail one: what only it held is lost, and no other disk of the seed loses anything. In some seeds it is only cut off, by itself or with others,
- * and its operator takes it for dead: it goes on serving clients until it hears that it is no member any more.
+ * One host dies permanently while clients work, and is removed or replaced. It may be switched on later with its old
+ * disk. It is always the lossy host, so no other disk loses data. In some seeds it is only cut off, alone or with
+ * others, and mistaken for dead: it serves clients until it learns of its removal.
  */
 import type { ChangeRequest } from '../../../src/node/administration.js'
 import type { Counters } from '../counters.js'
@@ -41,7 +41,7 @@ export class DeadNodeScenario {
     )
   }
 
-  /** One that nobody has buried yet was not dead after all; a machine for which a place may be kept comes. */
+  /** Revives a host that was not removed yet, and starts a replacement for which a place may be reserved. */
   stop(): void {
     this.#scheduler.stop()
     if (this.#isAwaited) this.#letIn()
@@ -54,7 +54,7 @@ export class DeadNodeScenario {
     const host = world.lossyHost
     if (!world.hosts.includes(host) || world.leaving.has(host)) return
     const lost = host.crash(this.#prng.chance(0.5))
-    // In this mode a machine may acknowledge what it takes with it when its power fails: it said so, and was right then.
+    // In this durability mode a power cut may rightly lose acknowledged writes.
     if (lost > 0 && world.config.durability === 'os') host.lostSomethingAtMs = world.timeline.nowMs
     world.deadHosts.dies(host)
     this.#counters.count('machine dead for ever')
@@ -113,7 +113,7 @@ export class DeadNodeScenario {
     const asked = this.#prng.pick(world.hosts)
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
     const members = asked.node.cluster().members.filter(isHostPresent)
-    // A newcomer may not be in yet, and N is to stay what it is.
+    // A joining node may not be a member yet, and enough must remain for N.
     if (way === 'remove' && members.length <= world.n) return again()
     if (way === 'waits') this.#isAwaited = true
     const member = host.name

@@ -1,4 +1,4 @@
-/** Whoever lets machines join and leave while clients work, as the seed says. */
+/** Has hosts join and leave while clients work. */
 import type { ErrorCode } from '../../../src/errors.js'
 import type { ChangeRequest, ClusterChangeRequest } from '../../../src/node/administration.js'
 import type { MemberView } from '../../../src/node/cluster-view.js'
@@ -8,7 +8,7 @@ import type { Prng } from '../prng.js'
 import type { World } from '../world.js'
 import { ScenarioScheduler } from './scheduler.js'
 
-/** Between an act that was refused, or not answered, and the next try. */
+/** The delay before a refused or unanswered request is retried. */
 const AGAIN_MS = 400
 const PATIENCE_MS = 4_000
 
@@ -43,7 +43,10 @@ export function ask(
   timeline.after(PATIENCE_MS, 'operator', () => end(false))
 }
 
-/** Does what `rotunda doctor` says of members with one name, one of which is there: takes out the other one. A machine that has moved does not do that by itself. */
+/**
+ * Follows the advice of `rotunda doctor` for two members with one name: removes the one that is down. A host that
+ * changed address does not do that itself.
+ */
 export function removeNamesakes(world: World): void {
   const asked = world.up()[0]
   const members = asked?.node?.cluster().members.filter(({ status }) => status !== 'removed') ?? []
@@ -63,7 +66,7 @@ export class JoinLeaveScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
-  /** Those that were told to leave, whether anybody has recorded it or not. */
+  /** Hosts that were told to leave, whether or not that was recorded. */
   readonly #asked = new Set<SimHost>()
   readonly #scheduler: ScenarioScheduler
 
@@ -115,12 +118,12 @@ export class JoinLeaveScenario {
     const asked = this.#prng.pick(world.hosts)
     const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#leave(host))
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
-    // A newcomer may not be in yet, and N is to stay what it is.
+    // A joining node may not be a member yet, and enough must remain for N.
     const members = asked.node.cluster().members.filter(isHostPresent)
     if (members.length <= world.n) return again()
     this.#scheduler.tell(`${host.name} is to leave, says ${asked.name}`)
     ask(world, asked, { kind: 'leave', member: host.name }, (isRecorded, code) => {
-      // Where nobody knows it any more it has left.
+      // NOT_FOUND means that it has left already.
       if (!isRecorded && code !== 'NOT_FOUND') return again()
       this.#counters.count('change leave')
       world.leaving.add(host)

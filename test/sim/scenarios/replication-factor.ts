@@ -1,4 +1,4 @@
-/** Whoever gives the cluster another N while clients work: once, or once and then another one. */
+/** Changes N once or twice while clients work. */
 import { ERRORS } from '../../../src/errors.js'
 import type { Counters } from '../counters.js'
 import type { Prng } from '../prng.js'
@@ -6,7 +6,7 @@ import type { World } from '../world.js'
 import { ask } from './join-leave.js'
 import { ScenarioScheduler } from './scheduler.js'
 
-/** Between an act that was refused, or not answered, and the next try. */
+/** The delay before a refused or unanswered request is retried. */
 const AGAIN_MS = 400
 
 export class ReplicationFactorScenario {

@@ -1,4 +1,4 @@
-/** Whoever gives members other weights and zones while clients work, sometimes two at once through nodes that do not know of each other's. */
+/** Changes weights and zones while clients work, sometimes concurrently through two nodes. */
 import type { ChangeRequest } from '../../../src/node/administration.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'

@@ -1,6 +1,6 @@
 /**
- * Whoever has the ring split while clients work, as the seed says: once, twice, or twice at the same moment through two nodes that do not know of each other. In
- * some seeds also through a member that is cut off while partitions move, of which it has not heard.
+ * Splits the ring while clients work: once, twice, or concurrently through two nodes. Some seeds also split through a
+ * member that is cut off and does not know that partitions are moving.
  */
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
@@ -9,17 +9,17 @@ import type { World } from '../world.js'
 import { ask } from './join-leave.js'
 import { ScenarioScheduler } from './scheduler.js'
 
-/** Between an act that was refused, or not answered, and the next try. */
+/** The delay before a refused or unanswered request is retried. */
 const AGAIN_MS = 300
-/** Between two looks whether the others move anything. */
+/** The interval of polling for transfers among the other members. */
 const LOOK_MS = 10
-/** So long is a member cut off for it, and so often. */
+/** How long a member is cut off, and how many times. */
 const APART_MS = 8_000
 const MAX_TRIES = 6
-/** Every tree of every node is held against its disk in the end. */
+/** Kept small, because every tree of every node is checked against its disk in the end. */
 const MAX_PARTITIONS = 256
 
-/** One that is cut off, those seen with something to hand over meanwhile, and what to do when it is over. */
+/** The member that is cut off, those seen with partitions to transfer meanwhile, and a callback for the end. */
 interface Watched {
   readonly apart: SimHost
   readonly untilMs: number
@@ -68,12 +68,12 @@ export class RingSplitScenario {
   #ask(host: SimHost, partitions: number, again: () => void): void {
     ask(this.#world, host, { kind: 'split', partitions }, (isRecorded, code) => {
       if (isRecorded) this.#counters.count('change split')
-      // Else somebody else's split was heard of meanwhile.
+      // BAD_PARAM means that the node has heard of another split.
       else if (code !== 'BAD_PARAM') again()
     })
   }
 
-  /** Somebody is cut off, so that it does not hear of what the others begin meanwhile. */
+  /** Cuts a member off, so that it misses the changes that the others start. */
   #partWith(tries: number): void {
     const { config, timeline } = this.#world
     const there = this.#world.up()
@@ -89,7 +89,10 @@ export class RingSplitScenario {
     this.#watch(watched, this.#prng.chance(0.5))
   }
 
-  /** Until the others move something of which this one knows nothing; in half of the cases until one of them has handed over all it had to. */
+  /**
+   * Waits until the others start a move that this member does not know of. In half of the cases also waits until one
+   * of them has finished its transfers.
+   */
   #watch(watched: Watched, isPatient: boolean): void {
     const { apart, untilMs, givers, end } = watched
     const { hosts, timeline } = this.#world

@@ -1,4 +1,4 @@
-/** What one who acts on the cluster while clients work is going to do, until the time for it is over. */
+/** Schedules the steps of a scenario until it is stopped. */
 import type { Timeline } from '../timeline.js'
 
 export class ScenarioScheduler {
@@ -22,12 +22,12 @@ export class ScenarioScheduler {
     })
   }
 
-  /** Nothing of what is still to come is done. */
+  /** Cancels all remaining steps. */
   stop(): void {
     this.#isOver = true
   }
 
-  /** In the story of a seed. */
+  /** Adds a line to the transcript. */
   tell(what: string): void {
     this.#timeline.trace.act(this.#timeline.nowMs, what)
   }
