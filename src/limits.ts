@@ -71,7 +71,7 @@ export const limits = {
   /** So long a cluster is young: what was begun by mistake is noticed within seconds of a call. */
   youngClusterMs: 600_000,
   /** Nodes that were there when their cluster began are waited for, so long at most, before clients write: a write before they are in would have fewer copies. */
-  companyMs: 10_000,
+  awaitFoundersMs: 10_000,
   /** Requests of peers that wait for lists of owners to be adopted which are known here and not yet on the disk, bytes of their keys and objects (not of the frames that they came in), and for how long at the most. */
   earlyRequests: 4_096,
   earlyBytes: 16 * MiB,

@@ -41,7 +41,7 @@ function play(kind: string, listsOf: (prng: Prng) => string[][], how: Kind = {})
 
 const addresses = (prng: Prng) => Array.from({ length: 1 + prng.below(5) }, (_, at) => `m${at}`)
 
-test('one list, as written on every machine', (t) => {
+test('one list, as written on every host', (t) => {
   const listsOf = (prng: Prng) => addresses(prng).map((_, __, all) => all)
   t.is(play('same', listsOf), undefined)
 })
@@ -51,7 +51,7 @@ test('the same, of nodes that forget everything when they end', (t) => {
   t.is(play('in memory', listsOf, { inMemory: true }), undefined)
 })
 
-test('the same addresses in another order on each machine', (t) => {
+test('the same addresses in another order on each host', (t) => {
   const listsOf = (prng: Prng) => {
     const all = addresses(prng)
     return all.map(() => prng.shuffled(all))
@@ -68,12 +68,12 @@ test('some lists spell an address as its node does not', (t) => {
   t.is(play('spelled', listsOf, { mayStall: true }), undefined)
 })
 
-test('each list names its own machine and a balancer that leads to any of them', (t) => {
+test('each list names its own host and a balancer that leads to any of them', (t) => {
   const listsOf = (prng: Prng) => ['m0', 'm1', 'm2', 'm3'].map((own) => prng.shuffled([own, 'any']))
   t.is(play('balanced', listsOf, { mayStall: true, neverBegins: true }), undefined)
 })
 
-test('lists that differ, and have one machine in common', (t) => {
+test('lists that differ, and have one host in common', (t) => {
   const listsOf = (prng: Prng) => {
     const all = addresses(prng)
     const isNamed = (own: string, one: string) => one === own || one === 'm0' || prng.chance(0.5)

@@ -78,15 +78,15 @@ test('a promise holds on while the outcome is known and cannot be written', (t) 
   t.true(membership.ring.members.includes(N4))
 })
 
-test('a place is kept in vain for a machine that is in already under another id', (t) => {
+test('a place is kept in vain for a host that is in already under another id', (t) => {
   t.is(staleReservation(KEPT, N1), undefined)
   const twice = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))
   t.is(staleReservation(twice, N4)?.id, PLACE)
-  t.is(staleReservation(twice, N1), undefined, 'that machine says so itself')
+  t.is(staleReservation(twice, N1), undefined, 'that host says so itself')
   t.is(staleReservation(KEPT, PLACE), undefined, 'its own')
 })
 
-test('what one start was given twice it gives up once, and another machine of that name keeps what it has', (t) => {
+test('what one start was given twice it gives up once, and another host of that name keeps what it has', (t) => {
   const inVain = (facts: MemberFacts) =>
     staleReservation(mergeStates(withFacts(KEPT, facts), joined(THREE, factsOf(N4, 'n4'), withChange)), N4)
   t.is(inVain(factsOf(PLACE, 'n4', factsOf(N4, 'n4').session))?.id, PLACE)
@@ -107,7 +107,7 @@ function changesAt(membership: Membership, there: readonly string[], told: unkno
   })
 }
 
-test('a machine that a place is kept for in vain has the place removed, once', (t) => {
+test('a host that a place is kept for in vain has the place removed, once', (t) => {
   const state = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))
   const membership = new Membership(state, factsOf(N4, 'n4'))
   const told: unknown[] = []
@@ -128,9 +128,9 @@ const TWICE = mergeStates(
   joined(THREE, factsOf(AGAIN, 'n4'), withChange),
 )
 
-test('a machine that was let in twice, without its disk the second time, gives up the member that it is no more', (t) => {
+test('a host that was let in twice, without its disk the second time, gives up the member that it is no more', (t) => {
   t.is(staleReservation(TWICE, AGAIN)?.id, ONCE)
-  t.is(staleReservation(TWICE, N1), undefined, 'that machine says so itself')
+  t.is(staleReservation(TWICE, N1), undefined, 'that host says so itself')
   const elsewhere = { ...factsOf(ONCE, 'n4'), revision: 1, peerAddress: 'other:2' }
   t.is(staleReservation(withFacts(TWICE, elsewhere), AGAIN), undefined, 'it may be another machine')
 })

@@ -123,7 +123,7 @@ test('what is planned for members that are there is what happens when it is reco
   }
 })
 
-test('a machine that is to come gets its due from all others, and a replacement exactly what the dead one had', (t) => {
+test('a host that is to come gets its due from all others, and a replacement exactly what the dead one had', (t) => {
   const join = planned({ kind: 'join', member: 'n9', weight: 2 })
   t.deepEqual(
     join.moves.map(({ to }) => to),

@@ -20,7 +20,7 @@ function transferred(
   return { by, level, table, gone, transferred: lists, cutoverAcked: new Set(cutoverAcked) }
 }
 
-test('those who have to hand over are named, the dead one is not, and a new owner only while it is away', (t) => {
+test('nodes that have to transfer are named, the dead one is not, and a new owner only while it is away', (t) => {
   t.deepEqual(
     waitsFor(MOVING, [transferred('a', [3])], (member) => member !== 'd'),
     [
@@ -35,7 +35,7 @@ test('those who have to hand over are named, the dead one is not, and a new owne
   )
 })
 
-test('where all have handed over, it waits for those who have not let go', (t) => {
+test('where all have transferred, it waits for those who have not acknowledged the cutover', (t) => {
   const complete = new Map([...MOVING].map(([partition, lists]) => [partition, { ...lists, complete: 0 }]))
   t.deepEqual(
     waitsFor(complete, [transferred('a', [3, 4], [3, 4]), transferred('c', [3, 4], [3])], () => false),
@@ -56,7 +56,7 @@ test('the pace is that of the last minute; before it is known nothing is promise
   t.deepEqual(meter.pace(140_000, 0), { perSecond: undefined, leftMs: undefined }, 'nothing moves')
 })
 
-test('bytes of partitions that move: once for each new owner, until all have handed over, and what is here of them', (t) => {
+test('bytes of partitions that move: once for each new owner, until all have transferred, and what is here of them', (t) => {
   const lists = (current: string[], list: string[], complete = -1): PartitionLists => ({
     current,
     pending: [{ ...TARGET, list }],

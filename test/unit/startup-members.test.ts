@@ -20,12 +20,12 @@ test('writes wait for those with whom the cluster began, but not for ever', (t) 
   ring.hosts = 3
   t.false(startupMembers.isTooSmall)
   ring.hosts = 1
-  clock.nowMs = limits.companyMs
+  clock.nowMs = limits.awaitFoundersMs
   t.deepEqual([startupMembers.awaitedMembers, startupMembers.isTooSmall], [1, false])
 })
 
 test('they wait for as many as the operator wants for as long as it takes', (t) => {
   const { clock, startupMembers } = world(2, 1)
-  clock.nowMs = 10 * limits.companyMs
+  clock.nowMs = 10 * limits.awaitFoundersMs
   t.deepEqual([startupMembers.awaitedMembers, startupMembers.isTooSmall], [2, true])
 })

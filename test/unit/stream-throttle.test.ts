@@ -22,7 +22,7 @@ function row(partition: number, bytes: number): OutgoingRow {
   return { rowKey: Uint8Array.of(partition), object: new Uint8Array(bytes - 1) }
 }
 
-test('rows of partitions that move are counted once each when they leave, others are not; of those let go of every copy', (t) => {
+test('rows of partitions that move are counted once each when they leave, others are not; cleanup counts every copy', (t) => {
   const throttle = new StreamThrottle(membership(3, 4), 0, undefined)
   let left = 0
   const leave = () => {

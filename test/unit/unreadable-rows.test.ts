@@ -75,7 +75,7 @@ class Node {
   }
 }
 
-test('a hole whose rows nobody has is closed, and told', (t) => {
+test('unreadable rows that no replica has are left behind, and logged', (t) => {
   const node = new Node()
   t.true(node.trees.hasHole(PARTITION))
   node.tick()
@@ -87,7 +87,7 @@ test('a hole whose rows nobody has is closed, and told', (t) => {
   t.deepEqual(node.told, [['rows-left-behind', { partition: PARTITION, rows: 1 }]])
 })
 
-test('a hole stays while somebody who may have the row cannot be asked; it is asked again', (t) => {
+test('a partition stays marked while a replica that may have the row cannot be asked; it is asked again', (t) => {
   const node = new Node()
   node.tick()
   node.end('later')
@@ -110,7 +110,7 @@ test('a scan that failed, or shows damage without a row, closes nothing', (t) =>
   }
 })
 
-test('a hole that was found by a later scan is not closed by what was asked before', (t) => {
+test('a mark from a later scan is not cleared by earlier answers', (t) => {
   const node = new Node()
   node.tick()
   node.scanTree()

@@ -404,7 +404,7 @@ export class StartupMembers {
     this.#membership = membership
     this.#wanted = wanted
     this.#founders = founders
-    this.#untilMs = clock.monotonicMs() + limits.companyMs
+    this.#untilMs = clock.monotonicMs() + limits.awaitFoundersMs
   }
 
   get awaitedMembers(): number {
