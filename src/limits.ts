@@ -312,16 +312,16 @@ export const limits = {
   /** An expired value stays on the disks this long: twice as long as a touch may be under way (`maxTimeoutMs`). */
   expiryGraceMs: 120_000,
   /** How often a node that has tombstones to let go of tries to, about. */
-  reapEveryMs: 5_000,
+  gcEveryMs: 5_000,
   /** A tombstone is left alone for so long: a client that repeats a write meanwhile is recognised by what the row remembers. */
-  reapAfterMs: 15_000,
+  gcAfterMs: 15_000,
   /** Entries of a clock that are left alone, although nothing is left of their actors: those of owners that will write again. */
   spareEntries: 8,
   /**
    * A key is left alone for so long before its clock sheds what it has to spare. Nothing presses, and a disk that loses the end of its log does not reach back so
    * far: what it forgets, the others should still remember.
    */
-  shedAfterMs: 3_600_000,
+  pruneAfterMs: 3_600_000,
   /**
    * So long all members must have been there before operations of clients count as settled: exchanges have come round by then, and what was kept for owners has been handed over. Memory for
    * operations that are: eight bytes for each that somebody went on from lately.
@@ -329,21 +329,21 @@ export const limits = {
   settledAfterMs: 60_000,
   settledBytes: 512 * KiB,
   /** Keys of one round of reaping, and bytes of them: one message, and one look at each key on every member. */
-  reapKeys: 512,
-  reapKeyBytes: 256 * KiB,
+  gcKeys: 512,
+  gcKeyBytes: 256 * KiB,
   /** A round of reaping that has not ended by then has failed. */
-  reapRoundMs: 20_000,
+  gcRoundMs: 20_000,
   /** The longest wait for all members to say that what was sent to them has arrived. */
-  reapFlushMs: 10_000,
+  gcFlushMs: 10_000,
   /** Tombstones known at a time, and what they may take in memory. Beyond it they are looked for on the disk when these have gone. */
   tombstones: 131_072,
   tombstoneBytes: 32 * MiB,
   /** Between two pages of the scan that finds tombstones of earlier starts: four megabytes a second at most. */
   tombstoneScanMs: 250,
   /** One page of rows for a backup: as one of a tree's scan. Pages asked for at a time. */
-  copiedPageRows: 1_024,
-  copiedPageBytes: MiB,
-  copiesAtOnce: 32,
+  backupPageRows: 1_024,
+  backupPageBytes: MiB,
+  backupPagesAtOnce: 32,
   /** Rows of a backup in one request: some pages, or one of the largest objects; requests at a time. */
   restoredRows: 4_096,
   restoredBytes: 16 * MiB,

@@ -1,11 +1,12 @@
 /** Carries an exchange between two replicas in memory through the real codec, and counts every byte that would be on the wire. */
-import type { Effect } from '../../src/protocol/effects.js'
+
 import {
   Exchange,
   type ExchangeEffect,
   type ExchangeOutcome,
   type ExchangeTask,
-} from '../../src/protocol/entropy/exchange.js'
+} from '../../src/protocol/anti-entropy/exchange.js'
+import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../src/wire/messages.js'
 import { type MemoryReplica, RING } from './replica.js'

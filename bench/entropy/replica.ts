@@ -15,7 +15,7 @@ import { StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
 import { Drain } from '../../src/node/requests/answering.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
-import { Trees } from '../../src/protocol/entropy/trees.js'
+import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import type { EntropyMessage } from '../../src/wire/entropy.js'
 import type { Digest64 } from '../../src/wire/messages.js'
@@ -99,7 +99,7 @@ export class MemoryReplica {
     this.#rows = [...rows]
     for (const { rowKey, row } of this.#rows)
       if (row !== 'unreadable') this.trees.committed(rowKey, undefined, row)
-    this.trees.settle()
+    this.trees.flush()
   }
 
   /** Joins an object into its row, as a lane does. */

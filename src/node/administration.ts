@@ -2,7 +2,7 @@
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
-import type { HistoryMark } from '../protocol/reaping/history.js'
+import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/copied-rows.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'

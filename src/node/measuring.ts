@@ -52,7 +52,7 @@ export function measurements(
   out.set('peer_requests_refused_total', admission.counts.floods)
   const { governor } = running
   for (const task of TASKS) out.set(`background_units_total{task="${task}"}`, governor.spentBy(task))
-  out.set('background_grant', governor.grant)
+  out.set('background_grant', governor.rateLimit)
   sliceMeasurements(guard, out)
   out.set('request_p99_seconds{when="now"}', governor.p99Ms / 1_000)
   out.set('request_p99_seconds{when="quiet"}', governor.quietMs / 1_000)
@@ -64,10 +64,10 @@ export function measurements(
   out.set('control_round_trip_seconds', running.peers.longestRoundTripMs / 1_000)
   out.set('suspicions_total', counts.suspicions)
   out.set('probes_sent_total', counts.probes)
-  const { hints, bytes, delivered, refused, damaged } = replica.hints.count
+  const { hints, bytes, replayed, refused, damaged } = replica.hints.count
   out.set('hints_held', hints)
   out.set('hints_bytes', bytes)
-  out.set('hints_delivered_total', delivered)
+  out.set('hints_delivered_total', replayed)
   out.set('hints_refused_total', refused)
   out.set('hints_damaged_total', damaged)
   out.set('requests_stood_in_total', counts.stoodIn)
@@ -105,17 +105,20 @@ function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): 
   }
 }
 
-function reapingMeasurements({ reaper, requests: { replica } }: RunningNode, out: Map<Series, number>): void {
-  const { rounds, stopped, reaped, shed } = reaper.counts
+function reapingMeasurements(
+  { tombstoneGc, requests: { replica } }: RunningNode,
+  out: Map<Series, number>,
+): void {
+  const { rounds, stopped, collected, pruned } = tombstoneGc.counts
   out.set('tombstones', replica.tombstones.count)
   out.set('reaping_rounds_total', rounds)
   out.set('reaping_rounds_stopped_total', stopped)
-  out.set('tombstones_reaped_total', reaped)
-  out.set('expired_keys_total', reaper.counts.expired)
-  out.set('expiry_lag_seconds', reaper.expiredRows.lagMs / 1_000)
-  out.set('clocks_crowded', replica.tombstones.crowded)
-  out.set('clocks_shed_total', shed)
-  out.set('reaping_stopped_by', reaper.stoppedBy.length)
+  out.set('tombstones_reaped_total', collected)
+  out.set('expired_keys_total', tombstoneGc.counts.expired)
+  out.set('expiry_lag_seconds', tombstoneGc.expiredRows.lagMs / 1_000)
+  out.set('clocks_crowded', replica.tombstones.prunable)
+  out.set('clocks_shed_total', pruned)
+  out.set('reaping_stopped_by', tombstoneGc.stoppedBy.length)
 }
 
 function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series, number>): void {
@@ -132,9 +135,9 @@ function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series
   out.set('partitions_wait_for_members_away', away.size)
 }
 
-function entropyMeasurements({ entropy }: RunningNode, out: Map<Series, number>): void {
-  const { counts } = entropy
-  const { trees } = entropy.keeper
+function entropyMeasurements({ antiEntropy }: RunningNode, out: Map<Series, number>): void {
+  const { counts } = antiEntropy
+  const { trees } = antiEntropy.treeStore
   out.set('exchanges_total{result="same"}', counts.same)
   out.set('exchanges_total{result="repaired"}', counts.repaired)
   out.set('exchanges_total{result="broken-off"}', counts.brokenOff)
@@ -142,11 +145,11 @@ function entropyMeasurements({ entropy }: RunningNode, out: Map<Series, number>)
   out.set('exchange_keys_repaired_total{direction="pushed"}', counts.keysPushed)
   out.set('exchange_bytes_sent_total', counts.bytesSent)
   out.set('exchange_false_alarms_total', counts.falseAlarms)
-  out.set('exchanges_in_flight', entropy.exchanging)
+  out.set('exchanges_in_flight', antiEntropy.exchanging)
   out.set('trees_stale', trees.stale)
   out.set('tree_faults_total', trees.faults)
-  out.set('exchange_oldest_age_seconds', entropy.alike.oldestAgeSeconds())
+  out.set('exchange_oldest_age_seconds', antiEntropy.syncTimes.oldestAgeSeconds())
   if (trees.shape.partitions > limits.exchangeAges) return
-  for (const [partition, seconds] of entropy.alike.agesSeconds())
+  for (const [partition, seconds] of antiEntropy.syncTimes.agesSeconds())
     out.set(`exchange_age_seconds{partition="${partition}"}`, seconds)
 }

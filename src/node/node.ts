@@ -155,7 +155,7 @@ export class RotundaNode implements Database {
   stop(done: () => void): void {
     this.#stopping = true
     this.#joiner?.close()
-    this.#running?.deliveries.stop()
+    this.#running?.hintReplay.stop()
     this.#running?.requests.coordination.turnAway()
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
@@ -280,7 +280,7 @@ export class RotundaNode implements Database {
   plan(request: PlanRequest): Planned | Failure {
     const running = this.#serving()
     if (running === undefined) return this.#notReady
-    return plan(request, running.membership, running.entropy.keeper.trees, running.peers)
+    return plan(request, running.membership, running.antiEntropy.treeStore.trees, running.peers)
   }
 
   cluster(): ClusterView {
@@ -310,7 +310,7 @@ export class RotundaNode implements Database {
 
   /** The root of each partition's hash tree as hex, '' while it is being built: nodes that hold the same rows have the same. */
   treeRoots(): string[] {
-    const trees = this.#running?.entropy.keeper.trees
+    const trees = this.#running?.antiEntropy.treeStore.trees
     if (trees === undefined) return []
     const root = (partition: number) =>
       trees.isReady(partition) ? trees.roots([partition]).toString('hex') : ''
@@ -543,7 +543,7 @@ export class RotundaNode implements Database {
     const close = () => this.#guard.close(done)
     const save = () => {
       if (this.#running === undefined) close()
-      else this.#running.entropy.keeper.save(close)
+      else this.#running.antiEntropy.treeStore.save(close)
     }
     // First: what arrives from now on is lost, and storage may take its time.
     if (this.#networkUp) this.#ports.network.stop(save)

@@ -66,16 +66,16 @@ export interface NodeOptions {
   readonly transfers?: number
   /** Bytes of rows a second that this node sends at most to new owners and to replicas that are filled or repaired; default: no limit but the governor. */
   readonly transferRate?: number
-  /** How often this node conducts a round of reaping while it has tombstones to let go of, about; 0 = never. Default `limits.reapEveryMs`. */
-  readonly reapEveryMs?: number
-  /** A tombstone is left alone for so long; default `limits.reapAfterMs`. */
-  readonly reapAfterMs?: number
+  /** How often this node conducts a round of reaping while it has tombstones to let go of, about; 0 = never. Default `limits.gcEveryMs`. */
+  readonly gcEveryMs?: number
+  /** A tombstone is left alone for so long; default `limits.gcAfterMs`. */
+  readonly gcAfterMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
   /** Entries of a clock that are left alone, although nothing is left of their actors; default `limits.spareEntries`. */
   readonly spareEntries?: number
-  /** A key whose clock has more of them is left alone for so long; default `limits.shedAfterMs`. */
-  readonly shedAfterMs?: number
+  /** A key whose clock has more of them is left alone for so long; default `limits.pruneAfterMs`. */
+  readonly pruneAfterMs?: number
   /** How long all members have to be there before versions carry less of what their writers had seen; default `limits.settledAfterMs`. */
   readonly settledAfterMs?: number
   /** The rounds of reaping are remembered, so that an old backup can be told from one that brings back what was deleted. Default: false. */
@@ -127,13 +127,13 @@ export type RunningOptions = Pick<
   | 'transferRate'
   | 'hintBytes'
   | 'tombstoneBytes'
-  | 'reapEveryMs'
-  | 'reapAfterMs'
+  | 'gcEveryMs'
+  | 'gcAfterMs'
   | 'expiryGraceMs'
   | 'shownWholeBytes'
   | 'steadyMs'
   | 'spareEntries'
-  | 'shedAfterMs'
+  | 'pruneAfterMs'
   | 'settledAfterMs'
   | 'speaks'
   | 'tokens'

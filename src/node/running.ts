@@ -6,10 +6,10 @@ import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
-import { Entropy, exchangePace } from './anti-entropy/entropy.js'
+import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
-import { Deliveries } from './hints/handoff.js'
+import { HintReplay } from './hints/hint-replay.js'
 import { BucketSettings } from './membership/bucket-settings.js'
 import { MembershipService, StartupMembers } from './membership/membership-service.js'
 import { PeerMonitor, Peers } from './membership/peers.js'
@@ -27,7 +27,7 @@ import { SettledOperations } from './requests/settled.js'
 import { Services } from './service.js'
 import type { Started } from './startup.js'
 import type { ReopenReport, StorageGuard } from './storage/index.js'
-import { Reaper, reapingTimes } from './tombstones/reaper.js'
+import { gcTimings, TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 import { Trends } from './trends.js'
 
 const BUSY_TICK_MS = 25
@@ -57,10 +57,10 @@ export class RunningNode implements Neighbours {
   readonly membershipService: MembershipService
   readonly settled: SettledOperations
   readonly rebuilder: Rebuilder
-  readonly deliveries: Deliveries
+  readonly hintReplay: HintReplay
   readonly transfers: Rebalancer
-  readonly entropy: Entropy
-  readonly reaper: Reaper
+  readonly antiEntropy: AntiEntropy
+  readonly tombstoneGc: TombstoneGc
   readonly trends = new Trends(this)
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
@@ -148,7 +148,7 @@ export class RunningNode implements Neighbours {
       : undefined
     const afterMs = options.settledAfterMs ?? limits.settledAfterMs
     this.settled = new SettledOperations({ membership, peers, afterMs, wireInUse })
-    const deliveries = new Deliveries({
+    const hintReplay = new HintReplay({
       clock,
       random,
       peers,
@@ -159,7 +159,7 @@ export class RunningNode implements Neighbours {
       governor,
       guard,
     })
-    this.deliveries = deliveries
+    this.hintReplay = hintReplay
     this.transfers = new Rebalancer({
       clock,
       log,
@@ -174,7 +174,7 @@ export class RunningNode implements Neighbours {
     })
     const { partitionTransfer } = this.transfers
     const refill = () => this.rebuilder.refill
-    const entropy = new Entropy({
+    const antiEntropy = new AntiEntropy({
       clock,
       random,
       log,
@@ -190,12 +190,12 @@ export class RunningNode implements Neighbours {
       throttle,
       reply,
       perform,
-      ...exchangePace(options),
-      deliveries,
+      ...exchangeSettings(options),
+      hintReplay,
       partitionTransfer,
       refill,
     })
-    this.entropy = entropy
+    this.antiEntropy = antiEntropy
     const completed = () => membershipService.describeSelf({ incomplete: false })
     this.rebuilder = new Rebuilder(
       {
@@ -209,13 +209,13 @@ export class RunningNode implements Neighbours {
         governor,
         trees,
         perform,
-        mayCompare: () => entropy.mayCompare,
+        mayCompare: () => antiEntropy.mayCompare,
         completed,
       },
       started,
     )
     const hasExpiry = () => membershipService.versions.hasExpiry
-    this.reaper = new Reaper({
+    this.tombstoneGc = new TombstoneGc({
       clock,
       random,
       log,
@@ -229,7 +229,7 @@ export class RunningNode implements Neighbours {
       reads,
       reply,
       perform,
-      ...reapingTimes(options),
+      ...gcTimings(options),
       begun: history,
       hasExpiry,
     })
@@ -263,11 +263,11 @@ export class RunningNode implements Neighbours {
       this.settled,
       this.rebuilder,
       // Both live on what is granted to handoff: hints come first.
-      deliveries,
+      hintReplay,
       this.transfers,
       // Compares what is to be handed over, as transfers have planned it.
-      entropy,
-      this.reaper,
+      antiEntropy,
+      this.tombstoneGc,
       // Last: what is held back goes on under what all others have made of the news.
       requests.heldBack,
     ])
@@ -288,7 +288,7 @@ export class RunningNode implements Neighbours {
 
   /** The cluster is given up while the process goes on: whoever waits for an answer gets it. */
   leave(): void {
-    this.deliveries.stop()
+    this.hintReplay.stop()
     this.requests.coordination.refuseHeld()
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
@@ -355,7 +355,7 @@ export class RunningNode implements Neighbours {
     replica.renew(new ActorSource(incarnation, report.boot))
     replica.hints.reopened(lost)
     // First: whoever is filled again compares trees, where they can be made.
-    if (lost !== 'nothing') this.entropy.keeper.lost(report.mended > 0)
+    if (lost !== 'nothing') this.antiEntropy.treeStore.lost(report.mended > 0)
     this.services.reopened(report)
     const isMissed = lost !== 'nothing' && this.membership.ring.members.length > 1
     // Last: once this is on the disk, the guard says no more that something was lost.

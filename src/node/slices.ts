@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
-import { type BackgroundTask, Durations, TASKS } from '../protocol/background/governor.js'
+import { type BackgroundTask, DurationHistogram, TASKS } from '../protocol/background/governor.js'
 
 const SLICE_MS = 2
 const SLICE_ITEMS = 1_024
@@ -18,7 +18,7 @@ export const SLICE_KINDS: readonly SliceKind[] = [...TASKS, 'scan']
 export class Slices {
   readonly #clock: Clock
   readonly #scheduler: Pick<Scheduler, 'afterTurn'>
-  readonly #durations = new Map(SLICE_KINDS.map((kind) => [kind, new Durations()] as const))
+  readonly #durations = new Map(SLICE_KINDS.map((kind) => [kind, new DurationHistogram()] as const))
   #isWithin = false
 
   constructor(clock: Clock, scheduler: Pick<Scheduler, 'afterTurn'>) {
@@ -27,7 +27,7 @@ export class Slices {
   }
 
   /** How long they were, since the start. */
-  durations(kind: SliceKind): Durations {
+  durations(kind: SliceKind): DurationHistogram {
     return this.#durations.get(kind)!
   }
 

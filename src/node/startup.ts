@@ -3,23 +3,23 @@
  * directory that cannot be read, or that lost who it was, never starts as if it were empty.
  */
 import { limits } from '../limits.js'
-import type { Trees } from '../protocol/entropy/trees.js'
+import type { Trees } from '../protocol/anti-entropy/trees.js'
 import { removalMessage } from '../protocol/membership/replacement.js'
 import type { ClusterState, MemberFacts } from '../protocol/membership/state.js'
 import { mergeStates, presentMembers, removed } from '../protocol/membership/state.js'
 import { decodeState, encodeState } from '../protocol/membership/state-codec.js'
 import { tableOf } from '../protocol/membership/table.js'
 import { asFacts } from '../protocol/membership/versions.js'
-import { ReapHistory } from '../protocol/reaping/history.js'
+import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
 import { rangeText, SPEAKS, type Speaks } from '../wire/versions.js'
-import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-keeper.js'
+import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-store.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import { decodeApart, decodeIdentity, encodeApart, encodeIdentity, RECORDS } from './records.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
-import { UnseenRanges } from './tombstones/tombstones.js'
+import { UnseenRanges } from './tombstone-gc/tombstones.js'
 
 const DEFAULT_N = 3
 const DEFAULT_PARTITIONS = 256
@@ -44,7 +44,7 @@ export interface Started {
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   /** Undefined where none is kept. */
-  readonly history: ReapHistory | undefined
+  readonly history: GcHistory | undefined
   /** Its cluster is meant to be one of its own, whoever else knows this node. */
   readonly isApart: boolean
 }
@@ -65,7 +65,7 @@ export class Startup {
   #hasRows = false
   #treesRecord: RowRead
   #tombstonesRecord: RowRead
-  #history: ReapHistory | undefined
+  #history: GcHistory | undefined
   #indexHasGaps = false
   #isApart = false
   /** This directory belonged to a cluster that is given up. */
@@ -265,7 +265,7 @@ export class Startup {
       after: [],
     } as const
     const session = this.#hex(8)
-    if (this.#options.reapHistory) this.#history = new ReapHistory(this.#hex(8), true, report.boot)
+    if (this.#options.reapHistory) this.#history = new GcHistory(this.#hex(8), true, report.boot)
     const facts = this.#facts(identity, report, session, false)
     const state = {
       birth: { clusterId: this.#hex(16), n, partitions, bornMs },
@@ -291,7 +291,7 @@ export class Startup {
     const forgotOthers = alone && report.lost !== 'nothing' && report.shared
     const lost = report.lost !== 'nothing' && (!alone || forgotOthers)
     const own = this.#facts(identity, report, session, before?.incomplete === true || lost)
-    if (this.#options.reapHistory) this.#history ??= new ReapHistory(this.#hex(8), false, report.boot)
+    if (this.#options.reapHistory) this.#history ??= new GcHistory(this.#hex(8), false, report.boot)
     if (lost) this.#ports.log.warn('rebuilding', { reason: `the directory lost ${report.lost}` })
     const { partitions } = tableOf(state.birth, state.changes)
     loadTrees(this.#guard, this.#ports.log, partitions, report, this.#treesRecord, (trees) =>
@@ -360,10 +360,10 @@ export class Startup {
 }
 
 /** One that cannot be read is none: the next one has another name, and vouches for nothing that was before. */
-function knownHistory(bytes: RowRead, buckets: RowRead, { boot }: OpenReport): ReapHistory | undefined {
+function knownHistory(bytes: RowRead, buckets: RowRead, { boot }: OpenReport): GcHistory | undefined {
   if (bytes === undefined || bytes === 'unreadable') return undefined
   try {
-    return ReapHistory.resume(bytes, boot, buckets === 'unreadable' ? undefined : buckets)
+    return GcHistory.resume(bytes, boot, buckets === 'unreadable' ? undefined : buckets)
   } catch (error) {
     if (!(error instanceof WireError)) throw error
     return undefined

@@ -4,7 +4,7 @@ import { FreeSpaceTrend } from './storage/free-space.js'
 
 const LOOK_MS = 1_000
 
-type Watched = Pick<RunningNode, 'peers' | 'requests' | 'reaper'>
+type Watched = Pick<RunningNode, 'peers' | 'requests' | 'tombstoneGc'>
 
 export class Trends {
   readonly room = new FreeSpaceTrend()
@@ -38,20 +38,20 @@ export class Trends {
     this.#nowMs = nowMs
     this.room.sample(nowMs, freeBytes)
     if (busyMs !== undefined) this.busy.look(nowMs, busyMs())
-    const { peers, requests, reaper } = this.#running
+    const { peers, requests, tombstoneGc } = this.#running
     const up = peers.ids.length - peers.suspected
-    const { hints, delivered } = requests.replica.hints.count
+    const { hints, replayed } = requests.replica.hints.count
     const tombstones = requests.replica.tombstones.count
-    const { reaped } = reaper.counts
+    const { collected } = tombstoneGc.counts
     // What waited for somebody who was away can only be done now.
     const isNewCompany = up !== this.#up
-    if (isNewCompany || hints === 0 || delivered !== this.#delivered) this.#handedOverMs = nowMs
-    if (isNewCompany || tombstones === 0 || tombstones < this.#tombstones || reaped !== this.#reaped)
+    if (isNewCompany || hints === 0 || replayed !== this.#delivered) this.#handedOverMs = nowMs
+    if (isNewCompany || tombstones === 0 || tombstones < this.#tombstones || collected !== this.#reaped)
       this.#letGoMs = nowMs
     this.#up = up
-    this.#delivered = delivered
+    this.#delivered = replayed
     this.#tombstones = tombstones
-    this.#reaped = reaped
+    this.#reaped = collected
   }
 
   /** 0 before the first look. */

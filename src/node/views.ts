@@ -15,7 +15,7 @@ import {
 } from '../protocol/membership/state.js'
 import { hostsByProcess } from '../protocol/membership/table.js'
 import { speaksOf } from '../protocol/membership/versions.js'
-import { runOf } from '../protocol/reaping/history.js'
+import { runOf } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
@@ -49,10 +49,10 @@ export const NO_CLUSTER: ClusterView = {
 }
 
 export function clusterView(running: RunningNode, condition: () => Condition): ClusterView {
-  const { membership, peers, transfers, reaper } = running
+  const { membership, peers, transfers, tombstoneGc } = running
   const { replica } = running.requests
   const { versions } = running.membershipService
-  const { history } = reaper
+  const { history } = tombstoneGc
   const { state, ring, self } = membership
   const statusOf = statuses(membership)
   return {
@@ -70,7 +70,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
     refused: running.membershipService.refusedNodes,
     pendingHints: replica.hints.count.hints,
     tombstones: replica.tombstones.count,
-    reapingStoppedBy: reaper.stoppedBy.map(({ member, reason }) => {
+    reapingStoppedBy: tombstoneGc.stoppedBy.map(({ member, reason }) => {
       return { id: member, name: factsOf(state, member)?.name ?? member, reason }
     }),
     transfers: transfers.moving,
@@ -265,7 +265,7 @@ export function conditionOf(parts: Parts): Condition {
       stillSeconds: trends.hintsStillSeconds,
     },
     reapingStillSeconds: trends.reapingStillSeconds,
-    comparedSeconds: Math.round(running.entropy.alike.oldestAgeSeconds()),
+    comparedSeconds: Math.round(running.antiEntropy.syncTimes.oldestAgeSeconds()),
     inTheClear: ports.network.inTheClear?.() ?? [],
     certificateEndsMs: ports.certificate?.endsMs,
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,

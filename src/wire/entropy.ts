@@ -12,7 +12,7 @@ import {
   writeShortBytes,
 } from './bytes.js'
 
-/** "Are our trees of these partitions alike?" The asker counts the partitions that both own, in order, in chunks (src/protocol/entropy). */
+/** "Are our trees of these partitions alike?" The asker counts the partitions that both own, in order, in chunks (src/protocol/anti-entropy). */
 export interface TreeRoots {
   readonly type: 'treeRoots'
   readonly id: number

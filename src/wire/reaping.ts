@@ -1,4 +1,4 @@
-/** What members say to each other before tombstones go (types 48 to 54 and 60; src/protocol/reaping says why). */
+/** What members say to each other before tombstones go (types 48 to 54 and 60; src/protocol/tombstone-gc says why). */
 import {
   type ByteReader,
   type ByteWriter,

@@ -22,7 +22,7 @@ let aheadMs = 0
 machineClock.wallMs = () => Date.now() + aheadMs
 
 function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial<NodeOptions> = {}) {
-  const quick = { reapEveryMs: 20, reapAfterMs: 0, expiryGraceMs: 40, ...more }
+  const quick = { gcEveryMs: 20, gcAfterMs: 0, expiryGraceMs: 40, ...more }
   return startNode(
     {
       name,

@@ -12,12 +12,12 @@ import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
-import { TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
+import { TreeStore } from '../../src/node/anti-entropy/tree-store.js'
 import { Replica, readEach } from '../../src/node/replica/replica.js'
 import type { StorageGuard } from '../../src/node/storage/index.js'
-import { UnseenRanges } from '../../src/node/tombstones/tombstones.js'
+import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
+import { RING_BITS, Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../src/protocol/background/governor.js'
-import { RING_BITS, Trees } from '../../src/protocol/entropy/trees.js'
 import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { StorageNode } from './storage-node.js'
 
@@ -80,7 +80,7 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 }
 
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
-  const keeper = new TreeStore({
+  const treeStore = new TreeStore({
     expiryIndex: { repair() {} },
     ...{ clock: machineClock, log, guard, trees, governor },
     tombstones: { observeScan: quiet, record: () => new Uint8Array(0) },
@@ -88,7 +88,7 @@ async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   })
   while (trees.stale > 0) {
     governor.tick(machineClock.monotonicMs())
-    keeper.tick(machineClock.monotonicMs())
+    treeStore.tick(machineClock.monotonicMs())
     await new Promise((resolve) => setTimeout(resolve, 1))
   }
 }

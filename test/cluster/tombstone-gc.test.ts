@@ -9,7 +9,7 @@ import { until } from './until.js'
 const BUCKET = 'graves'
 const KEYS = Array.from({ length: 20 }, (_, index) => `key-${index}`)
 /** A tombstone is left alone for fifteen seconds, and a round begins every five or so. */
-const REAPED_MS = 60_000
+const COLLECTED_MS = 60_000
 const LONG_ENOUGH_MS = 25_000
 
 interface Cluster {
@@ -29,7 +29,7 @@ async function putAndDelete(node: TestNode): Promise<void> {
 }
 
 /** No node counts a tombstone, and no node has a row of any of the keys. */
-async function isReaped(nodes: readonly TestNode[]): Promise<boolean> {
+async function isCollected(nodes: readonly TestNode[]): Promise<boolean> {
   for (const node of nodes) if ((await node.metric('tombstones')) > 0) return false
   for (const key of KEYS) {
     const { replicas } = await nodes[0]!.json<{ replicas: { tombstones?: unknown[]; clock?: unknown[] }[] }>(
@@ -48,7 +48,7 @@ test.serial(
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     await putAndDelete(n1)
     t.true((await clusterOf(n1)).tombstones > 0)
-    await until('all tombstones are gone', () => isReaped(cluster.nodes), REAPED_MS)
+    await until('all tombstones are gone', () => isCollected(cluster.nodes), COLLECTED_MS)
     const counts = await Promise.all(cluster.nodes.map((node) => node.metric('tombstones_reaped_total')))
     t.is(
       counts.reduce((sum, count) => sum + count, 0),
@@ -72,7 +72,7 @@ test.serial(
 
     n3.launch()
     await cluster.untilWhole()
-    await until('all tombstones are gone', () => isReaped(cluster.nodes), REAPED_MS)
+    await until('all tombstones are gone', () => isCollected(cluster.nodes), COLLECTED_MS)
 
     // A key that is made anew is there to stay.
     const url = kv(n3.url, BUCKET, KEYS[0]!)

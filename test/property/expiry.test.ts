@@ -20,7 +20,7 @@ import {
   visibleObject,
   withoutEnded,
 } from '../../src/kernel/index.js'
-import { ExpiryClock } from '../../src/protocol/reaping/expiry-clock.js'
+import { ExpiryClock } from '../../src/protocol/tombstone-gc/expiry-clock.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)

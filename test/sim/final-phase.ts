@@ -205,7 +205,7 @@ export class FinalPhase {
   /** Deletes every second key and waits for its rows to be collected. */
   #awaitTombstoneGc(): boolean {
     const { ledger, violations, world } = this.#deps
-    if (world.config.reapEveryMs === 0) return true
+    if (world.config.gcEveryMs === 0) return true
     const keys = [...ledger.keys.keys()].filter((_, index) => index % 2 === 0)
     const waiting = new Set(keys)
     for (const key of keys) this.#deletes.begin(key, () => waiting.delete(key))
@@ -241,8 +241,8 @@ export class FinalPhase {
   /** Version vectors of idle keys must shrink to the entries of their siblings plus the allowed spare ones (A11). */
   #awaitPruning(): boolean {
     const { ledger, violations, world, book } = this.#deps
-    const { spareEntries, reapEveryMs } = world.config
-    if (reapEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
+    const { spareEntries, gcEveryMs } = world.config
+    if (gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
     const crowded = (): string[] =>
       [...ledger.keys.keys()].flatMap((key) =>
         this.#rows(key).flatMap(({ node, row }) => {

@@ -32,10 +32,10 @@ export function makeNode(config: Config): NodeMaker {
       shownWholeBytes,
       steadyMs: config.steadyMs,
       exchangeEveryMs: config.exchangeEveryMs,
-      reapEveryMs: config.reapEveryMs,
-      reapAfterMs: config.reapAfterMs,
+      gcEveryMs: config.gcEveryMs,
+      gcAfterMs: config.gcAfterMs,
       spareEntries: config.spareEntries,
-      shedAfterMs: config.reapAfterMs,
+      pruneAfterMs: config.gcAfterMs,
       ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
       speaks:
         config.sessions || config.insists + config.cores > 0 || (config.mixed && builds.chance(0.6))

@@ -87,8 +87,8 @@ export interface Config {
   /** How often replicas compare their trees; 0 = never: then only reads repair, and reads must suffice in the end. */
   readonly exchangeEveryMs: number
   /** The interval of tombstone GC (0 = never), and the least age of a tombstone. */
-  readonly reapEveryMs: number
-  readonly reapAfterMs: number
+  readonly gcEveryMs: number
+  readonly gcAfterMs: number
   /** Version-vector entries without a sibling that are tolerated before pruning. */
   readonly spareEntries: number
   /** The number of hosts that join or leave while clients work. */
@@ -191,8 +191,8 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     sloppiness: prng.pick([0, 0, 0.5, 1, 1]),
     hintBytes: prng.pick([3_000, 20_000, 64 * 1024 * 1024, 64 * 1024 * 1024]),
     exchangeEveryMs: prng.pick([0, 500, 2_000, 10_000]),
-    reapEveryMs: prng.pick([0, 100, 400, 1_500]),
-    reapAfterMs: prng.pick([0, 100, 1_000]),
+    gcEveryMs: prng.pick([0, 100, 400, 1_500]),
+    gcAfterMs: prng.pick([0, 100, 1_000]),
     spareEntries: prng.pick([0, 1, 3, 8]),
     changes: changesOf(seed),
     ...furtherOf(seed),
@@ -297,14 +297,14 @@ const BACKUPS_FROM = 5_000_000
 /** Backup seeds need deletes and tombstone GC, so that a restore could resurrect something. */
 function backupsOf(
   seed: number,
-): Pick<Config, 'backups'> & Partial<Pick<Config, 'deletes' | 'reapEveryMs' | 'reapAfterMs' | 'blindness'>> {
+): Pick<Config, 'backups'> & Partial<Pick<Config, 'deletes' | 'gcEveryMs' | 'gcAfterMs' | 'blindness'>> {
   if (seed < BACKUPS_FROM) return { backups: 0 }
   const prng = new Prng(`seed ${seed}`).split('backups')
   return {
     backups: prng.whole(1, 4),
     deletes: prng.pick([0.1, 0.3, 0.6]),
-    reapEveryMs: prng.pick([100, 100, 400]),
-    reapAfterMs: prng.pick([0, 0, 100]),
+    gcEveryMs: prng.pick([100, 100, 400]),
+    gcAfterMs: prng.pick([0, 0, 100]),
     blindness: prng.pick([0.05, 0.05, 0.2]),
   }
 }
@@ -398,12 +398,12 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   // A window holds at least one of the largest frames, as the real one does.
   const dataWindowBytes = config.largeValues ? 16 * 1024 * 1024 : config.dataWindowBytes
   // Tombstone GC needs messages in order, as over TCP. The harsh network reorders them.
-  const reapEveryMs = faults.has('harsh-network') ? 0 : config.reapEveryMs
+  const gcEveryMs = faults.has('harsh-network') ? 0 : config.gcEveryMs
   // Known limit: a disk that rolls back behind a GC round may bring back versions that others have pruned
   // (docs/correctness.md).
   const spareEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.spareEntries
   const thinkMs = faults.has('long-pause') ? PATIENT_MS : config.thinkMs
-  const all = { ...config, faults, dataWindowBytes, reapEveryMs, spareEntries, thinkMs, ...fields }
+  const all = { ...config, faults, dataWindowBytes, gcEveryMs, spareEntries, thinkMs, ...fields }
   // The guarantees assume one N, but the effective N of a smaller cluster changes as it grows.
   const isAble = all.nodes >= all.n && !all.unbudgeted
   const changes = isAble ? all.changes : 0

@@ -1,6 +1,6 @@
 /** A rate that an operator set, kept over time, with nobody left waiting for ever. */
 import test from 'ava'
-import { ByteRate, type Lane } from '../../src/protocol/background/byte-rate.js'
+import { ByteRate, type StreamKind } from '../../src/protocol/background/byte-rate.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -11,7 +11,7 @@ class World {
   readonly rate: ByteRate
   nowMs = 0
   readonly left: {
-    readonly lane: Lane
+    readonly stream: StreamKind
     readonly name: string
     readonly bytes: number
     readonly atMs: number
@@ -22,9 +22,9 @@ class World {
     this.rate = new ByteRate(0, perSecond)
   }
 
-  depart(lane: Lane, name: string, bytes: number, untilMs = Number.POSITIVE_INFINITY): void {
-    this.rate.depart(lane, bytes, {
-      leave: () => this.left.push({ lane, name, bytes, atMs: this.nowMs }),
+  send(stream: StreamKind, name: string, bytes: number, untilMs = Number.POSITIVE_INFINITY): void {
+    this.rate.send(stream, bytes, {
+      leave: () => this.left.push({ stream, name, bytes, atMs: this.nowMs }),
       isWanted: () => this.nowMs < untilMs,
       drop: () => this.dropped.push(name),
     })
@@ -47,21 +47,21 @@ class World {
 
 test('without a rate everything leaves within the call, whatever its size', (t) => {
   const world = new World(undefined)
-  for (let i = 0; i < 3; i++) world.depart('given', `${i}`, 100 * MiB)
+  for (let i = 0; i < 3; i++) world.send('given', `${i}`, 100 * MiB)
   t.deepEqual(
     world.left.map(({ name }) => name),
     ['0', '1', '2'],
   )
-  t.true(world.rate.turn('swept'))
+  t.true(world.rate.turn('cleanup'))
   world.rate.spend(MiB)
-  t.true(world.rate.turn('swept'))
+  t.true(world.rate.turn('cleanup'))
   t.is(world.rate.pieceBytes, Number.POSITIVE_INFINITY)
   t.false(world.rate.isWaiting)
 })
 
 test('the rate is kept over every stretch of time, and used to the full while there is something to send', (t) => {
   const world = new World(MiB)
-  for (let i = 0; i < 4_000; i++) world.depart('given', `${i}`, 1_000 + ((i * 7_919) % 20_000))
+  for (let i = 0; i < 4_000; i++) world.send('given', `${i}`, 1_000 + ((i * 7_919) % 20_000))
   world.run(20)
   t.true(world.rate.isWaiting, 'there was more than enough')
   for (let fromMs = 0; fromMs < 19_000; fromMs += 500)
@@ -78,15 +78,15 @@ test('the rate is kept over every stretch of time, and used to the full while th
 test('what was not used is not saved up', (t) => {
   const world = new World(MiB)
   world.run(3_600)
-  for (let i = 0; i < 1_000; i++) world.depart('given', `${i}`, 10 * KiB)
+  for (let i = 0; i < 1_000; i++) world.send('given', `${i}`, 10 * KiB)
   world.run(1)
   t.true(world.bytes() <= 1.25 * MiB + 10 * KiB)
 })
 
 test('a row larger than all that is kept goes too, and is paid for before the next', (t) => {
   const world = new World(64 * KiB)
-  world.depart('given', 'large', 8 * MiB)
-  world.depart('given', 'next', 1)
+  world.send('given', 'large', 8 * MiB)
+  world.send('given', 'next', 1)
   world.run(127)
   t.deepEqual(
     world.left.map(({ name }) => name),
@@ -98,24 +98,27 @@ test('a row larger than all that is kept goes too, and is paid for before the ne
 
 test('lanes take turns: an answer does not wait behind all that is given, and the other way round', (t) => {
   const world = new World(MiB)
-  for (let i = 0; i < 2_000; i++) world.depart('given', `g${i}`, 16 * KiB)
-  world.depart('asked', 'answer', 128 * KiB)
-  world.depart('pages', 'page', 128 * KiB)
+  for (let i = 0; i < 2_000; i++) world.send('given', `g${i}`, 16 * KiB)
+  world.send('asked', 'answer', 128 * KiB)
+  world.send('pages', 'page', 128 * KiB)
   world.run(1)
   const atOf = (name: string) => world.left.find((one) => one.name === name)?.atMs ?? Number.NaN
   t.true(atOf('answer') <= 500)
   t.true(atOf('page') <= 500)
   world.run(1)
-  const given = world.left.filter(({ lane }) => lane === 'given').length
-  world.run(10, () => world.depart('asked', 'more', 64 * KiB))
-  t.true(world.left.filter(({ lane }) => lane === 'given').length > given + 100, 'nor can answers starve it')
+  const given = world.left.filter(({ stream }) => stream === 'given').length
+  world.run(10, () => world.send('asked', 'more', 64 * KiB))
+  t.true(
+    world.left.filter(({ stream }) => stream === 'given').length > given + 100,
+    'nor can answers starve it',
+  )
 })
 
 test('what nobody waits for any more is dropped, and costs nothing', (t) => {
   const world = new World(64 * KiB)
-  world.depart('given', 'first', MiB)
-  world.depart('asked', 'late', MiB, 10_000)
-  world.depart('asked', 'in time', 10, 20_000)
+  world.send('given', 'first', MiB)
+  world.send('asked', 'late', MiB, 10_000)
+  world.send('asked', 'in time', 10, 20_000)
   world.run(17)
   t.deepEqual(world.dropped, ['late'])
   t.deepEqual(
@@ -126,11 +129,11 @@ test('what nobody waits for any more is dropped, and costs nothing', (t) => {
 
 test('work that learns afterwards what it sends gets its turn among the others, once', (t) => {
   const world = new World(MiB)
-  for (let i = 0; i < 200; i++) world.depart('given', `${i}`, 64 * KiB)
+  for (let i = 0; i < 200; i++) world.send('given', `${i}`, 64 * KiB)
   let pages = 0
-  t.false(world.rate.turn('swept'), 'others were here before')
+  t.false(world.rate.turn('cleanup'), 'others were here before')
   world.run(10, () => {
-    if (!world.rate.turn('swept')) return
+    if (!world.rate.turn('cleanup')) return
     pages++
     world.rate.spend(64 * KiB)
   })

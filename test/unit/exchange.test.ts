@@ -4,7 +4,11 @@ import { Conversation } from '../../bench/entropy/conversation.js'
 import { byRowKey, MemoryReplica, makeRow, RING, type StoredRow } from '../../bench/entropy/replica.js'
 import { mergeObjects, mergeObjectsBound, rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { Exchange, type ExchangeEffect, type ExchangeInput } from '../../src/protocol/entropy/exchange.js'
+import {
+  Exchange,
+  type ExchangeEffect,
+  type ExchangeInput,
+} from '../../src/protocol/anti-entropy/exchange.js'
 import type { Message } from '../../src/wire/messages.js'
 
 const PARTITIONS = 16

@@ -5,10 +5,10 @@ import type { LocalRow } from '../../src/node/replica/replica.js'
 import { Drain } from '../../src/node/requests/answering.js'
 import { Slices } from '../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../src/node/storage/index.js'
-import { GcResponder, type GcResponderDeps } from '../../src/node/tombstones/gc-responder.js'
-import { ReapHistory } from '../../src/protocol/reaping/history.js'
-import { ReapMarks } from '../../src/protocol/reaping/marks.js'
-import { keysIn } from '../../src/protocol/reaping/round.js'
+import { GcResponder, type GcResponderDeps } from '../../src/node/tombstone-gc/gc-responder.js'
+import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
+import { keysIn } from '../../src/protocol/tombstone-gc/round.js'
+import { GcWatchList } from '../../src/protocol/tombstone-gc/watch-list.js'
 import { type ReapMessage, ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from '../model/objects.js'
 
@@ -26,7 +26,7 @@ function member() {
   const dropped: { rowKey: Uint8Array; ticket: number }[] = []
   const flushes: ((complete: boolean) => void)[] = []
   const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
-  const marks = new ReapMarks()
+  const gcWatchList = new GcWatchList()
   const reads = new Drain()
   const world = {
     row: TOMBSTONE,
@@ -38,7 +38,7 @@ function member() {
     owners: ['me', 'b'],
     incomplete: false,
     digest: STATE,
-    history: undefined as ReapHistory | undefined,
+    history: undefined as GcHistory | undefined,
   }
   const deps = {
     guard: {
@@ -61,7 +61,7 @@ function member() {
     },
     conversations: { rowKeys: () => world.talking },
     replica: {
-      marks,
+      gcWatchList,
       hints: { holds: (_: Uint8Array, done: (holds: boolean) => void) => done(world.hint) },
       isBusy: () => world.busy,
       isDurable: () => world.durable,
@@ -97,7 +97,7 @@ function member() {
       keysIn(answer.clean, 1).length === 1
     )
   }
-  return { answers, world, said, dropped, marks, reads, flushes, writes, ask, flushed, vouches }
+  return { answers, world, said, dropped, gcWatchList, reads, flushes, writes, ask, flushed, vouches }
 }
 
 test('an owner with just this tombstone, or with nothing, vouches for it; another member with nothing, too', (t) => {
@@ -150,9 +150,9 @@ test('it says nothing before what was being read is sent, and before all that wa
 })
 
 test('what touches the key while it looks, or afterwards, takes its word back', (t) => {
-  const { marks, said, ask, flushed, answers } = member()
+  const { gcWatchList, said, ask, flushed, answers } = member()
   ask()
-  marks.touched(KEY)
+  gcWatchList.touched(KEY)
   flushed()
   t.deepEqual(said[0]?.type === 'reapAnswer' && [...said[0].clean], [0])
   ask()
@@ -160,7 +160,7 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   t.deepEqual(said[1]?.type === 'reapAnswer' && [...said[1].clean], [1])
   answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
   t.deepEqual(said[2]?.type === 'reapAnswer' && [...said[2].clean], [1])
-  marks.touched(KEY)
+  gcWatchList.touched(KEY)
   answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
   t.deepEqual(said[3]?.type === 'reapAnswer' && [...said[3].clean], [0])
 })
@@ -180,8 +180,8 @@ test('it lets go of nothing in a round that it does not know, and says what has 
   answers.drop('a', { type: 'reapDrop', id: 7, clean: Uint8Array.of(1) })
   const before = said.length
   t.is(dropped.length, 1)
-  answers.settled(dropped[0]!.ticket, true)
-  answers.settled(dropped[0]!.ticket, true)
+  answers.dropFinished(dropped[0]!.ticket, true)
+  answers.dropFinished(dropped[0]!.ticket, true)
   t.is(said.length, before + 1)
   const last = said.at(-1)
   t.deepEqual(last?.type === 'reapDropped' && keysIn(last.clean, 1), [0])
@@ -195,8 +195,8 @@ test('more keys than a round has are refused', (t) => {
 })
 
 test('what may go because of its word is written down before it gives it, and what is touched meanwhile it does not vouch for', (t) => {
-  const { answers, said, world, writes, marks, vouches } = member()
-  const history = new ReapHistory('00112233aabbccdd', true, 1)
+  const { answers, said, world, writes, gcWatchList, vouches } = member()
+  const history = new GcHistory('00112233aabbccdd', true, 1)
   world.history = history
   t.true(vouches())
   t.is(history.rounds, 0)
@@ -206,14 +206,14 @@ test('what may go because of its word is written down before it gives it, and wh
   t.is(said.length, before)
   t.true(history.hasGone(KEY, 0))
   t.like(writes[0]!.records, [{ type: 'system', name: 'reaped' }])
-  t.true(ReapHistory.resume(writes[0]!.records[0]!.value!, 2)!.hasGone(KEY, 0))
+  t.true(GcHistory.resume(writes[0]!.records[0]!.value!, 2)!.hasGone(KEY, 0))
   t.is(history.rounds, 0)
   writes[0]!.done()
   t.is(history.rounds, 1)
   t.deepEqual(keysIn((said.at(-1) as { clean: Uint8Array }).clean, 1), [0])
 
   agree()
-  marks.touched(KEY)
+  gcWatchList.touched(KEY)
   writes[1]!.done()
   t.deepEqual(keysIn((said.at(-1) as { clean: Uint8Array }).clean, 1), [])
 

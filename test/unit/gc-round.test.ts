@@ -1,7 +1,6 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../src/kernel/index.js'
 import { Drain } from '../../src/node/requests/answering.js'
-import { ReapMarks } from '../../src/protocol/reaping/marks.js'
 import {
   allKeys,
   bothKeys,
@@ -12,7 +11,8 @@ import {
   hasKey,
   keysIn,
   noKeys,
-} from '../../src/protocol/reaping/round.js'
+} from '../../src/protocol/tombstone-gc/round.js'
+import { GcWatchList } from '../../src/protocol/tombstone-gc/watch-list.js'
 import { objectOf } from '../model/objects.js'
 
 const STATE = new Uint8Array(16)
@@ -69,7 +69,7 @@ test('nothing goes before every member has vouched twice, and the conductor lets
   answer(round, 'c', 'reapDropped', 1, out)
   t.deepEqual(sent(out), ['reapDrop a'])
   answer(round, 'a', 'reapDropped', 1, out)
-  t.deepEqual(out, [{ kind: 'ended', outcome: { reaped: [0], stoppedBy: [] } }])
+  t.deepEqual(out, [{ kind: 'ended', outcome: { collected: [0], stoppedBy: [] } }])
 })
 
 test('one member that is away, refuses or is silent stops the round and is named', (t) => {
@@ -120,45 +120,45 @@ test('an owner that keeps its row keeps the conductor from letting go', (t) => {
 test('a key that nobody finds clean ends the round; so does another membership', (t) => {
   const { round, out } = begin()
   for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'reapAnswer', 0, out)
-  t.deepEqual(out.at(-1), { kind: 'ended', outcome: { reaped: [], stoppedBy: [] } })
+  t.deepEqual(out.at(-1), { kind: 'ended', outcome: { collected: [], stoppedBy: [] } })
   const other = begin()
   other.round.abandon(other.out)
   t.is(other.out.at(-1)?.kind, 'ended')
 })
 
 test('whatever touches a key spoils it for the rounds that watch it, and for no other', (t) => {
-  const marks = new ReapMarks()
+  const gcWatchList = new GcWatchList()
   const keys = [candidate('k1', []), candidate('k2', [])]
-  marks.begin('a', 7, STATE, keys, 0)
-  marks.begin('b', 9, STATE, [candidate('k3', [])], 0)
-  marks.touched(key('k2'))
-  marks.touched(key('another'))
-  t.deepEqual(keysIn(marks.cleanOf('a', 7)!.clean, 2), [0])
-  t.deepEqual(keysIn(marks.cleanOf('b', 9)!.clean, 1), [0])
-  t.is(marks.cleanOf('a', 8), undefined)
+  gcWatchList.begin('a', 7, STATE, keys, 0)
+  gcWatchList.begin('b', 9, STATE, [candidate('k3', [])], 0)
+  gcWatchList.touched(key('k2'))
+  gcWatchList.touched(key('another'))
+  t.deepEqual(keysIn(gcWatchList.cleanOf('a', 7)!.clean, 2), [0])
+  t.deepEqual(keysIn(gcWatchList.cleanOf('b', 9)!.clean, 1), [0])
+  t.is(gcWatchList.cleanOf('a', 8), undefined)
   // What the conductor has not found clean everywhere does not become clean again.
-  t.deepEqual(keysIn(marks.cleanOf('a', 7, Uint8Array.of(2))!.clean, 2), [])
-  marks.begin('a', 8, STATE, keys, 0)
-  t.is(marks.cleanOf('a', 7), undefined)
-  t.deepEqual(keysIn(marks.cleanOf('a', 8)!.clean, 2), [0, 1])
-  marks.tick(60_000)
-  t.is(marks.cleanOf('a', 8), undefined)
+  t.deepEqual(keysIn(gcWatchList.cleanOf('a', 7, Uint8Array.of(2))!.clean, 2), [])
+  gcWatchList.begin('a', 8, STATE, keys, 0)
+  t.is(gcWatchList.cleanOf('a', 7), undefined)
+  t.deepEqual(keysIn(gcWatchList.cleanOf('a', 8)!.clean, 2), [0, 1])
+  gcWatchList.tick(60_000)
+  t.is(gcWatchList.cleanOf('a', 8), undefined)
 })
 
 test('what was agreed to go is known for a while, that very state only', (t) => {
-  const marks = new ReapMarks()
+  const gcWatchList = new GcWatchList()
   const object = objectOf('x', { value: 'v' })
   const digest = new Uint8Array(16)
   objectDigest(object, digest)
-  marks.begin('a', 7, STATE, [{ rowKey: key('k1'), digest }], 0)
-  t.false(marks.isReaped(key('k1'), object))
-  t.is(marks.collect('a', 8, allKeys(1), 0), undefined)
-  t.is(marks.collect('a', 7, allKeys(1), 0)?.length, 1)
-  t.true(marks.isReaped(key('k1'), object))
-  t.false(marks.isReaped(key('k2'), object))
-  t.false(marks.isReaped(key('k1'), objectOf('y', { value: 'v' })))
-  marks.tick(30_000)
-  t.false(marks.isReaped(key('k1'), object))
+  gcWatchList.begin('a', 7, STATE, [{ rowKey: key('k1'), digest }], 0)
+  t.false(gcWatchList.isCollected(key('k1'), object))
+  t.is(gcWatchList.collect('a', 8, allKeys(1), 0), undefined)
+  t.is(gcWatchList.collect('a', 7, allKeys(1), 0)?.length, 1)
+  t.true(gcWatchList.isCollected(key('k1'), object))
+  t.false(gcWatchList.isCollected(key('k2'), object))
+  t.false(gcWatchList.isCollected(key('k1'), objectOf('y', { value: 'v' })))
+  gcWatchList.tick(30_000)
+  t.false(gcWatchList.isCollected(key('k1'), object))
 })
 
 test('a flush is complete when all others have answered, and fails with the first that is away', (t) => {

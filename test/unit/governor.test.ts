@@ -52,16 +52,16 @@ class World {
 test('with nobody there it soon goes as fast as it can', (t) => {
   const world = new World()
   world.run(5, 0, 0, 0)
-  t.is(world.governor.grant, OPTIONS.most)
+  t.is(world.governor.rateLimit, OPTIONS.most)
 })
 
 test('work begins gently beside clients that keep the node busy, and at eight times its least rate where nobody is', (t) => {
   const busy = new World()
   busy.run(10, 1_000, 10, 0, 0)
-  t.is(busy.governor.grant, 2 * OPTIONS.least)
+  t.is(busy.governor.rateLimit, 2 * OPTIONS.least)
   const idle = new World()
   idle.run(10, 0, 10, 0, 0)
-  t.is(idle.governor.grant, 8 * OPTIONS.least)
+  t.is(idle.governor.rateLimit, 8 * OPTIONS.least)
 })
 
 test('clients are slowed down by no more than half, and the work goes on at more than the least', (t) => {
@@ -133,10 +133,10 @@ test('a clock that stands or goes back grants nothing', (t) => {
 test('clients who go away while it listens do not stop the work', (t) => {
   const world = new World()
   world.run(30, 400, 10, 1_000)
-  t.is(world.governor.grant, OPTIONS.least)
+  t.is(world.governor.rateLimit, OPTIONS.least)
   // At the least grant every tenth window is made quiet. Nobody is heard in the next one, or hardly anybody.
   for (let again = 0; again < 20; again++) {
-    while (world.governor.grant > 0) world.run(TICK_MS / 1_000, 400, 10, 1_000)
+    while (world.governor.rateLimit > 0) world.run(TICK_MS / 1_000, 400, 10, 1_000)
     const before = world.units
     world.run(30, again, 10, 0)
     t.true(world.units - before > 10 * OPTIONS.least, `${world.units - before} units in 30 s`)
@@ -171,7 +171,7 @@ test('a window in which it listens is silent, also for a task that asks now and 
   let [listened, taken] = [0, 0]
   for (let nowMs = 0; nowMs < 120_000; nowMs += TICK_MS) {
     governor.tick(nowMs)
-    const isListening = governor.grant === 0
+    const isListening = governor.rateLimit === 0
     if (isListening) listened++
     if (nowMs % 200 === 0 && governor.take('rebuild', 32) && isListening) taken++
     // Always twice as slow as the first windows said.

@@ -78,10 +78,10 @@ test('pages are delivered in order, a bounded number and bounded bytes at a time
   const handoff = new ReplayScheduler()
   tick(handoff, 0)
   const all = hints(60)
-  const delivered = (effects: readonly ReplayEffect[]) =>
-    effects.map((effect) => effect.kind === 'deliver' && effect.hint)
-  t.deepEqual(delivered(page(handoff, all, Uint8Array.of(9), 0)), all.slice(0, 32))
-  const next = all.slice(0, 16).map((hint) => delivered(ended(handoff, hint, 'done', 1)))
+  const replayed = (effects: readonly ReplayEffect[]) =>
+    effects.map((effect) => effect.kind === 'replay' && effect.hint)
+  t.deepEqual(replayed(page(handoff, all, Uint8Array.of(9), 0)), all.slice(0, 32))
+  const next = all.slice(0, 16).map((hint) => replayed(ended(handoff, hint, 'done', 1)))
   t.deepEqual(next, [...Array<[]>(15).fill([]), all.slice(32, 48)], 'the next begin together')
   for (const hint of all.slice(16)) ended(handoff, hint, 'done', 2)
   t.deepEqual(tick(handoff, 3), [{ kind: 'scan', target: 'a', from: Uint8Array.of(9) }])
@@ -105,7 +105,7 @@ test('a batch is granted as a whole, and holds a bounded number of bytes', (t) =
 test('one larger than the bound goes alone', (t) => {
   const handoff = new ReplayScheduler()
   tick(handoff, 0)
-  t.deepEqual(kinds(page(handoff, hints(2, 2 ** 30), undefined, 0)), ['deliver'])
+  t.deepEqual(kinds(page(handoff, hints(2, 2 ** 30), undefined, 0)), ['replay'])
 })
 
 test('after a failure the target rests, longer each time, and then all is gone through from the start', (t) => {

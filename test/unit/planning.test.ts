@@ -3,7 +3,7 @@ import test from 'ava'
 import { makeRow } from '../../bench/entropy/replica.js'
 import type { Planned, PlanRequest } from '../../src/node/administration.js'
 import { plan } from '../../src/node/rebalance/planning.js'
-import { Trees } from '../../src/protocol/entropy/trees.js'
+import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Membership } from '../../src/protocol/membership/membership.js'
 import { Ring } from '../../src/protocol/membership/ring.js'
 import {
@@ -55,7 +55,7 @@ function treesOf(ring: Ring): Trees {
   for (let key = 0; key < ROWS; key++) {
     const { rowKey, row } = makeRow(`key ${key}`, 1, 1, 1_000)
     if (ring.holdersOf(rowKey).includes(idOf(1))) trees.committed(rowKey, undefined, row as Uint8Array)
-    trees.settle()
+    trees.flush()
   }
   return trees
 }

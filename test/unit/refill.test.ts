@@ -1,8 +1,8 @@
 /** A replica that lost the end of its log: with whom it compares trees, and when it counts again. */
 import test from 'ava'
-import type { ExchangeOutcome } from '../../src/protocol/entropy/exchange.js'
-import { isCovered, TreeRefill } from '../../src/protocol/entropy/refill.js'
-import { sharedPartitions } from '../../src/protocol/entropy/schedule.js'
+import type { ExchangeOutcome } from '../../src/protocol/anti-entropy/exchange.js'
+import { isCovered, TreeRefill } from '../../src/protocol/anti-entropy/refill.js'
+import { sharedPartitions } from '../../src/protocol/anti-entropy/schedule.js'
 
 const OUTCOME: ExchangeOutcome = {
   result: 'repaired',

@@ -7,7 +7,7 @@ import type { Failure, Found } from '../../src/node/requests.js'
 import { Slices } from '../../src/node/slices.js'
 import type { RestoreRowMachine, RowRestored } from '../../src/protocol/backup/restore-row.js'
 import type { Effect } from '../../src/protocol/effects.js'
-import { ReapHistory } from '../../src/protocol/reaping/history.js'
+import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NAME = '00112233aabbccdd'
@@ -15,9 +15,9 @@ const KEY = Uint8Array.of(0x10, 0, 1, 98, 107)
 const NOTHING = new Uint8Array(0)
 
 function world() {
-  const history = new ReapHistory(NAME, false, 1)
+  const history = new GcHistory(NAME, false, 1)
   const state = {
-    history: history as ReapHistory | undefined,
+    history: history as GcHistory | undefined,
     held: undefined as Uint8Array | undefined,
     reads: 0,
     readFails: false,
@@ -99,9 +99,9 @@ test('a member that cannot tell treats every key so', (t) => {
   const { state, restored } = world()
   state.history = undefined
   t.like(restored(VALUE)()!, { held: 1 })
-  state.history = new ReapHistory('ffffffffffffffff', false, 1)
+  state.history = new GcHistory('ffffffffffffffff', false, 1)
   t.like(restored(VALUE)()!, { held: 1 })
-  state.history = new ReapHistory('ffffffffffffffff', true, 1)
+  state.history = new GcHistory('ffffffffffffffff', true, 1)
   t.like(restored(VALUE)()!, { held: 0, written: 1 })
 })
 

@@ -6,7 +6,7 @@ import {
   rowObject,
   shedObject,
 } from '../../src/kernel/index.js'
-import { ReapHistory } from '../../src/protocol/reaping/history.js'
+import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
 import { putRow, valuesOf } from '../model/objects.js'
 import { readHistory } from '../sim/history-reader.js'
 import { hasSeen, readObject, UnreadableBytes } from '../sim/object-reader.js'
@@ -20,7 +20,7 @@ function rowKey(first: number, second: number): Uint8Array {
 }
 
 test("the simulator's own reader reads a history of reaping as the node writes it", (t) => {
-  const history = new ReapHistory('0123456789abcdef', true, 7)
+  const history = new GcHistory('0123456789abcdef', true, 7)
   history.recordRound([rowKey(0xab, 0xc0)])
   history.recordRound([rowKey(0xff, 0xff), rowKey(0xab, 0xd1)])
   const read = readHistory(Buffer.concat([HEAD, history.record().bytes]))
@@ -33,7 +33,7 @@ test("the simulator's own reader reads a history of reaping as the node writes i
 })
 
 test('and says of a later history that it does not go back to the foundation, and of other bytes that they are none', (t) => {
-  const { bytes } = new ReapHistory('0123456789abcdef', false, 1).record()
+  const { bytes } = new GcHistory('0123456789abcdef', false, 1).record()
   t.false(readHistory(Buffer.concat([HEAD, bytes])).fromFoundation)
   t.throws(() => readHistory(Buffer.concat([HEAD, bytes, Buffer.alloc(3)])), { instanceOf: UnreadableBytes })
   t.throws(() => readHistory(HEAD), { instanceOf: UnreadableBytes })

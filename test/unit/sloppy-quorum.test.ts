@@ -232,7 +232,7 @@ test('deliver: the hint is let go only after the target has said that it holds i
   const released = run(machine, stored('b'))
   t.like(released[0], { kind: 'release', target: 'b', number: 7 })
   t.is(outcome(released), undefined)
-  t.is(outcome(run(machine, settled)), 'delivered')
+  t.is(outcome(run(machine, settled)), 'replayed')
 })
 
 test('deliver: whatever goes wrong leaves the hint where it is', (t) => {

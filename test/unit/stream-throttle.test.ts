@@ -1,6 +1,6 @@
 /** Rows that leave to fill others: what is counted, and what waits for what. */
 import test from 'ava'
-import { ExchangeThrottle, type Sender } from '../../src/node/anti-entropy/entropy.js'
+import { ExchangeThrottle, type Sender } from '../../src/node/anti-entropy/anti-entropy.js'
 import { type OutgoingRow, StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

@@ -2,10 +2,10 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { Reaper, type TombstoneGcDeps } from '../../src/node/tombstones/reaper.js'
+import { TombstoneGc, type TombstoneGcDeps } from '../../src/node/tombstone-gc/tombstone-gc.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import type { Effect } from '../../src/protocol/effects.js'
-import { ReapMarks } from '../../src/protocol/reaping/marks.js'
+import { GcWatchList } from '../../src/protocol/tombstone-gc/watch-list.js'
 import { objectOf } from '../model/objects.js'
 
 const SELF = 'me'
@@ -17,7 +17,7 @@ function coordinator() {
   const asked: number[] = []
   const scans: boolean[] = []
   let nowMs = 0
-  const graves = Array.from({ length: 2 * limits.reapKeys }, (_, index) => ({
+  const graves = Array.from({ length: 2 * limits.gcKeys }, (_, index) => ({
     rowKey: makeRowKey(Buffer.from('b'), Buffer.from(`k${index}`)),
     isLive: false,
     sinceMs: 0,
@@ -27,7 +27,7 @@ function coordinator() {
     trees: { stale: 0 },
     everyMs: 10,
     afterMs: 0,
-    shedAfterMs: 0,
+    pruneAfterMs: 0,
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     random: { below: () => 0, bytes: () => new Uint8Array(8) },
     log: { debug: () => {} },
@@ -43,10 +43,10 @@ function coordinator() {
       state: { changes: [{ kind: 'join', member: SELF }], facts: [{ id: SELF, incomplete: false }] },
     },
     replica: {
-      marks: new ReapMarks(),
+      gcWatchList: new GcWatchList(),
       tombstones: {
         count: graves.length,
-        crowded: 0,
+        prunable: 0,
         kindOf: () => 'tombstone',
         nowMs: 0,
         tick: (_: number, isAllowed: () => boolean) => scans.push(isAllowed()),
@@ -60,18 +60,18 @@ function coordinator() {
       if (message.type === 'reapAsk') asked.push(message.keys.length)
     },
   }
-  const reaper = new Reaper(deps as unknown as TombstoneGcDeps)
+  const tombstoneGc = new TombstoneGc(deps as unknown as TombstoneGcDeps)
   const tick = (ms: number) => {
     nowMs += ms
     governor.tick(nowMs)
-    reaper.tick(nowMs)
+    tombstoneGc.tick(nowMs)
   }
   return { governor, asked, scans, tick, owe: (units: number) => governor.spend('reaping', units) }
 }
 
 test('no round begins and no page is scanned while reaping owes units, and both do once they are paid off', (t) => {
   const { governor, asked, scans, tick, owe } = coordinator()
-  owe(governor.grant)
+  owe(governor.rateLimit)
   for (let ms = 0; ms < 450; ms += 25) tick(25)
   t.deepEqual([asked.length, scans.includes(true)], [0, false])
   for (let ms = 0; ms < 600; ms += 25) tick(25)
@@ -82,7 +82,7 @@ test('a round takes no more keys than the grant leaves room for, and is paid for
   const { governor, asked, tick } = coordinator()
   tick(25)
   t.is(asked.length, 1)
-  t.true(asked[0]! <= Math.max(32, governor.grant / 4), `${asked[0]} keys`)
+  t.true(asked[0]! <= Math.max(32, governor.rateLimit / 4), `${asked[0]} keys`)
   t.true(asked[0]! >= 32)
   t.true(governor.spentBy('reaping') >= asked[0]! / 16)
 })

@@ -1,11 +1,11 @@
 /** Where tombstones are is known over restarts: what a start has to look at is what the stop before it names, and nothing where there is nothing. */
 import test from 'ava'
-import { loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
+import { loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-store.js'
 import { RECORDS } from '../../src/node/records.js'
 import type { OpenReport } from '../../src/node/storage/index.js'
-import { rangeOf, Tombstones, UnseenRanges } from '../../src/node/tombstones/tombstones.js'
+import { rangeOf, Tombstones, UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
+import type { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../src/protocol/background/governor.js'
-import type { Trees } from '../../src/protocol/entropy/trees.js'
 import { putRow } from '../model/objects.js'
 import { Disk } from './scripted-engine.js'
 import { rowKeyOf, World } from './storage-world.js'
@@ -24,7 +24,7 @@ class Node {
   readonly tombstones: Tombstones
   readonly trees: Trees
   readonly unseen: UnseenRanges
-  readonly #keeper: TreeStore
+  readonly #treeStore: TreeStore
 
   constructor(
     disk: Disk,
@@ -45,7 +45,7 @@ class Node {
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
     const parts = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
-    this.#keeper = new TreeStore({
+    this.#treeStore = new TreeStore({
       expiryIndex: { repair() {} },
       ...parts,
       trees: this.trees,
@@ -73,7 +73,7 @@ class Node {
   }
 
   buildTrees(): void {
-    this.#keeper.tick(this.world.timeline.nowMs)
+    this.#treeStore.tick(this.world.timeline.nowMs)
     this.world.timeline.run()
   }
 
@@ -90,7 +90,7 @@ class Node {
   }
 
   stop(): Disk {
-    this.#keeper.save(quiet)
+    this.#treeStore.save(quiet)
     this.world.timeline.run()
     this.world.close()
     return this.world.disk
@@ -99,7 +99,7 @@ class Node {
   /** Keys of those that are known. */
   get known(): string[] {
     this.tombstones.nowMs = Number.MAX_SAFE_INTEGER
-    const due = this.tombstones.due({ afterMs: 0, shedAfterMs: 0, maxKeys: 1_000 }, () => true)
+    const due = this.tombstones.due({ afterMs: 0, pruneAfterMs: 0, maxKeys: 1_000 }, () => true)
     return due.map(({ rowKey }) => Buffer.from(rowKey).toString('latin1').slice(-6)).sort()
   }
 }
@@ -221,7 +221,7 @@ test('what a write has left that was said to have failed is found while its tree
   const row = putRow(NOTHING, 'x', { tombstone: true, value: '' })
   node.world.write({ type: 'row', rowKey, row, isNew: false })
   node.world.timeline.run()
-  node.trees.doubt(rowKey)
+  node.trees.invalidate(rowKey)
   node.tombstones.restart()
   t.is(node.search(), 0)
   t.deepEqual(node.known, ['key 12'])

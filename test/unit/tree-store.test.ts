@@ -1,10 +1,10 @@
 /** Trees over restarts: kept where the stop was clean and nothing was committed since, else built by a scan. */
 import test from 'ava'
-import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-keeper.js'
+import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-store.js'
 import { RECORDS } from '../../src/node/records.js'
 import type { OpenReport, RowRead } from '../../src/node/storage/index.js'
+import type { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../src/protocol/background/governor.js'
-import type { Trees } from '../../src/protocol/entropy/trees.js'
 import { Disk } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 
@@ -16,7 +16,7 @@ const KEYS = Array.from({ length: 30 }, (_, key) => `key ${key}`)
 class Node {
   readonly world: World
   readonly trees: Trees
-  readonly keeper: TreeStore
+  readonly treeStore: TreeStore
   readonly events: string[] = []
 
   constructor(
@@ -41,7 +41,7 @@ class Node {
     governor.tick(1_000)
     const { guard } = this.world
     const tombstones = { observeScan: () => {}, record: () => new Uint8Array(0) }
-    this.keeper = new TreeStore({
+    this.treeStore = new TreeStore({
       expiryIndex: { repair() {} },
       clock,
       log,
@@ -63,7 +63,7 @@ class Node {
 
   stop(): void {
     let saved = false
-    this.keeper.save(() => {
+    this.treeStore.save(() => {
       saved = true
     })
     this.world.timeline.run()
@@ -72,7 +72,7 @@ class Node {
   }
 
   tick(): void {
-    this.keeper.tick(this.world.timeline.nowMs)
+    this.treeStore.tick(this.world.timeline.nowMs)
     this.world.timeline.run()
   }
 
@@ -128,7 +128,7 @@ test('trees that were kept before a split was recorded are those of the parts af
 
 test('a ring that is split at work keeps its trees, and goes on renewing them', (t) => {
   const node = new Node(filled().disk)
-  node.keeper.split(4 * PARTITIONS)
+  node.treeStore.split(4 * PARTITIONS)
   t.is(node.trees.stale, 0)
   node.put('key 3', 'another value')
   node.stop()
@@ -187,7 +187,7 @@ test('a page that is damaged or gone makes all of them worthless', (t) => {
 test('trees that are not right are not kept', (t) => {
   const { disk } = filled()
   const node = new Node(disk)
-  node.trees.doubt(rowKeyOf('key 1'))
+  node.trees.invalidate(rowKeyOf('key 1'))
   node.stop()
   t.is(new Node(disk).trees.stale, PARTITIONS)
 })
@@ -209,33 +209,33 @@ test('a scan that fails is tried again; rows that cannot be read are in no tree'
     name,
     Uint8Array.from(disk.rows.get(name)!, (byte) => byte ^ 1),
   )
-  t.false(ALL.some((partition) => node.trees.hasHole(partition)))
-  node.keeper.lost(false)
+  t.false(ALL.some((partition) => node.trees.hasUnreadableRows(partition)))
+  node.treeStore.lost(false)
   node.tick()
   t.is(node.trees.stale, 0)
   t.not(node.roots, roots)
   t.deepEqual(
-    ALL.filter((partition) => node.trees.hasHole(partition)),
+    ALL.filter((partition) => node.trees.hasUnreadableRows(partition)),
     [node.trees.shape.partitionOf(rowKeyOf('key 7'))],
   )
   node.put('key 7', 'written anew')
-  node.keeper.lost(false)
+  node.treeStore.lost(false)
   node.tick()
-  t.false(ALL.some((partition) => node.trees.hasHole(partition)))
+  t.false(ALL.some((partition) => node.trees.hasUnreadableRows(partition)))
 })
 
 test('a node that cannot scan its rows again and again says so', (t) => {
   const { disk } = filled()
   const node = new Node(disk, (report) => ({ ...report, clean: false }))
   for (let failures = 0; failures < 3; failures++) {
-    t.false(node.keeper.cannotScan)
+    t.false(node.treeStore.cannotScan)
     node.world.engine.failScans.push('corrupt')
     node.tick()
     node.world.timeline.advance(1_000)
   }
-  t.true(node.keeper.cannotScan)
+  t.true(node.treeStore.cannotScan)
   node.tick()
-  t.false(node.keeper.cannotScan)
+  t.false(node.treeStore.cannotScan)
 })
 
 test('every tree is built anew in its turn', (t) => {
@@ -244,7 +244,7 @@ test('every tree is built anew in its turn', (t) => {
   const seen = new Set<number>()
   for (let day = 0; day < 20; day++) {
     node.world.timeline.advance(24 * 3_600_000)
-    node.keeper.tick(node.world.timeline.nowMs)
+    node.treeStore.tick(node.world.timeline.nowMs)
     for (const partition of ALL) if (!node.trees.isReady(partition)) seen.add(partition)
     node.world.timeline.run()
     node.tick()
@@ -267,7 +267,7 @@ test('index rows that may be lost are written anew as the rows go by, also over 
   }
   const node = new Node(disk)
   lose(node)
-  node.keeper.lost(true)
+  node.treeStore.lost(true)
   node.tick()
   t.is(node.world.systemNow(RECORDS.trees) === undefined, false, 'not before all have gone by')
   node.tick()

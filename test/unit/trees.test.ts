@@ -1,7 +1,7 @@
 /** Trees follow every commit, beside a scan and after every doubt, and are then what a scan of the same rows gives. */
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../bench/entropy/replica.js'
-import { type ScannedPage, type TreePage, Trees } from '../../src/protocol/entropy/trees.js'
+import { type ScannedPage, type TreePage, Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Prng } from '../sim/prng.js'
 
 const PARTITIONS = 8
@@ -108,11 +108,11 @@ function act(database: Database, prng: Prng): void {
   if (what < 50) database.put(row)
   else if (what < 55) database.drop(row)
   else if (what < 57) database.put(row, true)
-  else if (what < 59) database.trees.doubt(row.rowKey)
+  else if (what < 59) database.trees.invalidate(row.rowKey)
   else if (what < 72) database.ask()
   else if (what < 85) database.show(1 + prng.below(6))
   else if (what < 97) database.deliver(prng.chance(0.1))
-  else database.trees.settle()
+  else database.trees.flush()
 }
 
 test('whatever happens beside a scan, the trees are what the rows make', (t) => {
@@ -157,7 +157,7 @@ test('a tree is not ready while it is stale or being built, and says nothing the
   for (const [row] of MADE) database.put(row!)
   const [row] = MADE[0]!
   const partition = database.trees.shape.partitionOf(row!.rowKey)
-  database.trees.doubt(row!.rowKey)
+  database.trees.invalidate(row!.rowKey)
   t.false(database.trees.isReady(partition))
   t.is(database.trees.stale, 1)
   t.true(database.trees.roots([partition]).every((byte) => byte === 0))
@@ -174,7 +174,7 @@ test('what was not right is noticed, and everything built anew', (t) => {
   const [row] = MADE[0]!
   // A row is taken out that was never put in.
   database.trees.committed(row!.rowKey, row!.row, undefined)
-  database.trees.settle()
+  database.trees.flush()
   t.is(database.trees.faults, 1)
   t.is(database.trees.stale, PARTITIONS)
   database.put(row!)

@@ -2,12 +2,12 @@ import test from 'ava'
 import { Trends } from '../../src/node/trends.js'
 
 function world() {
-  const count = { hints: 0, delivered: 0 }
+  const count = { hints: 0, replayed: 0 }
   const tombstones = { count: 0 }
-  const counts = { reaped: 0 }
+  const counts = { collected: 0 }
   const peers = { ids: ['n2', 'n3'], suspected: 0 }
   const requests = { replica: { hints: { count }, tombstones } }
-  const running = { peers, requests, reaper: { counts } } as never
+  const running = { peers, requests, tombstoneGc: { counts } } as never
   const trends = new Trends(running)
   let nowMs = 0
   const pass = (seconds: number) => {
@@ -29,7 +29,7 @@ test('hints stand still from when none was handed over', (t) => {
   pass(5)
   count.hints = 9
   t.is(pass(60).hints, 60)
-  count.delivered++
+  count.replayed++
   t.is(pass(10).hints, 9)
 })
 
@@ -42,7 +42,7 @@ test('tombstones stand still until some go, also those that others let go of', (
   t.is(pass(10).reaping, 70)
   tombstones.count = 4
   t.is(pass(10).reaping, 9)
-  counts.reaped++
+  counts.collected++
   t.is(pass(10).reaping, 9)
 })
 

@@ -1,8 +1,8 @@
 /** Rows that a node cannot read, and that nobody else has, hold no move up for ever; those that somebody may have, do. */
 import test from 'ava'
 import { UnreadableRows } from '../../src/node/rebalance/unreadable-rows.js'
+import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { Effect, Machine } from '../../src/protocol/effects.js'
-import { Trees } from '../../src/protocol/entropy/trees.js'
 import { RecoverRowMachine } from '../../src/protocol/replica/recover-row.js'
 import { ReplicaStatus } from '../../src/wire/messages.js'
 
@@ -77,12 +77,12 @@ class Node {
 
 test('unreadable rows that no replica has are left behind, and logged', (t) => {
   const node = new Node()
-  t.true(node.trees.hasHole(PARTITION))
+  t.true(node.trees.hasUnreadableRows(PARTITION))
   node.tick()
   t.is(node.machines.length, 1)
-  t.true(node.trees.hasHole(PARTITION), 'nobody has answered yet')
+  t.true(node.trees.hasUnreadableRows(PARTITION), 'nobody has answered yet')
   node.end('nowhere')
-  t.false(node.trees.hasHole(PARTITION))
+  t.false(node.trees.hasUnreadableRows(PARTITION))
   t.is(node.unreadableRows.leftBehind, 1)
   t.deepEqual(node.told, [['rows-left-behind', { partition: PARTITION, rows: 1 }]])
 })
@@ -93,12 +93,12 @@ test('a partition stays marked while a replica that may have the row cannot be a
   node.end('later')
   node.tick()
   t.is(node.scans, 1, 'not at once')
-  t.true(node.trees.hasHole(PARTITION))
+  t.true(node.trees.hasUnreadableRows(PARTITION))
   node.nowMs = 5_000
   node.tick()
   t.is(node.scans, 2)
   node.end('recovered')
-  t.true(node.trees.hasHole(PARTITION), 'the row that came back has its tree built anew')
+  t.true(node.trees.hasUnreadableRows(PARTITION), 'the row that came back has its tree built anew')
   t.deepEqual([node.told.length, node.unreadableRows.leftBehind], [0, 0])
 })
 
@@ -106,7 +106,7 @@ test('a scan that failed, or shows damage without a row, closes nothing', (t) =>
   for (const page of [{ unreadable: true, failed: true }, { unreadable: false }]) {
     const node = new Node(page)
     node.tick()
-    t.deepEqual([node.machines.length, node.trees.hasHole(PARTITION)], [0, true])
+    t.deepEqual([node.machines.length, node.trees.hasUnreadableRows(PARTITION)], [0, true])
   }
 })
 
@@ -115,7 +115,7 @@ test('a mark from a later scan is not cleared by earlier answers', (t) => {
   node.tick()
   node.scanTree()
   node.end('nowhere')
-  t.true(node.trees.hasHole(PARTITION))
+  t.true(node.trees.hasUnreadableRows(PARTITION))
   t.is(node.unreadableRows.leftBehind, 0)
 })
 

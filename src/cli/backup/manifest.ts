@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncFile } from '../../io/files.js'
-import type { HistoryMark } from '../../protocol/reaping/history.js'
+import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
 import { Fault } from '../ask.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 

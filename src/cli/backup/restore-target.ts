@@ -2,7 +2,7 @@
  * The cluster that rows are restored into: through members that can tell, each by itself, what may have been let go of since the backup was begun. In the cluster that it was
  * taken of these are the members that were there then; in any other, a member that was there from the foundation.
  */
-import type { HistoryMark } from '../../protocol/reaping/history.js'
+import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
 import { Fault } from '../ask.js'
 import { json } from '../refusal.js'
 import type { Manifest } from './manifest.js'

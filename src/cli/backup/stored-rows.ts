@@ -89,8 +89,8 @@ export class StoredRows {
   ): AsyncGenerator<CopiedRow> {
     const bounds = {
       to: afterPrefix(prefix)!,
-      maxRows: limits.copiedPageRows,
-      maxBytes: limits.copiedPageBytes,
+      maxRows: limits.backupPageRows,
+      maxBytes: limits.backupPageBytes,
     }
     for (let from = prefix; ; ) {
       const page = await toPromise<ScanResult>((done) => this.#engine.scan({ ...bounds, from }, done))

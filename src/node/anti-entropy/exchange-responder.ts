@@ -2,9 +2,9 @@
 import { DIGEST_BYTES, digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
-import { type ListedRow, relate } from '../../protocol/entropy/exchange.js'
-import { chunkOf } from '../../protocol/entropy/schedule.js'
-import { digestOfRoots, RING_BITS, type Trees } from '../../protocol/entropy/trees.js'
+import { type ListedRow, relate } from '../../protocol/anti-entropy/exchange.js'
+import { chunkOf } from '../../protocol/anti-entropy/schedule.js'
+import { digestOfRoots, RING_BITS, type Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { EntropyMessage } from '../../wire/entropy.js'
@@ -67,7 +67,8 @@ export class ExchangeResponder {
     const roots = trees.roots(partitions)
     const same = digestOfRoots(roots).equals(digest)
     compared(from, chunk, same)
-    const incomplete = this.#isIncomplete || partitions.some((partition) => trees.hasHole(partition))
+    const incomplete =
+      this.#isIncomplete || partitions.some((partition) => trees.hasUnreadableRows(partition))
     if (same)
       reply(from, { type: 'treeRootsFound', id, status: ReplicaStatus.same, incomplete, roots: NOTHING })
     else reply(from, { type: 'treeRootsFound', id, status: ReplicaStatus.ok, incomplete, roots })

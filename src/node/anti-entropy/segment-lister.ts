@@ -4,9 +4,9 @@
  */
 import { rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
+import type { Listed, ListedRow, ListSegments } from '../../protocol/anti-entropy/exchange.js'
+import { RING_BITS, rangeOfSegment, startOfRange, type Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import type { Listed, ListedRow, ListSegments } from '../../protocol/entropy/exchange.js'
-import { RING_BITS, rangeOfSegment, startOfRange, type Trees } from '../../protocol/entropy/trees.js'
 import type { ScannedRow, ScanPage, StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)

@@ -61,7 +61,7 @@ export class BackupReader {
 
   /** A page, when the governor grants it. */
   begin(request: CopyRequest, done: Done): void {
-    if (this.#open >= limits.copiesAtOnce) return done(OVERLOADED)
+    if (this.#open >= limits.backupPagesAtOnce) return done(OVERLOADED)
     this.#open++
     this.#wait(request, (outcome) => {
       this.#open--
@@ -86,7 +86,7 @@ export class BackupReader {
   #scanRows(request: CopyRequest, done: Done): void {
     const { guard, membership } = this.#deps
     const ring = digestText(membership.ring.digest)
-    const range = { ...rangeOf(request), maxBytes: limits.copiedPageBytes }
+    const range = { ...rangeOf(request), maxBytes: limits.backupPageBytes }
     guard.scan(range, ({ rows, next, damaged, failed }) => {
       this.#spend(rows.length)
       if (failed) return done(UNREADABLE)
@@ -136,7 +136,7 @@ export class BackupReader {
 }
 
 function rangeOf({ from, to }: CopyRequest): { from: Uint8Array; to?: Uint8Array; maxRows: number } {
-  return { from, maxRows: limits.copiedPageRows, ...(to === undefined ? {} : { to }) }
+  return { from, maxRows: limits.backupPageRows, ...(to === undefined ? {} : { to }) }
 }
 
 /** It cannot be read, or was written over one that could not. */

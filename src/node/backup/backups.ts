@@ -55,7 +55,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     this.#passing = passing
     this.#condition = condition
     this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica })
-    const history = () => running.reaper.history
+    const history = () => running.tombstoneGc.history
     this.#restorer = new Restorer({
       clock,
       scheduler,
@@ -186,7 +186,7 @@ function inBatches(rows: readonly CopiedRow[]): CopiedRow[][] {
     const last = piece?.at(-1)
     if (
       last === undefined ||
-      bytes > limits.copiedPageBytes ||
+      bytes > limits.backupPageBytes ||
       Buffer.compare(last.rowKey, row.rowKey) >= 0
     ) {
       pieces.push([row])

@@ -3,7 +3,7 @@
  * Of any other the value may have been deleted and its tombstone be gone: there the owners are read first, and a row that would add a value is left out, and counted,
  * unless it was asked for.
  *
- * Why the look at the history is enough (src/protocol/reaping/history.ts): the conversation that writes the row begins in the same turn, and spoils its key for every round of
+ * Why the look at the history is enough (src/protocol/tombstone-gc/history.ts): the conversation that writes the row begins in the same turn, and spoils its key for every round of
  * reaping in which this member has not yet vouched. Where the owners were read, what they hold is part of what is written, so that it removes what they had removed.
  */
 import { decodeObject, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
@@ -13,7 +13,7 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { RestoreRowMachine, type RowRestored } from '../../protocol/backup/restore-row.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { ReapHistory } from '../../protocol/reaping/history.js'
+import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../wire/copied-rows.js'
 import type { Restored, RestoreRequest } from '../administration.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -32,7 +32,7 @@ export interface RestorerDeps {
   readonly conversations: Conversations
   readonly coordination: Coordination
   readonly governor: Pick<Governor, 'take'>
-  history(): ReapHistory | undefined
+  history(): GcHistory | undefined
 }
 
 type Done = (outcome: Restored | Failure) => void

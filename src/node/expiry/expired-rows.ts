@@ -13,8 +13,8 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
-import { ExpiryClock } from '../../protocol/reaping/expiry-clock.js'
-import type { GcCandidate } from '../../protocol/reaping/round.js'
+import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
+import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import { indexedEndMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -128,7 +128,7 @@ export class ExpiredRows {
     const mine: ExpiryEntry[] = []
     let bytes = 0
     for (const entry of due) {
-      if (mine.length >= maxKeys || bytes >= limits.reapKeyBytes || this.#clock.doubts(entry.endMs)) break
+      if (mine.length >= maxKeys || bytes >= limits.gcKeyBytes || this.#clock.doubts(entry.endMs)) break
       this.#last = entry
       if (entry.endMs > this.#anyOwnerUntilMs && ring.ownersOf(entry.rowKey)[0] !== self) continue
       mine.push(entry)

@@ -12,7 +12,7 @@ import {
   type HintEffect,
   type HintOperation,
   HintQueues,
-} from '../../protocol/hints/hint-lanes.js'
+} from '../../protocol/hints/hint-queues.js'
 import {
   decodeFallback,
   decodeHint,
@@ -329,7 +329,7 @@ class HintCount {
   hints = 0
   /** Of records, once for each target. */
   bytes = 0
-  delivered = 0
+  replayed = 0
   refused = 0
   damaged = 0
   readonly #targets = new Map<string, Held>()

@@ -5,7 +5,7 @@
 import { digestOf, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { RowTransferMachine, type RowTransferOutcome } from '../../protocol/transfer/row-transfer.js'
 import type { Replica } from '../replica/replica.js'

@@ -4,7 +4,7 @@
  * keys evenly, so that is near, unless few keys hold most of the bytes.
  */
 import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'

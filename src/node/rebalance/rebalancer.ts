@@ -4,8 +4,8 @@
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import { type Governor, SWEEP_UNITS } from '../../protocol/background/governor.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { CLEANUP_UNITS, type Governor } from '../../protocol/background/governor.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { withTransferRecord } from '../../protocol/membership/moves.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
@@ -129,7 +129,7 @@ export class Rebalancer implements Service {
       this.#record()
       this.#leave()
     }
-    const take = () => governor.take('handoff', SWEEP_UNITS)
+    const take = () => governor.take('handoff', CLEANUP_UNITS)
     this.cleanup.tick(() => governor.may('handoff') && throttle.mayCleanUp() && take())
     this.unreadableRows.tick(nowMs, take)
   }
@@ -149,7 +149,8 @@ export class Rebalancer implements Service {
     const { membership, trees, guard, log } = this.#deps
     const { state, ring, self, own } = membership
     if (ring.moving.size === 0 || own.incomplete || !membership.confirmed || guard.state !== 'open') return
-    const isFullyReadable = (partition: number) => trees.isReady(partition) && !trees.hasHole(partition)
+    const isFullyReadable = (partition: number) =>
+      trees.isReady(partition) && !trees.hasUnreadableRows(partition)
     const { transferred, cutoverAcked } = this.partitionTransfer.due(isFullyReadable)
     if (transferred.size + cutoverAcked.size === 0) return
     const { level, name: table } = ring.table

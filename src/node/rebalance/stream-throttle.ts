@@ -2,7 +2,7 @@
  * Rows on their way out of this node so that others have them: new owners, and replicas that are filled or repaired. All of them pass here, so that they are counted once and leave
  * no faster than an operator allows (`--transfer-rate`). What clients' requests send is no matter of this.
  */
-import { ByteRate, type Departure, type Lane } from '../../protocol/background/byte-rate.js'
+import { ByteRate, type PendingSend, type StreamKind } from '../../protocol/background/byte-rate.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 
 export interface OutgoingRow {
@@ -38,18 +38,18 @@ export class StreamThrottle {
   }
 
   /** These rows leave together, now or when it is their turn. */
-  send(lane: Exclude<Lane, 'swept'>, rows: readonly OutgoingRow[], departure: Departure): void {
+  send(stream: Exclude<StreamKind, 'cleanup'>, rows: readonly OutgoingRow[], pending: PendingSend): void {
     const leave = () => {
       this.#countMoving(rows)
-      departure.leave()
+      pending.leave()
     }
     const bytes = rows.reduce((sum, row) => sum + bytesOf(row), 0)
-    this.#rate.depart(lane, bytes, { ...departure, leave })
+    this.#rate.send(stream, bytes, { ...pending, leave })
   }
 
   /** May a page of rows be looked at that go to others and are let go of here? Its rows must not grow old here: they leave in the turn in which they were read. */
   mayCleanUp(): boolean {
-    return this.#rate.turn('swept')
+    return this.#rate.turn('cleanup')
   }
 
   /** Such a row has left, for so many nodes. */

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type Recovered, RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -29,7 +29,7 @@ interface UnreadableRowsDeps {
   readonly guard: Pick<StorageGuard, 'state' | 'scan'>
   readonly membership: Pick<Membership, 'ring' | 'self'>
   readonly conversations: Pick<Conversations, 'nextId' | 'begin'>
-  readonly trees: Pick<Trees, 'shape' | 'isReady' | 'holeOf' | 'closeHole'>
+  readonly trees: Pick<Trees, 'shape' | 'isReady' | 'unreadableMarkOf' | 'clearUnreadableMark'>
 }
 
 interface PartitionCheck {
@@ -63,7 +63,7 @@ export class UnreadableRows {
     const { from, to } = membership.ring.rangeOf(partition)
     this.#isBusy = true
     this.#after = partition
-    this.#scan({ partition, mark: this.#deps.trees.holeOf(partition)!, to, nowhere: 0 }, from)
+    this.#scan({ partition, mark: this.#deps.trees.unreadableMarkOf(partition)!, to, nowhere: 0 }, from)
   }
 
   /** One after the other, so that none waits because another has to. */
@@ -72,7 +72,8 @@ export class UnreadableRows {
     const { ring, self } = membership
     if (ring.partitions !== trees.shape.partitions) return undefined
     const open = [...ring.moving.keys()].filter(
-      (one) => trees.isReady(one) && trees.holeOf(one) !== undefined && ring.holders[one]!.includes(self),
+      (one) =>
+        trees.isReady(one) && trees.unreadableMarkOf(one) !== undefined && ring.holders[one]!.includes(self),
     )
     return open.find((one) => one > this.#after) ?? open[0]
   }
@@ -118,8 +119,9 @@ export class UnreadableRows {
     const { trees, membership, log } = this.#deps
     this.#end()
     // The numbers of partitions may mean others by now, and another scan may have found other rows.
-    if (membership.ring.partitions !== trees.shape.partitions || trees.holeOf(partition) !== mark) return
-    trees.closeHole(partition, mark)
+    if (membership.ring.partitions !== trees.shape.partitions || trees.unreadableMarkOf(partition) !== mark)
+      return
+    trees.clearUnreadableMark(partition, mark)
     this.leftBehind += nowhere
     if (nowhere > 0) log.warn('rows-left-behind', { partition, rows: nowhere })
   }

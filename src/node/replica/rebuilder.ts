@@ -4,11 +4,11 @@
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
+import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
-import { TreeRefill } from '../../protocol/entropy/refill.js'
-import { sharedPartitions } from '../../protocol/entropy/schedule.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
 import { BY_TREES, decodeProgress, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
@@ -212,8 +212,8 @@ export class Rebuilder implements Service {
   #invalidateTree(rowKey: Uint8Array): void {
     const { membership, trees } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)
-    const isTold = trees.isReady(partition) && !trees.hasHole(partition)
-    if (membership.ring.moving.has(partition) && isTold) trees.doubt(rowKey)
+    const isTold = trees.isReady(partition) && !trees.hasUnreadableRows(partition)
+    if (membership.ring.moving.has(partition) && isTold) trees.invalidate(rowKey)
   }
 }
 

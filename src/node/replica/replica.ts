@@ -7,10 +7,9 @@ import { empty } from '../../fifo.js'
 import { mergeObjects, mergeObjectsBound, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { LocalFault } from '../../protocol/effects.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
-import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
-import { ReapMarks } from '../../protocol/reaping/marks.js'
+import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import {
   type ActorSource,
   type KeyCommit,
@@ -18,12 +17,13 @@ import {
   type KeyOperation,
   KeyQueues,
 } from '../../protocol/replica/key-queues.js'
+import { GcWatchList } from '../../protocol/tombstone-gc/watch-list.js'
 import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { Hints } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
-import { Tombstones, type UnseenRanges } from '../tombstones/tombstones.js'
+import { Tombstones, type UnseenRanges } from '../tombstone-gc/tombstones.js'
 
 /** A row as it may be shown: `known` is false where there may be one that cannot be trusted. */
 export interface LocalRow {
@@ -65,7 +65,7 @@ export class Replica {
   /** What is kept here for others. */
   readonly hints: Hints
   /** Keys that rounds of reaping watch over. */
-  readonly marks = new ReapMarks()
+  readonly gcWatchList = new GcWatchList()
   readonly tombstones: Tombstones
   readonly expiryIndex: ExpiryIndex
   /** A row is on the disk, or may be, where there was none that could be read; the trees have heard of it. */
@@ -91,14 +91,16 @@ export class Replica {
     listener: ReplicaListener,
   ) {
     const { guard } = deps
-    const { marks } = this
-    this.hints = new Hints({ ...deps, touched: (rowKey) => marks.touched(rowKey) }, actors, listener)
+    const { gcWatchList } = this
+    this.hints = new Hints({ ...deps, touched: (rowKey) => gcWatchList.touched(rowKey) }, actors, listener)
     this.tombstones = new Tombstones(guard, deps.unseen, deps.spareEntries, deps.tombstoneBytes)
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
-    this.#queues = new KeyQueues(actors, guard.rowMemory, (rowKey, object) => marks.isReaped(rowKey, object))
+    this.#queues = new KeyQueues(actors, guard.rowMemory, (rowKey, object) =>
+      gcWatchList.isCollected(rowKey, object),
+    )
     this.#listener = listener
     this.#hasRows = hasRows
     this.#cached = (rowKey) => guard.readCached(rowKey, true)
@@ -187,7 +189,7 @@ export class Replica {
   }
 
   submit(rowKey: Uint8Array, operation: KeyOperation): void {
-    this.marks.touched(rowKey)
+    this.gcWatchList.touched(rowKey)
     reserveBytes(this.#guard, operation)
     if (this.isBuffered && needsDisk(operation)) this.#awaitingDisk.add(operation)
     this.#queues.submit(rowKey, operation, this.#cached, this.#effects)
@@ -196,7 +198,7 @@ export class Replica {
 
   /** Hands everything applied in this turn to the guard: a few large writes, which share what each of them costs. */
   flush(): void {
-    this.#trees.settle()
+    this.#trees.flush()
     this.#flushRows()
     // After the rows: a hint that says "give them my row" must not be durable before that row is.
     this.hints.flush()
@@ -225,7 +227,7 @@ export class Replica {
         this.#trees.committed(rowKey, before, row)
         this.tombstones.committed(rowKey, row)
       }
-    else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.doubt(rowKey)
+    else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.invalidate(rowKey)
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
     for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)

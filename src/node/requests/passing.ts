@@ -8,14 +8,14 @@
  *                n1 ──▶ n2      58: it has arrived
  *     client ◀── n1
  *
- * Pages and rows are bulk. On a link they take a part of its window and no more (`Freight`), whoever reads them must be granted it where they are read and where they pass, and what does
+ * Pages and rows are bulk. On a link they take a part of its window and no more (`SendWindow`), whoever reads them must be granted it where they are read and where they pass, and what does
  * not fit into a window that clients fill is sent again.
  */
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import { Freight } from '../../protocol/background/freight.js'
 import type { BackgroundTask, Governor } from '../../protocol/background/governor.js'
+import { SendWindow } from '../../protocol/background/send-window.js'
 import { localFailure, remoteFailure } from '../../protocol/coordinator/forward.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -88,7 +88,7 @@ export class Passing implements Service {
   readonly #parts: PassingParts
   readonly #asked = new Map<number, Asked>()
   readonly #answers = new Map<number, Answer>()
-  readonly #freight = new Freight(limits.passedBytes)
+  readonly #sendWindow = new SendWindow(limits.passedBytes)
 
   constructor(parts: PassingParts) {
     this.#parts = parts
@@ -120,7 +120,7 @@ export class Passing implements Service {
   /** With the connection to a peer everything on it has gone. */
   away({ kind, to: peer }: Away): void {
     if (kind !== 'lost') return
-    this.#freight.lost(peer)
+    this.#sendWindow.lost(peer)
     for (const [id, { to }] of this.#answers) if (to === peer) this.#answers.delete(id)
     for (const [id, { to, request, hasLeft }] of this.#asked)
       if (to === peer) this.#end(id, hasLeft && request.kind === 'restore' ? MEMBER_LOST : this.#away(to))
@@ -172,7 +172,7 @@ export class Passing implements Service {
     }
     if (request.kind !== 'restore') return leave()
     this.#spend(request, request.rows.length)
-    this.#freight.send(to, { number: id, bytes: request.rows.length, leave })
+    this.#sendWindow.send(to, { number: id, bytes: request.rows.length, leave })
   }
 
   #answered(from: string, { id, number, outcome }: PassedAnswer): void {
@@ -188,7 +188,7 @@ export class Passing implements Service {
   #end(id: number, outcome: Answered | Failure): void {
     const { to, done } = this.#asked.get(id)!
     this.#asked.delete(id)
-    this.#freight.settled(to, id)
+    this.#sendWindow.release(to, id)
     done(outcome)
   }
 
@@ -209,7 +209,7 @@ export class Passing implements Service {
       const bytes = told.status === 'error' ? 0 : told.body.length
       const message: PassedAnswer = { type: 'passedAnswer', id, number, outcome: remote }
       this.#answers.set(number, { to: from, deadlineMs, message, hasLeft: false })
-      this.#freight.send(from, { number, bytes, leave: () => this.#leave(number) })
+      this.#sendWindow.send(from, { number, bytes, leave: () => this.#leave(number) })
     })
   }
 
@@ -237,7 +237,7 @@ export class Passing implements Service {
   #settled(number: number): void {
     const { to } = this.#answers.get(number)!
     this.#answers.delete(number)
-    this.#freight.settled(to, number)
+    this.#sendWindow.release(to, number)
   }
 
   #away(member: string): Failure {

@@ -9,7 +9,7 @@ import { limits } from '../../limits.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
-import type { HintEffect } from '../../protocol/hints/hint-lanes.js'
+import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
@@ -26,7 +26,7 @@ import { needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
-import type { Reaper } from '../tombstones/reaper.js'
+import type { TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
 import { Admission } from './admission.js'
 import { Answering, Drain } from './answering.js'
 import { Conversations } from './conversations.js'
@@ -46,7 +46,7 @@ export interface Neighbours {
   readonly settled: SettledOperations
   readonly rebuilder: Rebuilder
   readonly transfers: Rebalancer
-  readonly reaper: Reaper
+  readonly tombstoneGc: TombstoneGc
 }
 
 /** Conversations begin at one of so many numbers: far from those of an earlier life, and from where V8 would need an object for each. */
@@ -112,7 +112,7 @@ export class RequestPath {
       wake,
     })
     this.replica = this.#newReplica(guard, started, options)
-    const touched = (rowKey: Uint8Array) => this.replica.marks.touched(rowKey)
+    const touched = (rowKey: Uint8Array) => this.replica.gcWatchList.touched(rowKey)
     const bug = (error: unknown) => this.#bug(error)
     this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
     const { outbox, replica, conversations } = this
@@ -502,7 +502,8 @@ export class RequestPath {
 
   /** A row that was to be dropped is gone, or stays because it has changed. */
   #dropped(ticket: number, gone: boolean): void {
-    if (!this.#node.transfers.cleanup.dropFinished(ticket, gone)) this.#node.reaper.settled(ticket, gone)
+    if (!this.#node.transfers.cleanup.dropFinished(ticket, gone))
+      this.#node.tombstoneGc.dropFinished(ticket, gone)
   }
 
   /** An input for the conversation with this number, if it still goes on. */

@@ -4,7 +4,7 @@ import type { Space } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { HintEffect, HintOperation } from '../../protocol/hints/hint-lanes.js'
+import type { HintEffect, HintOperation } from '../../protocol/hints/hint-queues.js'
 import type { KeyEffect, KeyOperation } from '../../protocol/replica/key-queues.js'
 import type { GuardStats } from './types.js'
 

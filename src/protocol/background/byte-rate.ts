@@ -11,10 +11,10 @@
  */
 
 /** What is filled: by rows that this node gives, that a peer has asked for, by pages of whole ranges, and by rows that this node lets go of. */
-export const STREAMS = ['given', 'asked', 'pages', 'swept'] as const
-export type Lane = (typeof STREAMS)[number]
+export const STREAMS = ['given', 'asked', 'pages', 'cleanup'] as const
+export type StreamKind = (typeof STREAMS)[number]
 
-export interface Departure {
+export interface PendingSend {
   /** It is its turn, and paid for. */
   leave(): void
   /** Asked before it leaves: somebody still waits for it. Without, it always leaves. */
@@ -25,7 +25,7 @@ export interface Departure {
 
 interface Waiting {
   readonly bytes: number
-  readonly departure: Departure
+  readonly pending: PendingSend
 }
 
 /** What is not used is kept for this long. */
@@ -37,10 +37,10 @@ export class ByteRate {
   /** Bytes gathered in one piece: Infinity without a rate. One larger row goes alone. */
   readonly pieceBytes: number
   readonly #perMs: number | undefined
-  readonly #queues = new Map<Lane, Waiting[]>(STREAMS.map((stream) => [stream, []]))
+  readonly #queues = new Map<StreamKind, Waiting[]>(STREAMS.map((stream) => [stream, []]))
   /** Lanes to which a turn was given that they have not taken yet. */
-  readonly #turns = new Set<Lane>()
-  readonly #asking = new Set<Lane>()
+  readonly #turns = new Set<StreamKind>()
+  readonly #asking = new Set<StreamKind>()
   /** Of the lane whose turn it is. */
   #next = 0
   #tokens: number
@@ -59,14 +59,14 @@ export class ByteRate {
   }
 
   /** Leaves within this call, or later within a `tick`. The lane's user bounds how much waits in it. */
-  depart(stream: Lane, bytes: number, departure: Departure): void {
-    if (this.#perMs === undefined) departure.leave()
-    else if (this.#tokens > 0 && !this.isWaiting) this.#leave({ bytes, departure })
-    else this.#queues.get(stream)!.push({ bytes, departure })
+  send(stream: StreamKind, bytes: number, pending: PendingSend): void {
+    if (this.#perMs === undefined) pending.leave()
+    else if (this.#tokens > 0 && !this.isWaiting) this.#leave({ bytes, pending })
+    else this.#queues.get(stream)!.push({ bytes, pending })
   }
 
   /** For work that finds out only later how many bytes leave: may it begin? It says so with `spend`. If not, it waits for its turn: ask again. */
-  turn(stream: Lane): boolean {
+  turn(stream: StreamKind): boolean {
     if (this.#turns.delete(stream)) return true
     if (this.#asking.has(stream)) return false
     this.#asking.add(stream)
@@ -74,7 +74,7 @@ export class ByteRate {
       this.#asking.delete(stream)
       this.#turns.add(stream)
     }
-    this.depart(stream, 0, { leave: giveTurn })
+    this.send(stream, 0, { leave: giveTurn })
     return this.#turns.delete(stream)
   }
 
@@ -107,11 +107,11 @@ export class ByteRate {
     return undefined
   }
 
-  #leave({ bytes, departure }: Waiting): void {
-    if (departure.isWanted?.() === false) departure.drop?.()
+  #leave({ bytes, pending }: Waiting): void {
+    if (pending.isWanted?.() === false) pending.drop?.()
     else {
       this.spend(bytes)
-      departure.leave()
+      pending.leave()
     }
   }
 }

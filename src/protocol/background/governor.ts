@@ -22,7 +22,7 @@ export type BackgroundTask = (typeof TASKS)[number]
 export const REFILL_PAGE_UNITS = 32
 
 /** What a page of rows costs that go to others and are let go of here: up to 64 rows, each a write of all its owners and a drop here. */
-export const SWEEP_UNITS = 64
+export const CLEANUP_UNITS = 64
 
 export interface GovernorOptions {
   /** Units a second: what a task always gets, and what it gets at most. */
@@ -64,7 +64,7 @@ export class Governor {
   readonly #tokens = new Map<BackgroundTask, number>()
   readonly #spentBy = new Map<BackgroundTask, number>()
   /** Of this window's answers. */
-  readonly #latencies = new Durations()
+  readonly #latencies = new DurationHistogram()
   #spent = 0
   #beganMs: number
   #tickedMs: number
@@ -83,7 +83,7 @@ export class Governor {
   }
 
   /** Units a second for each task. */
-  get grant(): number {
+  get rateLimit(): number {
     return this.#probing ? 0 : this.#rateLimit
   }
 
@@ -140,10 +140,10 @@ export class Governor {
 
   /** What was kept under a larger grant goes: a window in which nothing is to be heard begins at once. */
   #refill(passedMs: number): void {
-    const { grant } = this
-    const most = this.#probing ? 0 : Math.max(1, (grant * BURST_MS) / 1_000)
+    const { rateLimit } = this
+    const most = this.#probing ? 0 : Math.max(1, (rateLimit * BURST_MS) / 1_000)
     for (const [task, tokens] of this.#tokens)
-      this.#tokens.set(task, Math.min(most, tokens + (grant * passedMs) / 1_000))
+      this.#tokens.set(task, Math.min(most, tokens + (rateLimit * passedMs) / 1_000))
   }
 
   #closeWindow(lastedMs: number, nowMs: number): void {
@@ -155,7 +155,7 @@ export class Governor {
     const quiet = this.#spent <= (QUIET_SHARE * this.#options.least * lastedMs) / 1_000
     if (known && quiet) this.#updateBaseline()
     else if (known) this.#noisyWindows++
-    const used = this.#spent >= (this.grant * lastedMs) / 4_000
+    const used = this.#spent >= (this.rateLimit * lastedMs) / 4_000
     const hasProbed = this.#probing
     if (hasProbed) this.#noisyWindows = 0
     else if (known && !quiet && this.#isTooSlow) this.#cut((this.#spent * 1_000) / lastedMs)
@@ -193,8 +193,8 @@ export class Governor {
     this.#set(Math.min(this.#rateLimit, spentUnits) * Math.max(share, LARGEST_CUT))
   }
 
-  #set(grant: number): void {
-    this.#rateLimit = Math.min(this.#options.most, Math.max(this.#options.least, grant))
+  #set(rateLimit: number): void {
+    this.#rateLimit = Math.min(this.#options.most, Math.max(this.#options.least, rateLimit))
   }
 }
 
@@ -203,7 +203,7 @@ const SMALLEST_MS = 1 / 16
 const STEPS = 8
 const BUCKETS = 24 * STEPS
 
-export class Durations {
+export class DurationHistogram {
   readonly #counts = new Uint32Array(BUCKETS)
   #total = 0
   #longestMs = 0

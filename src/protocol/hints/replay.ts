@@ -12,7 +12,7 @@ import type { Effect, Input, Machine, Placement } from '../effects.js'
  * `delivered`: it is there, and the hint is gone, or stays for something newer. `gone`: there was nothing to deliver.
  * `unreadable`: what is kept cannot be read now. `failed`: the target did not take it.
  */
-export type ReplayOutcome = 'delivered' | 'gone' | 'unreadable' | 'failed'
+export type ReplayOutcome = 'replayed' | 'gone' | 'unreadable' | 'failed'
 
 export class HintReplayMachine implements Machine {
   readonly id: number
@@ -21,7 +21,7 @@ export class HintReplayMachine implements Machine {
   readonly #target: string
   #placement: Placement
   #kept: { readonly object: Uint8Array; readonly number: number } | undefined
-  #releasing: 'delivered' | 'gone' | undefined
+  #releasing: 'replayed' | 'gone' | undefined
   /** Those who have not answered yet that they hold it. */
   readonly #missing = new Set<string>()
 
@@ -107,12 +107,12 @@ export class HintReplayMachine implements Machine {
     if (this.#kept === undefined || this.#releasing !== undefined) return
     if (status === ReplicaStatus.ok) {
       this.#missing.delete(from)
-      if (this.#missing.size === 0) this.#release('delivered', out)
+      if (this.#missing.size === 0) this.#release('replayed', out)
     } else if (status === ReplicaStatus.stale) out.push({ kind: 'learn', conversation: this.id, from, state })
     else this.#finish('failed', out)
   }
 
-  #release(after: 'delivered' | 'gone', out: Effect[]): void {
+  #release(after: 'replayed' | 'gone', out: Effect[]): void {
     this.#releasing = after
     const { id, rowKey } = this
     const number = this.#kept?.number ?? 0
@@ -156,7 +156,7 @@ export type ReplayEffect =
   /** Give `page` the next hints of this target, from this key on; from the start where it is undefined. */
   | { readonly kind: 'scan'; readonly target: string; readonly from: Uint8Array | undefined }
   /** Deliver, and tell `ended`. */
-  | { readonly kind: 'deliver'; readonly target: string; readonly hint: HintRef }
+  | { readonly kind: 'replay'; readonly target: string; readonly hint: HintRef }
 
 interface Queue {
   readonly target: string
@@ -323,7 +323,7 @@ export class ReplayScheduler {
       queue.inFlight += count
       queue.bytes += bytes
       for (const hint of queue.hints.splice(0, count))
-        out.push({ kind: 'deliver', target: queue.target, hint })
+        out.push({ kind: 'replay', target: queue.target, hint })
     }
   }
 }

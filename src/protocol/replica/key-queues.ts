@@ -425,7 +425,7 @@ function completed(row: Uint8Array, operation: KeyMerge): Uint8Array {
 }
 
 /**
- * Lanes by their key: those of rows here, and those of what is kept for others (hints/hint-lanes.ts). Buckets by the hash that a row key begins
+ * Lanes by their key: those of rows here, and those of what is kept for others (hints/hint-queues.ts). Buckets by the hash that a row key begins
  * with, and in each a list; lanes come and go with every write, so this is not a Map (conversations.ts says why).
  */
 

@@ -1,6 +1,6 @@
 /**
  * A replica that lost its rows (an empty disk under a member's name) is filled again by a full scan of the other owners. One that lost only the end of its log
- * compares trees with them instead (src/protocol/entropy/refill.ts), unless it cannot make trees.
+ * compares trees with them instead (src/protocol/anti-entropy/refill.ts), unless it cannot make trees.
  *
  * It takes part from the first moment: it stores what is written and merges what it has into reads. But it does not count
  * towards R until, for each of its partitions, it has scanned a majority of the other owners: any acknowledged write is on at least
@@ -10,8 +10,8 @@
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { type Digest64, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
+import { isCovered } from '../anti-entropy/refill.js'
 import type { Effect, Input } from '../effects.js'
-import { isCovered } from '../entropy/refill.js'
 
 const PAGE_ROWS = 64
 const PAGE_BYTES = 128 * 1024

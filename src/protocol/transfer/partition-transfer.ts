@@ -10,8 +10,8 @@
  * Nothing has to be remembered over a restart: a comparison begun anew finds only what is still missing.
  */
 
-import type { ExchangeOutcome } from '../entropy/exchange.js'
-import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../entropy/schedule.js'
+import type { ExchangeOutcome } from '../anti-entropy/exchange.js'
+import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../anti-entropy/schedule.js'
 import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 

@@ -47,7 +47,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['clean-restart', 'kill'] },
     patches: [
       {
-        file: 'src/node/anti-entropy/tree-keeper.js',
+        file: 'src/node/anti-entropy/tree-store.js',
         find: 'mark?.commit === report.lastCommit - 1 && isSplitOf(mark.partitions, partitions) && report.clean',
         replace: 'true',
       },
@@ -70,7 +70,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/entropy/trees.js',
+        file: 'src/protocol/anti-entropy/trees.js',
         find: "since.set(Buffer.from(rowKey).toString('latin1'), { rowKey, row });",
         replace: '',
       },
@@ -97,7 +97,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: { exchangeEveryMs: 500, sloppiness: 0 },
     patches: [
       {
-        file: 'src/protocol/entropy/exchange.js',
+        file: 'src/protocol/anti-entropy/exchange.js',
         find: 'else if (this.#toPush.length > 0)',
         replace: 'else if (this.#toPush.splice(0).length > 1e9)',
       },

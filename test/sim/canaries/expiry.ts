@@ -11,7 +11,7 @@ const SESSIONS: ConfigOverrides = {
   changes: 0,
   sessions: true,
   clocksApartMs: 0,
-  reapEveryMs: 100,
+  gcEveryMs: 100,
   exchangeEveryMs: 10_000,
   hintBytes: 0,
   only: ['partition-single', 'reset'],
@@ -50,7 +50,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'An owner removes what has ended in its own row, and asks no other member.',
     [
       {
-        file: 'src/protocol/reaping/round.js',
+        file: 'src/protocol/tombstone-gc/round.js',
         find: 'this.task = task;',
         replace: 'this.task = task.keys[0].expiry ? { ...task, members: [task.self] } : task;',
       },
@@ -74,7 +74,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
   canary(
     'expires-by-one-clock',
     'Members take the word of the proposer that an end is past.',
-    [{ file: 'src/node/tombstones/gc-responder.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
+    [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
     { clocksApartMs: 3_600_000 },
   ),
   canary(

@@ -1,7 +1,7 @@
 /** Bugs in hinted handoff. */
 import { type Canary, CROWD } from './canary.js'
 
-const LANES = 'src/protocol/hints/hint-lanes.js'
+const HINT_QUEUES = 'src/protocol/hints/hint-queues.js'
 const HINTS = 'src/node/hints/hints.js'
 
 /** Owners are often down, and there are spare nodes to act as fallbacks. */
@@ -28,7 +28,7 @@ export const HINT_CANARIES: readonly Canary[] = [
         file: 'src/protocol/hints/replay.js',
         find: "case 'held':\n                this.#kept = { object, number };\n                this.#send(nowMs, out);",
         replace:
-          "case 'held':\n                this.#kept = { object, number };\n                this.#send(nowMs, out);\n                this.#release('delivered', out);",
+          "case 'held':\n                this.#kept = { object, number };\n                this.#send(nowMs, out);\n                this.#release('replayed', out);",
       },
     ],
   },
@@ -84,7 +84,9 @@ export const HINT_CANARIES: readonly Canary[] = [
     description: 'The answer to a hint removes it, although something newer was added to it meanwhile.',
     breaks: ['A8', 'A1'],
     focus: AWAY,
-    patches: [{ file: LANES, find: 'if (isNamed && record.number !== number) {', replace: 'if (false) {' }],
+    patches: [
+      { file: HINT_QUEUES, find: 'if (isNamed && record.number !== number) {', replace: 'if (false) {' },
+    ],
   },
   {
     name: 'hints-forgotten-at-a-start',

@@ -11,8 +11,8 @@ const BACKED = {
   deletes: 0.4,
   blindness: 0.05,
   oddQuorums: 0,
-  reapEveryMs: 100,
-  reapAfterMs: 0,
+  gcEveryMs: 100,
+  gcAfterMs: 0,
   spareEntries: 8,
   changes: 0,
   backups: 4,
@@ -28,7 +28,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/tombstones/gc-responder.js',
+        file: 'src/node/tombstone-gc/gc-responder.js',
         find: 'this.saveHistory(history, (isSaved) => {',
         replace: 'this.saveHistory(history, () => { });\n        ((done) => done(true))((isSaved) => {',
       },
@@ -59,8 +59,8 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/startup.js',
-        find: 'this.#history ??= new ReapHistory(this.#hex(8), false, report.boot)',
-        replace: 'this.#history ??= new ReapHistory(this.#hex(8), true, report.boot)',
+        find: 'this.#history ??= new GcHistory(this.#hex(8), false, report.boot)',
+        replace: 'this.#history ??= new GcHistory(this.#hex(8), true, report.boot)',
       },
     ],
   },

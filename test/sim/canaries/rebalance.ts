@@ -231,7 +231,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/entropy/trees.js',
+        file: 'src/protocol/anti-entropy/trees.js',
         find: 'for (const [part, child] of merkleSplit(tree, bits))',
         replace: 'for (const [part, child] of merkleSplit(tree, bits).filter(([one]) => one !== 1))',
       },

@@ -1,8 +1,8 @@
 /** Bugs in tombstone GC and version-vector pruning. */
 import type { Canary } from './canary.js'
 
-const TOMBSTONE_GC = 'src/node/tombstones/reaper.js'
-const ANSWERS = 'src/node/tombstones/gc-responder.js'
+const TOMBSTONE_GC = 'src/node/tombstone-gc/tombstone-gc.js'
+const ANSWERS = 'src/node/tombstone-gc/gc-responder.js'
 const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
 
 /** Many deletes, keys that go idle now and then, and quick tombstone GC. */
@@ -18,8 +18,8 @@ const TOMBSTONES = {
   blindness: 0.3,
   oddQuorums: 0,
   exchangeEveryMs: 500,
-  reapEveryMs: 100,
-  reapAfterMs: 0,
+  gcEveryMs: 100,
+  gcAfterMs: 0,
   unbudgeted: false,
   roughStart: false,
   largeValues: false,
@@ -64,12 +64,12 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
         file: TOMBSTONE_GC,
         find: MEMBERS,
         replace:
-          'const members = presentMembers(membership.state).map((member) => member.id).filter((id) => id === membership.self || this.#parts.peers.isUp(id));',
+          'const members = presentMembers(membership.state).map((member) => member.id).filter((id) => id === membership.self || this.#deps.peers.isUp(id));',
       },
       {
         file: TOMBSTONE_GC,
         find: '(id === membership.self ? [] : [id])',
-        replace: '(id === membership.self || !this.#parts.peers.isUp(id) ? [] : [id])',
+        replace: '(id === membership.self || !this.#deps.peers.isUp(id) ? [] : [id])',
       },
     ],
   },
@@ -131,9 +131,9 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/protocol/reaping/marks.js',
-        find: 'isReaped(rowKey, object) {',
-        replace: 'isReaped(rowKey, object) {\n        if (rowKey) return false;',
+        file: 'src/protocol/tombstone-gc/watch-list.js',
+        find: 'isCollected(rowKey, object) {',
+        replace: 'isCollected(rowKey, object) {\n        if (rowKey) return false;',
       },
     ],
   },
@@ -146,7 +146,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: ANSWERS,
-        find: 'this.#parts.flush((complete) => {',
+        find: 'this.#deps.flush((complete) => {',
         replace: '((done) => done(true))((complete) => {',
       },
     ],
@@ -171,8 +171,8 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     breaks: ['A11'],
     patches: [
       {
-        file: 'src/node/tombstones/tombstones.js',
-        find: "return spareEntries(object) > this.#spareEntries ? 'crowded' : undefined;",
+        file: 'src/node/tombstone-gc/tombstones.js',
+        find: "return spareEntries(object) > this.#spareEntries ? 'prunable' : undefined;",
         replace: 'return undefined;',
       },
     ],

@@ -184,8 +184,8 @@ export class AnswerCheck {
     if (this.#replicas.durableCopies !== undefined || seen.length === 0) return
     const copies = this.#replicas.durableRows(key)
     for (const entry of seen) {
-      const isReaped = entry.kind === 'delete' && this.#book.wasCollected(key, entry.id)
-      if (!isReaped && this.#holders(entry, copies, sinceMs, true).length === 0)
+      const isCollected = entry.kind === 'delete' && this.#book.wasCollected(key, entry.id)
+      if (!isCollected && this.#holders(entry, copies, sinceMs, true).length === 0)
         this.#violations.add(
           'A6',
           `${where} of ${key} shows ${entry.kind} ${entry.id}, which nobody held durably`,

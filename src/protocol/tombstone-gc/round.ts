@@ -42,7 +42,7 @@ export interface GcTask {
 
 export interface GcOutcome {
   /** Numbers of the keys that have no row here any more. */
-  readonly reaped: readonly number[]
+  readonly collected: readonly number[]
   /** Members that did not answer, or could not say, and why. */
   readonly stoppedBy: readonly { readonly member: string; readonly reason: GcRefusal }[]
 }
@@ -54,7 +54,7 @@ export type GcEffect =
   | Extract<Effect, { kind: 'send' }>
   | { readonly kind: 'ended'; readonly outcome: GcOutcome }
 
-type Phase = 'asking' | 'agreeing' | 'dropping' | 'letting-go' | 'ended'
+type Phase = 'asking' | 'agreeing' | 'dropping' | 'dropping-own' | 'ended'
 
 export class GcRound {
   readonly task: GcTask
@@ -101,7 +101,7 @@ export class GcRound {
   }
 
   #answer(from: string, message: Message, out: GcEffect[]): void {
-    const isDropping = this.#phase === 'dropping' || this.#phase === 'letting-go'
+    const isDropping = this.#phase === 'dropping' || this.#phase === 'dropping-own'
     if (message.type !== (isDropping ? 'reapDropped' : 'reapAnswer') || !this.#waiting.has(from)) return
     if (message.status !== ReplicaStatus.ok) {
       this.#stop([from], nameOf(message.status), out)
@@ -141,10 +141,10 @@ export class GcRound {
         return
       case 'dropping':
         // Last of all: as long as the row is here, what another owner has kept will be asked for again.
-        this.#phase = 'letting-go'
+        this.#phase = 'dropping-own'
         this.#dropAt([self], out)
         return
-      case 'letting-go':
+      case 'dropping-own':
         this.#end(left, [], out)
         return
       case 'ended':
@@ -185,10 +185,10 @@ export class GcRound {
     )
   }
 
-  #end(reaped: readonly number[], stoppedBy: GcOutcome['stoppedBy'], out: GcEffect[]): void {
+  #end(collected: readonly number[], stoppedBy: GcOutcome['stoppedBy'], out: GcEffect[]): void {
     if (this.#phase === 'ended') return
     this.#phase = 'ended'
-    out.push({ kind: 'ended', outcome: { reaped, stoppedBy } })
+    out.push({ kind: 'ended', outcome: { collected, stoppedBy } })
   }
 }
 

@@ -8,14 +8,14 @@
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { type TreePage, Trees } from '../../protocol/entropy/trees.js'
 import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { ExpiryIndex } from '../expiry/expiry-index.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
-import type { Tombstones } from '../tombstones/tombstones.js'
+import type { Tombstones } from '../tombstone-gc/tombstones.js'
 
 /** 2 had rows by tree, which cannot be told apart when it is split: such trees are built anew. */
 const VERSION = 3

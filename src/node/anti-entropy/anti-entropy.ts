@@ -6,18 +6,24 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
-import type { Governor } from '../../protocol/background/governor.js'
-import type { Effect } from '../../protocol/effects.js'
 import {
   Exchange,
   type ExchangeEffect,
   type ExchangeInput,
   type ExchangeOutcome,
   NOT_BEGUN,
-} from '../../protocol/entropy/exchange.js'
-import type { TreeRefill } from '../../protocol/entropy/refill.js'
-import { type Chunk, chunksOf, isWhole, Schedule, sharedPartitions } from '../../protocol/entropy/schedule.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
+} from '../../protocol/anti-entropy/exchange.js'
+import type { TreeRefill } from '../../protocol/anti-entropy/refill.js'
+import {
+  type Chunk,
+  chunksOf,
+  isWhole,
+  Schedule,
+  sharedPartitions,
+} from '../../protocol/anti-entropy/schedule.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import type { Governor } from '../../protocol/background/governor.js'
+import type { Effect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import { factsOf } from '../../protocol/membership/state.js'
@@ -35,7 +41,7 @@ import type { Away, Service, Takes } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { ExchangeResponder } from './exchange-responder.js'
 import { SegmentLister } from './segment-lister.js'
-import { TreeStore } from './tree-keeper.js'
+import { TreeStore } from './tree-store.js'
 
 /** Memory kept for counting bytes. */
 const KEPT_BYTES = 64 * 1024
@@ -59,7 +65,7 @@ export interface AntiEntropyDeps {
   readonly atOnce: number
   /** Between two exchanges of one chunk, about; 0 = none are begun here. */
   readonly everyMs: number
-  readonly deliveries: { isReplayingTo(peer: string): boolean }
+  readonly hintReplay: { isReplayingTo(peer: string): boolean }
   /** This replica lost the end of its log, and is to be filled by exchanges that it conducts itself. */
   refill(): TreeRefill | undefined
   /** What has to be compared with those who are to own it. */
@@ -79,7 +85,7 @@ interface RunningExchange extends Sender {
 
 type Requester = TreeRefill | PartitionTransfer
 
-export class Entropy implements Service {
+export class AntiEntropy implements Service {
   readonly task = 'exchange'
   /** What those ask who conduct an exchange with this node. */
   readonly takes: Takes = {
@@ -97,8 +103,8 @@ export class Entropy implements Service {
     bytesSent: 0,
     falseAlarms: 0,
   }
-  readonly keeper: TreeStore
-  readonly alike: SyncTimes
+  readonly treeStore: TreeStore
+  readonly syncTimes: SyncTimes
   readonly #deps: AntiEntropyDeps
   readonly #schedule: Schedule
   readonly #responder: ExchangeResponder
@@ -119,7 +125,7 @@ export class Entropy implements Service {
     const { tombstones, expiryIndex } = deps.replica
     const { guard, membership, replica, trees, clock, random, reads, governor, throttle } = deps
     const { log, indexHasGaps } = deps
-    this.keeper = new TreeStore({
+    this.treeStore = new TreeStore({
       clock,
       log,
       guard,
@@ -132,7 +138,7 @@ export class Entropy implements Service {
     this.#chance = () => random.below(1024) / 1024
     this.#schedule = new Schedule(deps.everyMs)
     this.#lister = new SegmentLister(guard, trees, governor)
-    this.alike = new SyncTimes(clock)
+    this.syncTimes = new SyncTimes(clock)
     this.#holding = membership.ring.holdersDigest
     this.#throttle = new ExchangeThrottle<RunningExchange>({
       governor,
@@ -156,7 +162,7 @@ export class Entropy implements Service {
       waits: (peer, chunk) => this.#waitsForHints(peer, chunk),
       reply: (to, message) => this.#reply(to, message),
       compared: (peer, chunk, same) => {
-        if (same) this.alike.found(peer, chunk)
+        if (same) this.syncTimes.found(peer, chunk)
       },
     })
     this.#plan()
@@ -164,7 +170,7 @@ export class Entropy implements Service {
 
   /** Trees may be compared, and can be made here. */
   get mayCompare(): boolean {
-    return this.#deps.everyMs > 0 && !this.keeper.cannotScan
+    return this.#deps.everyMs > 0 && !this.treeStore.cannotScan
   }
 
   get exchanging(): number {
@@ -173,7 +179,7 @@ export class Entropy implements Service {
 
   /** There is work that goes on as fast as it may. */
   get isBusy(): boolean {
-    return this.#running.size > 0 || this.#lister.isWaiting || this.keeper.isBuilding
+    return this.#running.size > 0 || this.#lister.isWaiting || this.treeStore.isBuilding
   }
 
   owns(id: number): boolean {
@@ -194,7 +200,7 @@ export class Entropy implements Service {
     if (!ringChanged || sameDigest(this.#holding, this.#deps.membership.ring.holdersDigest)) return
     for (const { exchange } of [...this.#running.values()])
       this.#run(exchange, (out) => exchange.abandon(out))
-    this.keeper.split(this.#deps.membership.ring.partitions)
+    this.treeStore.split(this.#deps.membership.ring.partitions)
     this.#plan()
   }
 
@@ -213,7 +219,7 @@ export class Entropy implements Service {
   }
 
   tick(nowMs: number): void {
-    this.keeper.tick(nowMs)
+    this.treeStore.tick(nowMs)
     for (const { exchange, rowsWaiting } of [...this.#running.values()]) {
       if (rowsWaiting > 0) exchange.extendTimeout(nowMs)
       this.#run(exchange, (out) => exchange.tick(nowMs, out))
@@ -228,7 +234,7 @@ export class Entropy implements Service {
     const { ring, self } = membership
     this.#holding = ring.holdersDigest
     this.#shared = sharedPartitions(ring.holders, self)
-    this.alike.begin(this.#shared)
+    this.syncTimes.begin(this.#shared)
     for (const peer of this.#dueMs.keys()) if (!this.#shared.has(peer)) this.#dueMs.delete(peer)
     this.#schedule.plan(self, this.#shared, clock.monotonicMs(), this.#chance)
   }
@@ -287,10 +293,10 @@ export class Entropy implements Service {
 
   /** What hints bring would be sent twice. But not for ever: they may take their time, and not everything that differs is in them. A move waits for none. */
   #waitsForHints(peer: string, chunk: number): boolean {
-    const { deliveries, membership } = this.#deps
-    if (!deliveries.isReplayingTo(peer) || factsOf(membership.state, peer)?.incomplete === true) return false
+    const { hintReplay, membership } = this.#deps
+    if (!hintReplay.isReplayingTo(peer) || factsOf(membership.state, peer)?.incomplete === true) return false
     const isMoving = this.#shared.get(peer)?.some((partition) => membership.ring.moving.has(partition))
-    return isMoving !== true && this.alike.ageSeconds(peer, chunk) * 1_000 < limits.exchangeWaitsMs
+    return isMoving !== true && this.syncTimes.ageSeconds(peer, chunk) * 1_000 < limits.exchangeWaitsMs
   }
 
   /**
@@ -364,13 +370,13 @@ export class Entropy implements Service {
     counts.keysPulled += pulled
     counts.keysPushed += pushed
     counts.falseAlarms += falseAlarms
-    if (isWhole(outcome)) this.alike.found(chunk.peer, chunk.chunk)
+    if (isWhole(outcome)) this.syncTimes.found(chunk.peer, chunk.chunk)
     if (result !== 'same') log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome })
     this.#reschedule(chunk, outcome, requester)
   }
 }
 
-export function exchangePace(options: RunningOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {
+export function exchangeSettings(options: RunningOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {
   const { exchangeEveryMs = limits.exchangeEveryMs, transfers = limits.exchanges } = options
   return { everyMs: exchangeEveryMs, atOnce: transfers }
 }

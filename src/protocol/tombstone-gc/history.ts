@@ -43,7 +43,7 @@ export function runOf({
   return `${session}${incarnation}`
 }
 
-export class ReapHistory {
+export class GcHistory {
   /** 16 hex digits, never used for another one. */
   readonly name: string
   /** It has vouched, or would have had to, in all rounds since the cluster was founded. */
@@ -119,15 +119,11 @@ export class ReapHistory {
   }
 
   /** As of this start; undefined where the one before did not keep it. Total: throws WireError. */
-  static resume(bytes: Uint8Array, boot: number, buckets?: Uint8Array): ReapHistory | undefined {
+  static resume(bytes: Uint8Array, boot: number, buckets?: Uint8Array): GcHistory | undefined {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== VERSION) throw new WireError('the version of a history of tombstone GC is unknown')
     const flags = reader.u8()
-    const found = new ReapHistory(
-      reader.raw(NAME_BYTES).toString('hex'),
-      (flags & FROM_FOUNDATION) !== 0,
-      boot,
-    )
+    const found = new GcHistory(reader.raw(NAME_BYTES).toString('hex'), (flags & FROM_FOUNDATION) !== 0, boot)
     if (reader.u53() !== boot - 1) return undefined
     found.#rounds = reader.u53()
     found.#written = found.#rounds

@@ -35,7 +35,7 @@ export interface HintReplayDeps {
   readonly guard: Pick<StorageGuard, 'slices'>
 }
 
-export class Deliveries implements Service {
+export class HintReplay implements Service {
   readonly task = 'handoff'
   readonly #deps: HintReplayDeps
   readonly #scheduler: ReplayScheduler
@@ -98,7 +98,7 @@ export class Deliveries implements Service {
     const id = conversations.nextId()
     const machine = new HintReplayMachine(id, hint.rowKey, target, placement, nowMs + REPLAY_TIMEOUT_MS)
     conversations.begin(machine, nowMs, (outcome) => {
-      if (outcome === 'delivered') replica.hints.count.delivered++
+      if (outcome === 'replayed') replica.hints.count.replayed++
       this.#ended(target, hint, outcome as ReplayOutcome)
     })
   }

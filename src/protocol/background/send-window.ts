@@ -15,7 +15,7 @@ interface PeerWindow {
   waiting: Piece[]
 }
 
-export class Freight {
+export class SendWindow {
   readonly #maxBytes: number
   readonly #windows = new Map<string, PeerWindow>()
 
@@ -23,7 +23,7 @@ export class Freight {
     this.#maxBytes = maxBytes
   }
 
-  /** `leave` is called once there is room: now, or from within `settled`. */
+  /** `leave` is called once there is room: now, or from within `release`. */
   send(to: string, piece: Piece): void {
     const window: PeerWindow = this.#windows.get(to) ?? { inFlight: new Map(), bytes: 0, waiting: [] }
     this.#windows.set(to, window)
@@ -32,7 +32,7 @@ export class Freight {
   }
 
   /** It has arrived, or will not be sent. */
-  settled(to: string, number: number): void {
+  release(to: string, number: number): void {
     const window = this.#windows.get(to)
     if (window === undefined) return
     window.bytes -= window.inFlight.get(number) ?? 0

@@ -7,11 +7,11 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
-import type { Trees } from '../../protocol/entropy/trees.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { ReapHistory } from '../../protocol/reaping/history.js'
+import { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
   FlushBarrier,
   type FlushEffect,
@@ -20,7 +20,7 @@ import {
   type GcOutcome,
   type GcRefusal,
   GcRound,
-} from '../../protocol/reaping/round.js'
+} from '../../protocol/tombstone-gc/round.js'
 import { ExpiredRows } from '../expiry/expired-rows.js'
 import type { RunningOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
@@ -51,13 +51,13 @@ export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' |
   /** So long a tombstone is left alone. */
   readonly afterMs: number
   /** And so long a value whose clock has too much to spare. */
-  readonly shedAfterMs: number
+  readonly pruneAfterMs: number
   /** See `limits.expiryGraceMs`. */
   readonly expiryGraceMs: number
   /** True if all members can take part in removing expired values. */
   hasExpiry(): boolean
   /** What is known of rounds so far; undefined: none are remembered. */
-  readonly begun: ReapHistory | undefined
+  readonly begun: GcHistory | undefined
   perform(effect: Extract<Effect, { kind: 'send' }>): void
 }
 
@@ -67,7 +67,7 @@ export interface StoppedBy {
   readonly reason: 'away' | 'silent' | 'rebuilding' | 'restarted' | 'unavailable'
 }
 
-export class Reaper implements Service {
+export class TombstoneGc implements Service {
   readonly task = 'reaping'
   /** What those ask who conduct a round, this node among them. */
   readonly takes: Takes = {
@@ -76,7 +76,7 @@ export class Reaper implements Service {
     reapAgree: (from, message) => this.#responder.agree(from, message),
     reapDrop: (from, message) => this.#responder.drop(from, message),
   }
-  readonly counts = { rounds: 0, stopped: 0, reaped: 0, shed: 0, expired: 0 }
+  readonly counts = { rounds: 0, stopped: 0, collected: 0, pruned: 0, expired: 0 }
   readonly expiredRows: ExpiredRows
   readonly #deps: TombstoneGcDeps
   readonly #responder: GcResponder
@@ -93,7 +93,7 @@ export class Reaper implements Service {
   /** Expired values had the last turn. */
   #wasExpiry = false
   #stoppedBy: readonly StoppedBy[] = []
-  #history: ReapHistory | undefined
+  #history: GcHistory | undefined
 
   constructor(deps: TombstoneGcDeps) {
     this.#deps = deps
@@ -116,7 +116,7 @@ export class Reaper implements Service {
   }
 
   /** For which keys this node has vouched; undefined: that is not remembered. */
-  get history(): ReapHistory | undefined {
+  get history(): GcHistory | undefined {
     return this.#history
   }
 
@@ -126,7 +126,7 @@ export class Reaper implements Service {
     replica.tombstones.restart()
     if (this.#history === undefined || lost === 'nothing') return
     const { boot } = this.#history
-    this.#history = new ReapHistory(Buffer.from(random.bytes(8)).toString('hex'), false, boot)
+    this.#history = new GcHistory(Buffer.from(random.bytes(8)).toString('hex'), false, boot)
     this.#responder.saveHistory(this.#history, () => {})
   }
 
@@ -156,8 +156,8 @@ export class Reaper implements Service {
   }
 
   /** What became of a row that was to go. */
-  settled(ticket: number, gone: boolean): void {
-    this.#responder.settled(ticket, gone)
+  dropFinished(ticket: number, gone: boolean): void {
+    this.#responder.dropFinished(ticket, gone)
   }
 
   /** Whoever has answered has answered under the old membership. */
@@ -169,7 +169,7 @@ export class Reaper implements Service {
   tick(nowMs: number): void {
     const { replica, everyMs, random, governor, trees } = this.#deps
     const [round, flush] = [this.#round, this.#flush]
-    replica.marks.tick(nowMs)
+    replica.gcWatchList.tick(nowMs)
     if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
@@ -177,7 +177,7 @@ export class Reaper implements Service {
     if (this.#round !== undefined || this.#readingCandidates) return
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
-    const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.crowded > 0
+    const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.prunable > 0
     // Expiry makes tombstones. Once their table is half full they go first: what it cannot hold is searched on the disk.
     const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isHalfFull)
     this.#wasExpiry = this.#hasExpired && !yields
@@ -189,7 +189,7 @@ export class Reaper implements Service {
   }
 
   #begin(): void {
-    const { replica, membership, guard, afterMs, shedAfterMs } = this.#deps
+    const { replica, membership, guard, afterMs, pruneAfterMs } = this.#deps
     if (guard.state !== 'open' || !membership.confirmed) return
     this.#stoppedBy = this.#absent()
     if (this.#stoppedBy.length > 0) return
@@ -197,7 +197,7 @@ export class Reaper implements Service {
     // What is on its way to other owners waits until it is there.
     const isMine = (rowKey: Uint8Array) =>
       ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
-    const due = replica.tombstones.due({ afterMs, shedAfterMs, maxKeys: this.#keysPerRound }, isMine)
+    const due = replica.tombstones.due({ afterMs, pruneAfterMs, maxKeys: this.#keysPerRound }, isMine)
     if (due.length === 0) {
       if (replica.tombstones.isWalking) this.#nextMs = 0
       return
@@ -230,7 +230,7 @@ export class Reaper implements Service {
   }
 
   get #keysPerRound(): number {
-    return Math.min(limits.reapKeys, Math.max(MIN_KEYS, this.#deps.governor.grant * SHARE_OF_RATE_LIMIT))
+    return Math.min(limits.gcKeys, Math.max(MIN_KEYS, this.#deps.governor.rateLimit * SHARE_OF_RATE_LIMIT))
   }
 
   /** Members that a round need not even be begun without. */
@@ -261,7 +261,7 @@ export class Reaper implements Service {
     const { membership, conversations, clock } = this.#deps
     const id = conversations.nextId()
     const members = presentMembers(membership.state).map((member) => member.id)
-    const deadlineMs = clock.monotonicMs() + limits.reapRoundMs
+    const deadlineMs = clock.monotonicMs() + limits.gcRoundMs
     const { self, digest: state } = membership
     const round = new GcRound({ id, self, members, state, keys, deadlineMs })
     this.#round = round
@@ -280,30 +280,30 @@ export class Reaper implements Service {
     }
   }
 
-  #expiryEnded({ reaped, stoppedBy }: GcOutcome): void {
+  #expiryEnded({ collected, stoppedBy }: GcOutcome): void {
     const { governor, replica } = this.#deps
     this.#round = undefined
-    this.counts.expired += reaped.length
-    governor.spend('reaping', reaped.length / DROPS_PER_UNIT)
+    this.counts.expired += collected.length
+    governor.spend('reaping', collected.length / DROPS_PER_UNIT)
     this.expiredRows.finished(stoppedBy.length === 0)
     if (replica.tombstones.isHalfFull) this.expiredRows.pause()
   }
 
-  #ended({ reaped, stoppedBy }: GcOutcome): void {
+  #ended({ collected, stoppedBy }: GcOutcome): void {
     const { log } = this.#deps
     const keys = this.#round?.task.keys ?? []
-    const shed = reaped.filter((index) => keys[index]?.isLive === true).length
+    const pruned = collected.filter((index) => keys[index]?.isLive === true).length
     this.#round = undefined
     this.#stoppedBy = stoppedBy.map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
-    this.counts.reaped += reaped.length - shed
-    this.counts.shed += shed
-    this.#deps.governor.spend('reaping', reaped.length / DROPS_PER_UNIT)
+    this.counts.collected += collected.length - pruned
+    this.counts.pruned += pruned
+    this.#deps.governor.spend('reaping', collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) {
       this.counts.stopped++
       const by = stoppedBy.map(({ member, reason }) => `${member}: ${reason}`)
       log.debug('reaping-stopped', { by: by.join(', ') })
-    } else if (reaped.length > 0) {
-      log.debug('reaped', { keys: reaped.length })
+    } else if (collected.length > 0) {
+      log.debug('reaped', { keys: collected.length })
       // There may be more.
       this.#nextMs = 0
     }
@@ -317,7 +317,7 @@ export class Reaper implements Service {
     }
     const { membership, conversations, clock } = this.#deps
     const others = presentMembers(membership.state).flatMap(({ id }) => (id === membership.self ? [] : [id]))
-    const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.reapFlushMs)
+    const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.gcFlushMs)
     this.#flush = flush
     this.#flushing.push(done)
     this.#runFlush((out) => flush.start(out))
@@ -356,10 +356,10 @@ function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
   return refusal === 'missing' ? 'restarted' : 'unavailable'
 }
 
-export function reapingTimes(
+export function gcTimings(
   options: RunningOptions,
-): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'shedAfterMs' | 'expiryGraceMs'> {
-  const { reapEveryMs = limits.reapEveryMs, reapAfterMs = limits.reapAfterMs } = options
-  const { shedAfterMs = limits.shedAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
-  return { everyMs: reapEveryMs, afterMs: reapAfterMs, shedAfterMs, expiryGraceMs }
+): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'pruneAfterMs' | 'expiryGraceMs'> {
+  const { gcEveryMs = limits.gcEveryMs, gcAfterMs = limits.gcAfterMs } = options
+  const { pruneAfterMs = limits.pruneAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
+  return { everyMs: gcEveryMs, afterMs: gcAfterMs, pruneAfterMs, expiryGraceMs }
 }

@@ -2,8 +2,8 @@
 import { digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { ReapHistory } from '../../protocol/reaping/history.js'
-import { addKey, keysIn, noKeys } from '../../protocol/reaping/round.js'
+import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
+import { addKey, keysIn, noKeys } from '../../protocol/tombstone-gc/round.js'
 import {
   type ExpiryAsk,
   type ReapAgree,
@@ -29,7 +29,7 @@ export interface GcResponderDeps {
   /** Rows that were read and not yet sent. */
   readonly reads: Drain
   /** Where it is written down for which keys this node has vouched; undefined: nowhere. */
-  history(): ReapHistory | undefined
+  history(): GcHistory | undefined
   now(): number
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
@@ -60,24 +60,24 @@ export class GcResponder {
     const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
     // Refused as a whole, so that the asker waits for this clock and does not go on to even later ends.
     const isTooEarly = early.length > 0 && early.length === keys.length
-    const refused = keys.length > limits.reapKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)
+    const refused = keys.length > limits.gcKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)
     if (refused !== undefined) {
       this.#reply(from, id, refused, NOTHING)
       return
     }
     const { replica, conversations, reads } = this.#deps
-    const { marks } = replica
-    marks.begin(from, id, state, keys, this.#deps.now())
-    for (const rowKey of conversations.rowKeys()) marks.touched(rowKey)
-    for (const { rowKey } of keys) if (replica.isBusy(rowKey)) marks.touched(rowKey)
-    for (const { rowKey } of early) marks.touched(rowKey)
+    const { gcWatchList } = replica
+    gcWatchList.begin(from, id, state, keys, this.#deps.now())
+    for (const rowKey of conversations.rowKeys()) gcWatchList.touched(rowKey)
+    for (const { rowKey } of keys) if (replica.isBusy(rowKey)) gcWatchList.touched(rowKey)
+    for (const { rowKey } of early) gcWatchList.touched(rowKey)
     reads.after(() => this.#checkRows(keys, () => this.#flush(from, id)))
   }
 
   /** After every member was clean: has anything happened here since? What may go because of the answer is written down before it is given. */
   agree(from: string, { id, clean }: ReapAgree): void {
     const history = this.#deps.history()
-    const found = this.#deps.replica.marks.cleanOf(from, id, clean)
+    const found = this.#deps.replica.gcWatchList.cleanOf(from, id, clean)
     const confirmedKeys = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
       const { expiry, skipsHistory } = found!.keys[index]!
       return expiry === undefined && !skipsHistory
@@ -95,7 +95,7 @@ export class GcResponder {
   }
 
   /** Writes it down. */
-  saveHistory(history: ReapHistory, done: (isSaved: boolean) => void): void {
+  saveHistory(history: GcHistory, done: (isSaved: boolean) => void): void {
     const { bytes, buckets, written } = history.record()
     const record = { type: 'system', name: RECORDS.reaped, value: bytes } as const
     const byBucket = { type: 'system', name: RECORDS.reapedBuckets, value: buckets } as const
@@ -107,13 +107,13 @@ export class GcResponder {
 
   drop(from: string, { id, clean }: ReapDrop): void {
     const { replica, guard } = this.#deps
-    const asked = replica.marks.collect(from, id, clean, this.#deps.now())
+    const asked = replica.gcWatchList.collect(from, id, clean, this.#deps.now())
     if (asked === undefined || guard.state !== 'open') {
       const status = asked === undefined ? ReplicaStatus.missing : ReplicaStatus.unavailable
       this.#deps.reply(from, { type: 'reapDropped', id, status, clean: NOTHING })
       return
     }
-    const dropping = { coordinator: from, id, gone: noKeys(limits.reapKeys), left: asked.length }
+    const dropping = { coordinator: from, id, gone: noKeys(limits.gcKeys), left: asked.length }
     if (asked.length === 0) this.#dropped(dropping)
     const submit = (which: number) => {
       const { index, key } = asked[which]!
@@ -130,7 +130,7 @@ export class GcResponder {
   }
 
   /** A row went, durably, or had gone already; or it is not as it was agreed upon any more. */
-  settled(ticket: number, gone: boolean): void {
+  dropFinished(ticket: number, gone: boolean): void {
     const found = this.#dropping.get(ticket)
     if (found === undefined) return
     this.#dropping.delete(ticket)
@@ -146,7 +146,7 @@ export class GcResponder {
 
   #checkRows(keys: readonly ReapKey[], done: () => void): void {
     const { replica, membership } = this.#deps
-    const { marks } = replica
+    const { gcWatchList } = replica
     readEach(
       this.#deps,
       keys.map(({ rowKey }) => rowKey),
@@ -156,7 +156,7 @@ export class GcResponder {
           const key = keys[index]!
           const isOwner = membership.ring.ownersOf(key.rowKey).includes(membership.self)
           const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, isOwner)
-          if (!matches) marks.touched(key.rowKey)
+          if (!matches) gcWatchList.touched(key.rowKey)
         },
         done: () => this.#checkHints(keys, done),
       },
@@ -164,12 +164,12 @@ export class GcResponder {
   }
 
   #checkHints(keys: readonly ReapKey[], done: () => void): void {
-    const { marks, hints } = this.#deps.replica
+    const { gcWatchList, hints } = this.#deps.replica
     let left = keys.length
     if (left === 0) done()
     for (const { rowKey } of keys) {
       hints.holds(rowKey, (holds) => {
-        if (holds) marks.touched(rowKey)
+        if (holds) gcWatchList.touched(rowKey)
         if (--left === 0) done()
       })
     }
@@ -183,7 +183,7 @@ export class GcResponder {
   }
 
   #answer(from: string, id: number, asked?: Uint8Array): void {
-    const found = this.#deps.replica.marks.cleanOf(from, id, asked)
+    const found = this.#deps.replica.gcWatchList.cleanOf(from, id, asked)
     const refused = found === undefined ? ReplicaStatus.missing : this.#refusal(found.state)
     this.#reply(from, id, refused ?? ReplicaStatus.ok, found?.clean ?? NOTHING)
   }

@@ -5,7 +5,7 @@
  */
 import { clockActors, isLiveRow, liveCount, rowObject, spareEntries } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import { type Scanned, startOfRange } from '../../protocol/entropy/trees.js'
+import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
@@ -40,7 +40,7 @@ export interface DueRows {
   /** So long a tombstone is left alone. */
   readonly afterMs: number
   /** And so long a value whose clock has too much to spare. */
-  readonly shedAfterMs: number
+  readonly pruneAfterMs: number
   readonly maxKeys: number
 }
 
@@ -79,7 +79,7 @@ export class Tombstones {
   }
 
   /** Rows known to hold a value under a clock that has too many entries to spare. */
-  get crowded(): number {
+  get prunable(): number {
     return this.#live
   }
 
@@ -88,9 +88,9 @@ export class Tombstones {
   }
 
   /** What a row that holds this is to be looked after for; undefined: nothing. */
-  kindOf(object: Uint8Array): 'tombstone' | 'crowded' | undefined {
+  kindOf(object: Uint8Array): 'tombstone' | 'prunable' | undefined {
     if (liveCount(object) === 0) return 'tombstone'
-    return spareEntries(object) > this.#spareEntries ? 'crowded' : undefined
+    return spareEntries(object) > this.#spareEntries ? 'prunable' : undefined
   }
 
   /** Every row has been looked at that may be one. */
@@ -116,7 +116,7 @@ export class Tombstones {
 
   /** The next of those that have been as they are for so long; at most so many, and so many bytes of their keys. */
   due(
-    { afterMs, shedAfterMs, maxKeys }: DueRows,
+    { afterMs, pruneAfterMs, maxKeys }: DueRows,
     isMine: (rowKey: Uint8Array) => boolean,
   ): readonly Tombstone[] {
     const due: Tombstone[] = []
@@ -128,13 +128,13 @@ export class Tombstones {
         this.#walk = undefined
         break
       }
-      const restMs = tombstone.isLive ? shedAfterMs : afterMs
+      const restMs = tombstone.isLive ? pruneAfterMs : afterMs
       if (this.nowMs - tombstone.sinceMs < restMs) continue
       const { rowKey } = tombstone
       if (!isMine(rowKey)) continue
       bytes += rowKey.length
       due.push(tombstone)
-      if (due.length >= maxKeys || bytes >= limits.reapKeyBytes) break
+      if (due.length >= maxKeys || bytes >= limits.gcKeyBytes) break
     }
     return due
   }
@@ -219,7 +219,7 @@ export class Tombstones {
 
   /** Asked of every row that is committed: nearly always one byte says no. */
   #needsPruning(row: Uint8Array): boolean {
-    return clockActors(row) > this.#spareEntries && this.kindOf(rowObject(row)) === 'crowded'
+    return clockActors(row) > this.#spareEntries && this.kindOf(rowObject(row)) === 'prunable'
   }
 
   #forget(text: string): void {
@@ -243,7 +243,7 @@ function textOf(rowKey: Uint8Array): string {
  *     range    0  1  2  3  4  5  6  7  8 …
  *     state    ·  ·  u  u  u  ·  l  ·  ·          u: unseen, one run of three     l: a tombstone was seen there, and left for want of room
  *
- * A clean stop writes down which ranges hold tombstones, in the same commit as the mark of the hash trees (tree-keeper.ts) and good under the same condition. So
+ * A clean stop writes down which ranges hold tombstones, in the same commit as the mark of the hash trees (tree-store.ts) and good under the same condition. So
  * the next start looks at those alone. After any other end all rows are read anyway, for the trees, and the search reads along.
  */
 

@@ -27,7 +27,7 @@ interface Collected {
   readonly untilMs: number
 }
 
-export class ReapMarks {
+export class GcWatchList {
   /** By the node that conducts it: one round for each. */
   readonly #rounds = new Map<string, Round>()
   /** Which rounds, and which of their keys, a key stands for. */
@@ -87,11 +87,11 @@ export class ReapMarks {
   }
 
   /** This very state of the key has been let go of by agreement of all. */
-  isReaped(rowKey: Uint8Array, object: Uint8Array): boolean {
+  isCollected(rowKey: Uint8Array, object: Uint8Array): boolean {
     if (this.#collected.size === 0) return false
-    const reaped = this.#collected.get(nameOf(rowKey))
-    if (reaped === undefined) return false
-    return Buffer.compare(digestOf(object), reaped.digest) === 0
+    const collected = this.#collected.get(nameOf(rowKey))
+    if (collected === undefined) return false
+    return Buffer.compare(digestOf(object), collected.digest) === 0
   }
 
   end(coordinator: string): void {

@@ -108,7 +108,7 @@ export class Trees {
   split(partitions: number): void {
     const bits = Math.log2(partitions) - this.shape.partitionBits
     if (bits <= 0) return
-    this.settle()
+    this.flush()
     const parts = 2 ** bits
     const trees = [...this.#handles]
     this.#handles.clear()
@@ -138,17 +138,17 @@ export class Trees {
   }
 
   /** A row of it could not be read when its tree was built: the tree does not tell all that is, or was, here. */
-  hasHole(partition: number): boolean {
+  hasUnreadableRows(partition: number): boolean {
     return this.#unreadableMarks.has(partition)
   }
 
   /** The number of that hole: another one is found with every scan that meets a row which it cannot read. */
-  holeOf(partition: number): number | undefined {
+  unreadableMarkOf(partition: number): number | undefined {
     return this.#unreadableMarks.get(partition)
   }
 
   /** Nobody else has anything of what this hole hides: the tree tells all that there is to know, until it is built anew. */
-  closeHole(partition: number, mark: number): void {
+  clearUnreadableMark(partition: number, mark: number): void {
     if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.delete(partition)
   }
 
@@ -162,18 +162,18 @@ export class Trees {
     const state = this.#states[partition]
     if (state === STALE) return
     if (state === BUILDING && !this.#scan!.hasPassed(rowKey)) this.#scan!.committed(rowKey, after)
-    else if (before === 'unreadable') this.doubt(rowKey)
+    else if (before === 'unreadable') this.invalidate(rowKey)
     else this.#update(partition, rowKey, before ?? NOTHING, after ?? NOTHING)
   }
 
   /** It is not known what a commit of this row has left. */
-  doubt(rowKey: Uint8Array): void {
+  invalidate(rowKey: Uint8Array): void {
     this.invalidatePartition(this.shape.partitionOf(rowKey))
   }
 
   invalidatePartition(partition: number): void {
     if (this.#states[partition] === STALE) return
-    this.settle()
+    this.flush()
     if (this.#states[partition] === READY) this.#stale++
     this.#states[partition] = STALE
     this.#clear(partition)
@@ -185,7 +185,7 @@ export class Trees {
   }
 
   /** Puts all commits told so far into the trees: one native call. Before every look at a tree, and at the end of a turn. */
-  settle(): void {
+  flush(): void {
     if (this.#waiting === 0) return
     const [places, rows] = [this.#places.subarray(0, this.#waiting), this.#rows]
     this.#waiting = 0
@@ -201,7 +201,7 @@ export class Trees {
 
   /** The roots of these partitions, 16 bytes each. */
   roots(partitions: readonly number[]): Buffer {
-    this.settle()
+    this.flush()
     const out = Buffer.alloc(partitions.length * NODE_BYTES)
     partitions.forEach((partition, index) => {
       const tree = this.#handles.get(partition)
@@ -212,7 +212,7 @@ export class Trees {
 
   /** The nodes right below a node. */
   below(partition: number, level: number, node: number): Buffer {
-    this.settle()
+    this.flush()
     const fan = this.shape.fan(level)
     const out = Buffer.alloc(fan * NODE_BYTES)
     const tree = this.#handles.get(partition)
@@ -222,7 +222,7 @@ export class Trees {
 
   /** Which of the nodes right below a node differ from a peer's. */
   differing(partition: number, level: number, node: number, theirs: Uint8Array): Uint32Array {
-    this.settle()
+    this.flush()
     return merkleDiffer(this.#tree(partition), level + 1, node * this.shape.fan(level), theirs)
   }
 
@@ -234,14 +234,14 @@ export class Trees {
 
   /** Rows of a partition, as far as they are in its tree. */
   rowsOf(partition: number): number {
-    this.settle()
+    this.flush()
     const tree = this.#handles.get(partition)
     return tree === undefined ? 0 : merkleRows(tree)
   }
 
   /** Bytes of the objects of these rows. */
   bytesOf(partition: number): number {
-    this.settle()
+    this.flush()
     const tree = this.#handles.get(partition)
     return tree === undefined ? 0 : merkleBytes(tree)
   }
@@ -256,20 +256,20 @@ export class Trees {
   scanned(page: ScannedPage | undefined): Scanned {
     const scan = this.#scan
     if (scan === undefined) return NOTHING_SCANNED
-    this.settle()
+    this.flush()
     const { rows, unreadable } = scan.take(page)
     for (const rowKey of unreadable)
       this.#unreadableMarks.set(this.shape.partitionOf(rowKey), ++this.#lastMark)
     // Of a partition that was doubted meanwhile no commits are noted: all its rows come again.
     const built = rows.filter(({ rowKey }) => this.#states[this.shape.partitionOf(rowKey)] === BUILDING)
     for (const { rowKey, row } of built) this.#update(this.shape.partitionOf(rowKey), rowKey, NOTHING, row)
-    this.settle()
+    this.flush()
     return { rows: built, ready: this.#finish(scan) }
   }
 
   /** What is to be kept over a clean stop; nothing unless all trees are ready. A page's bytes are good until the next one is taken. */
   *pages(): Generator<TreePage> {
-    this.settle()
+    this.flush()
     if (this.#stale > 0) return
     const segments = 2 ** this.shape.segmentBits
     const count = Math.min(segments, PAGE_SEGMENTS)
@@ -307,7 +307,7 @@ export class Trees {
   }
 
   #update(partition: number, rowKey: Uint8Array, before: Uint8Array, after: Uint8Array): void {
-    if (this.#waiting === limits.treeUpdates) this.settle()
+    if (this.#waiting === limits.treeUpdates) this.flush()
     this.#places[this.#waiting++] = this.#tree(partition)
     this.#rows.push(rowKey, before, after)
   }
