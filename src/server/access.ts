@@ -333,7 +333,7 @@ function canonicalName(text: string): string | undefined {
 }
 
 /** A host without port, in one spelling for each name; undefined where it is none. Brackets around IPv6 may be missing. */
-export function canonicalHost(text: string): string | undefined {
+function canonicalHost(text: string): string | undefined {
   const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
   if (bare.includes(':')) return isIPv6(bare) && !bare.includes('%') ? bare : undefined
   return bare === text ? canonicalName(text) : undefined

@@ -3,7 +3,7 @@
  * form when it is asked.
  */
 
-export const OPERATIONS = [
+const OPERATIONS = [
   'get',
   'put',
   'delete',

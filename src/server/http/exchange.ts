@@ -385,7 +385,7 @@ function announcedLength(exchange: Exchange, limitBytes: number, what: string): 
 }
 
 /** The body of one request, as it comes. */
-export class BodyReader implements BodySink {
+class BodyReader implements BodySink {
   readonly #exchange: Exchange
   readonly #limitBytes: number
   readonly #then: (body: Uint8Array) => void
@@ -475,11 +475,7 @@ export function refuseBody({ request }: Exchange): void {
  */
 
 /** Sends the answer's content, then takes what is left of the body. The head has been written. */
-export function drainThen(
-  exchange: Exchange,
-  request: HttpRequest,
-  content: Uint8Array | string | undefined,
-): void {
+function drainThen(exchange: Exchange, request: HttpRequest, content: Uint8Array | string | undefined): void {
   const { server, nodeResponse: response } = exchange
   if (request.awaitsContinue) {
     response.end(content)

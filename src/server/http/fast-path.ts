@@ -406,7 +406,7 @@ export class FastPathRequest {
  * by events unless he asks.
  */
 
-export class FastPathResponse implements HttpResponse {
+class FastPathResponse implements HttpResponse {
   shouldKeepAlive = true
   headersSent = false
   readonly #socket: ClientSocket

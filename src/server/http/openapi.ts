@@ -182,7 +182,7 @@ function describeCode(code: ErrorCode): string {
 }
 
 /** Answers by status for these codes and for those that any request may get. `hasBody` is false for HEAD. */
-export function errorAnswers(
+function errorAnswers(
   codes: readonly ErrorCode[],
   hasBody: boolean,
   beside: Route['besideErrors'] = {},

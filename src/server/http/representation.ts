@@ -20,7 +20,7 @@ import type { HeaderList } from './types.js'
 
 const END_OF_LIST = ']}'
 /** The same as answers write it. */
-export const META_HEADER = 'Rotunda-Meta-'
+const META_HEADER = 'Rotunda-Meta-'
 
 /** Content type, encoding and meta as headers. */
 function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): HeaderList {
@@ -91,7 +91,7 @@ const VERSION = new NamedSchema(
   ),
 )
 
-export const VERSION_LIST = listOf(VERSION)
+const VERSION_LIST = listOf(VERSION)
 
 export const VERSIONS = new NamedSchema(
   'Versions',
@@ -123,7 +123,7 @@ function versionJson(sibling: Version): Record<string, unknown> {
 }
 
 /** What the JSON form of an answer holds, for a list of tombstones. */
-export function tombstonesJson(
+function tombstonesJson(
   bucket: Uint8Array,
   key: Uint8Array,
   context: string,

@@ -214,7 +214,7 @@ export function newServer(server: ServerState): FastifyInstance {
 const LINE_AROUND_BYTES = 12 + 2
 
 /** Refuses what no route may see: a closing node, heads and targets beyond their limits, other HTTP versions, foreign Hosts. */
-export function checkHead(exchange: Exchange): boolean {
+function checkHead(exchange: Exchange): boolean {
   const { server, request, target } = exchange
   const { head, method = '', httpVersion } = request
   if (server.refusing) refuseClosing(exchange)
@@ -270,7 +270,7 @@ function checkHost(exchange: Exchange): boolean {
 }
 
 /** The answer to everything while the edge closes. */
-export function refuseClosing(exchange: Exchange): void {
+function refuseClosing(exchange: Exchange): void {
   exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
 }
 

@@ -57,7 +57,7 @@ const RESOURCES = {
   description: 'What the machine lets the process have. null: not known.',
 }
 
-export const CONDITION = new NamedSchema(
+const CONDITION = new NamedSchema(
   'Condition',
   object<keyof ConditionJson>({
     build: described(TEXT, 'The version of its package.'),
@@ -104,7 +104,7 @@ const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
 const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
 const FAILED = 500
 
-export const KEY_REQUESTS = new NamedSchema(
+const KEY_REQUESTS = new NamedSchema(
   'KeyRequests',
   object<keyof KeyRequestsJson>({
     reads: COUNT,
@@ -115,7 +115,7 @@ export const KEY_REQUESTS = new NamedSchema(
   }),
 )
 
-export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
+function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
   for (const transport of [measurements, socketMetrics]) {

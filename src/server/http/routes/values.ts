@@ -38,7 +38,7 @@ type Meta = [name: string, value: string][]
 const NO_META: Meta = []
 
 /** What the OpenAPI document says of the headers that are read here. */
-export const WRITE_HEADERS = {
+const WRITE_HEADERS = {
   'Rotunda-Context': CONTEXT,
   'Rotunda-Operation': {
     description:
@@ -47,7 +47,7 @@ export const WRITE_HEADERS = {
   },
 }
 
-export const ATTRIBUTE_HEADERS = {
+const ATTRIBUTE_HEADERS = {
   'Content-Encoding': { description: 'Kept with the value and given back with it.', schema: TEXT },
   'Rotunda-Meta-{name}': {
     description: `Any number of headers with this prefix: kept with the value and given back with it. Together with Content-Type and Content-Encoding at most ${limits.attributesBytes} bytes.`,
@@ -63,7 +63,7 @@ function refuseHeader(name: string, why: string): never {
  * Conditions that this store does not know: to ignore one would be to do what the client said not to do. Here a write is ordered by its
  * context, not by an entity tag. Throws BAD_PARAM.
  */
-export function refuseWriteConditions({ request: { fields } }: Exchange): void {
+function refuseWriteConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a write; use Rotunda-Context. Nothing was written.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-none-match'] !== undefined) refuseHeader('If-None-Match', why)
@@ -73,7 +73,7 @@ export function refuseWriteConditions({ request: { fields } }: Exchange): void {
 }
 
 /** The same for a read, other than If-None-Match. If-Modified-Since is only ever an optimisation and is ignored. Throws BAD_PARAM. */
-export function refuseReadConditions({ request: { fields } }: Exchange): void {
+function refuseReadConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a read; use If-None-Match.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
@@ -135,7 +135,7 @@ function bounded(attributes: Attributes): Uint8Array {
 }
 
 /** What is kept beside the value, encoded. Throws BAD_REQUEST, BAD_PARAM, HEADERS_TOO_LARGE. */
-export function attributesFrom(exchange: Exchange): Uint8Array {
+function attributesFrom(exchange: Exchange): Uint8Array {
   const { head, rawHeaders } = exchange.request
   // A value has one type: with two of them, whoever stands before this node may have believed the other one.
   if (head.hasTwoTypes) {
