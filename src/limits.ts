@@ -208,7 +208,7 @@ export const limits = {
    * Values are given to a connection while less than this waits there for the peer. Enough to keep a fast network busy while the next ones are fetched; what waits
    * behind it does so once for all peers, and not as a copy for each.
    */
-  peerCrowdedBytes: 4 * MiB,
+  peerCongestedBytes: 4 * MiB,
   /**
    * Default send windows: bytes that may wait for one peer on one channel, the next frame included. On `data` what crowds it, one largest frame on top, and as much as a
    * hundred thousand words. Whoever takes nothing for so long has lost its connection.
@@ -316,7 +316,7 @@ export const limits = {
   /** A tombstone is left alone for so long: a client that repeats a write meanwhile is recognised by what the row remembers. */
   gcAfterMs: 15_000,
   /** Entries of a clock that are left alone, although nothing is left of their actors: those of owners that will write again. */
-  spareEntries: 8,
+  unusedEntries: 8,
   /**
    * A key is left alone for so long before its clock sheds what it has to spare. Nothing presses, and a disk that loses the end of its log does not reach back so
    * far: what it forgets, the others should still remember.

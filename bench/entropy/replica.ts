@@ -17,7 +17,7 @@ import { Drain } from '../../src/node/requests/answering.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
-import type { EntropyMessage } from '../../src/wire/entropy.js'
+import type { EntropyMessage } from '../../src/wire/anti-entropy.js'
 import type { Digest64 } from '../../src/wire/messages.js'
 
 export const RING: Digest64 = { high: 1, low: 2 }

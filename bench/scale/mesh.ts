@@ -45,7 +45,7 @@ export class Mesh {
       },
       send: (to, channel, parts) => this.#send(id, to, channel, parts),
       isUp: () => true,
-      isCrowded: () => false,
+      isCongested: () => false,
       stop: (done) => done(),
     }
   }

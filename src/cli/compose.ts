@@ -5,19 +5,19 @@ import { coreAddress } from '../core-address.js'
 import { type FileShares, shareFiles } from '../findings/file-shares.js'
 import { AuditLog } from '../io/audit-log.js'
 import { RenewedCertificate } from '../io/certificate.js'
-import { eventLoopScheduler, machineClock } from '../io/clock.js'
-import type { Handed } from '../io/handing-over.js'
-import { ownMachine } from '../io/machine.js'
+import { eventLoopScheduler, systemClock } from '../io/clock.js'
+import { systemHost } from '../io/host.js'
 import { WsNetwork } from '../io/network/ws-network.js'
 import { systemRandom } from '../io/random.js'
 import { memoryShares, processMemory } from '../io/resources.js'
 import type { Secret } from '../io/secret.js'
+import type { HandoffMessage } from '../io/socket-handoff.js'
 import { crc32c, openFilesLimit } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import { RotundaNode } from '../node/node.js'
 import type { NodeOptions, NodePorts, StartFailure } from '../node/options.js'
 import type { Log } from '../ports/log.js'
-import type { HandingOver } from '../ports/network.js'
+import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import { VERSION } from '../version.js'
 import { clientAddressText } from '../wire/client-address.js'
@@ -32,7 +32,7 @@ export interface ComposedNode {
   readonly api: Api
   readonly audit: AuditLog
   /** A connection that reached the first process of this member. */
-  take(socket: Socket, door: Handed['door']): void
+  take(socket: Socket, door: HandoffMessage['door']): void
 }
 
 /** The member that the node belongs to. */
@@ -40,7 +40,7 @@ export interface Sharing {
   /** They share what the machine has and what the operator allows. */
   readonly processes: number
   /** The others, where this process looks after them. */
-  readonly cores?: Pick<CoreProcesses, 'areThere' | 'handingOver' | 'metrics'> | undefined
+  readonly cores?: Pick<CoreProcesses, 'areThere' | 'socketHandoff' | 'metrics'> | undefined
 }
 
 /** Makes the node of its parts. A test cluster puts its faults between the two. */
@@ -68,14 +68,14 @@ export async function composeNode(
   const { floorBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
   const audit = auditOf(config, secret, log)
-  const network = networkOf(config, secrets, log, cores?.handingOver('peers'))
+  const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
   const ports: NodePorts = {
     audit,
-    clock: machineClock,
+    clock: systemClock,
     random: systemRandom,
     scheduler: eventLoopScheduler,
     log,
-    machine: ownMachine,
+    machine: systemHost,
     certificate,
     network,
     ...storage,
@@ -112,7 +112,7 @@ export async function composeNode(
   const node = makeNode(ports, options, config)
   const api = createApi({
     database: node,
-    clock: machineClock,
+    clock: systemClock,
     random: systemRandom,
     log,
     audit,
@@ -129,7 +129,7 @@ export async function composeNode(
       get hasOthers() {
         return config.core !== undefined || cores?.areThere === true
       },
-      handingOver: cores?.handingOver('clients'),
+      socketHandoff: cores?.socketHandoff('clients'),
       metricsOfOthers: cores && (() => cores.metrics()),
     },
     valueBytes: config.valueBytes,
@@ -150,16 +150,16 @@ function networkOf(
   config: NodeConfig,
   secrets: readonly Uint8Array[],
   log: Log,
-  handingOver: HandingOver<Socket> | undefined,
+  socketHandoff: SocketHandoff<Socket> | undefined,
 ): WsNetwork {
   return new WsNetwork({
     host: config.peerListen.host,
     port: config.peerListen.port,
     secrets,
     links: config.peerLinks,
-    handingOver,
+    socketHandoff,
     checksum: crc32c,
-    clock: machineClock,
+    clock: systemClock,
     random: systemRandom,
     log,
   })

@@ -3,7 +3,7 @@
  * with Node's own HTTP, the page with the browser's.
  */
 import type { ClusterJson, ConditionJson, GcBlocker, MemberJson, RefusedNode } from '../cluster-json.js'
-import { WIRE_OF_PASSING } from '../wire/versions.js'
+import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 
 /** What a member says. */
 export interface Report {
@@ -77,5 +77,5 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
 
 /** Does its build take requests that another node passes on to it? */
 export function takesNames({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
-  return (speaks?.wire[1] ?? 1) >= WIRE_OF_PASSING
+  return (speaks?.wire[1] ?? 1) >= WIRE_OF_MEMBER_PROXY
 }

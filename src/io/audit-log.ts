@@ -7,7 +7,7 @@
  */
 import { appendFile } from 'node:fs/promises'
 import { limits } from '../limits.js'
-import type { Act, Audit } from '../ports/audit.js'
+import type { Audit, AuditEntry } from '../ports/audit.js'
 import type { Log } from '../ports/log.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../real-timers.js'
 import { plainJson } from './plain-json.js'
@@ -54,14 +54,14 @@ function whyNotWritten(error: NodeJS.ErrnoException): string {
     .replace('be read', 'be written')
 }
 
-interface Line extends Act {
+interface Line extends AuditEntry {
   readonly time: string
   readonly node: string
   readonly more?: number
 }
 
 interface Counted {
-  readonly act: Act
+  readonly act: AuditEntry
   /** Since its first line. */
   more: number
 }
@@ -83,7 +83,7 @@ export class AuditLog implements Audit {
     this.#options = options
   }
 
-  record(act: Act, isPart = false): void {
+  record(act: AuditEntry, isPart = false): void {
     if (act.outcome === 'done' && !isPart) return this.#add(act)
     const kind = JSON.stringify(act)
     const known = this.#counted.get(kind)
@@ -126,7 +126,7 @@ export class AuditLog implements Audit {
     this.#counting = undefined
   }
 
-  #add(act: Act & { readonly more?: number }): void {
+  #add(act: AuditEntry & { readonly more?: number }): void {
     const { path, node, log } = this.#options
     if (path === undefined) return log.info('audit', { ...act })
     const line = { time: new Date().toISOString(), node, ...act }

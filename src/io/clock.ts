@@ -4,7 +4,7 @@ import type { Scheduler } from '../ports/scheduler.js'
 import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 /** The machine's clocks. */
-export const machineClock: Clock = {
+export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
 }

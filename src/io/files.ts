@@ -146,7 +146,7 @@ export function fileError(cause: NodeJS.ErrnoException): EngineError {
 }
 
 /** Gives the outcome of work on files to a completion, as an input of its own and never within the promise. */
-export function settle<T>(work: Promise<T>, done: Completion<T>): void {
+export function toCompletion<T>(work: Promise<T>, done: Completion<T>): void {
   work.then(
     (result) => setImmediate(done, undefined, result),
     (error) => setImmediate(done, error instanceof EngineError ? error : fileError(error), undefined as T),

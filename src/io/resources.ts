@@ -34,12 +34,12 @@ const ENGINE_OF_HEAP = 4
 
 /** `processes`: that share the machine. */
 export function processMemory(processes = 1): ProcessMemory {
-  const machineBytes = totalmem()
+  const hostBytes = totalmem()
   // 0 where it is not known, and more than any machine has where there is no constraint.
   const constrainedBytes = process.constrainedMemory()
-  const isConstrained = constrainedBytes > 0 && constrainedBytes < machineBytes
+  const isConstrained = constrainedBytes > 0 && constrainedBytes < hostBytes
   return {
-    totalBytes: Math.floor((isConstrained ? constrainedBytes : machineBytes) / processes),
+    totalBytes: Math.floor((isConstrained ? constrainedBytes : hostBytes) / processes),
     heapBytes: getHeapStatistics().heap_size_limit,
   }
 }

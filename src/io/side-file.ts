@@ -2,7 +2,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { SideFile } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import { settle, syncData, syncDirectory, syncFile } from './files.js'
+import { syncData, syncDirectory, syncFile, toCompletion } from './files.js'
 
 /**
  * The side file on a disk: two slots, each in a block of its own so that a torn write of one cannot touch the other. A slot is
@@ -23,11 +23,11 @@ export class DiskSideFile implements SideFile {
   }
 
   read(done: Completion<Slots>): void {
-    settle(this.#read(), done)
+    toCompletion(this.#read(), done)
   }
 
   write(slot: 0 | 1, bytes: Uint8Array, done: Completion<void>): void {
-    settle(this.#write(slot, bytes), done)
+    toCompletion(this.#write(slot, bytes), done)
   }
 
   async #read(): Promise<Slots> {

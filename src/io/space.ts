@@ -5,7 +5,7 @@ import { allocateBlocks, fragmentBytes } from '../kernel/index.js'
 import type { Space } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
 import { nextTurn } from '../real-timers.js'
-import { settle, syncData } from './files.js'
+import { syncData, toCompletion } from './files.js'
 
 const CHUNK_BYTES = 1024 * 1024
 /** Blocks that are set aside in one call, which holds up everything. */
@@ -40,7 +40,7 @@ export class DiskSpace implements Space {
   }
 
   measure(done: Completion<number>): void {
-    settle(this.#measure(), done)
+    toCompletion(this.#measure(), done)
   }
 
   /** The unit is asked for once, when the file system has just answered: that call holds up everything. */
@@ -52,11 +52,11 @@ export class DiskSpace implements Space {
   }
 
   holdReserve(done: Completion<void>): void {
-    settle(this.#reserveBytes > 0 ? this.#fill() : Promise.resolve(), done)
+    toCompletion(this.#reserveBytes > 0 ? this.#fill() : Promise.resolve(), done)
   }
 
   releaseReserve(done: Completion<void>): void {
-    settle(rm(this.#path, { force: true }), done)
+    toCompletion(rm(this.#path, { force: true }), done)
   }
 
   /** Goes on where an earlier filling was cut off; a reserve that does not fit is taken away again. */

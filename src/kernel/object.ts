@@ -140,24 +140,24 @@ export function compareObjects(a: Uint8Array, b: Uint8Array): number {
 }
 
 /**
- * Clock, surviving dots and their ends of an object without its values, into `out`, which has room for the object: enough for compareSkeleton, and no
+ * Clock, surviving dots and their ends of an object without its values, into `out`, which has room for the object: enough for compareMetadata, and no
  * object to anybody else. Its length, or CODES.BAD_OBJECT.
  */
-export function objectSkeleton(object: Uint8Array, out: Uint8Array): number {
+export function objectMetadata(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.objectMetadata(object, out))
 }
 
 /** The same in bytes of its own; no bytes where there is no object, or none that can be read. */
-export function skeletonOf(object: Uint8Array | undefined): Uint8Array {
+export function metadataOf(object: Uint8Array | undefined): Uint8Array {
   if (object === undefined) return NOTHING
-  const skeleton = Buffer.allocUnsafe(object.length)
-  const length = objectSkeleton(object, skeleton)
-  return length > 0 ? skeleton.subarray(0, length) : NOTHING
+  const metadata = Buffer.allocUnsafe(object.length)
+  const length = objectMetadata(object, metadata)
+  return length > 0 ? metadata.subarray(0, length) : NOTHING
 }
 
 /** As compareObjects, with the skeleton of the second object in its place. */
-export function compareSkeleton(object: Uint8Array, skeleton: Uint8Array): number {
-  return outcome(binding.compareMetadata(object, skeleton))
+export function compareMetadata(object: Uint8Array, metadata: Uint8Array): number {
+  return outcome(binding.compareMetadata(object, metadata))
 }
 
 /** What a context begins with where fingerprints stand before its clock. */
@@ -180,7 +180,7 @@ export function fingerprintBytes(context: Uint8Array): number {
 }
 
 /** All owners have this object: notes in the table what versions need not carry any more. */
-export function noteSettled(object: Uint8Array, table: Uint8Array): void {
+export function notePrunable(object: Uint8Array, table: Uint8Array): void {
   outcome(binding.notePrunable(object, table))
 }
 
@@ -226,9 +226,9 @@ export function liveCovered(object: Uint8Array, context: Uint8Array): number {
 }
 
 /** How a sibling stands beside the others of its kind (live, tombstone). */
-export const STANDING = {
+export const VISIBILITY = {
   /** It is another attempt of an operation that is shown: nobody is shown it. */
-  AGAIN: 0,
+  RETRY: 0,
   /** Equal to another one that stands for it: shown only to who asks for all versions. */
   REPEAT: 1,
   SHOWN: 2,
@@ -238,7 +238,7 @@ export const STANDING = {
  * One of STANDING for each sibling, in their order, into `out`: which versions are one to readers (crates/kernel/src/object/version.rs has the rule, and
  * nobody else). How many there are, or CODES.BAD_OBJECT.
  */
-export function siblingStandings(object: Uint8Array, out: Uint8Array): number {
+export function siblingVisibilities(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.siblingVisibilities(object, out))
 }
 
@@ -246,12 +246,12 @@ export function siblingStandings(object: Uint8Array, out: Uint8Array): number {
  * How many entries of an object's clock are spare: of actors of whom no sibling is left. They are what recognises an old sibling that comes
  * back; or CODES.BAD_OBJECT.
  */
-export function spareEntries(object: Uint8Array): number {
+export function unusedEntries(object: Uint8Array): number {
   return outcome(binding.unusedEntries(object))
 }
 
 /** The object without its spare entries, into `out`, which has room for the object. Its length, or CODES.BAD_OBJECT. */
-export function shedObject(object: Uint8Array, out: Uint8Array): number {
+export function pruneObject(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.pruneObject(object, out))
 }
 
@@ -322,11 +322,11 @@ export function earliestEndMs(bytes: Uint8Array, at = 0): number {
 }
 
 /** One for all that look at an object without keeping anything of it: every put does so on every node. */
-const glance = new Reader(new Uint8Array(0), 'bad-object')
+const sharedReader = new Reader(new Uint8Array(0), 'bad-object')
 
 /** A cursor behind the clock of the object that begins at `at`, good until the next call. */
 function pastClock(bytes: Uint8Array, at: number): Reader {
-  return skipHead(glance.over(bytes, at))
+  return skipHead(sharedReader.over(bytes, at))
 }
 
 function skipHead(reader: Reader): Reader {
@@ -368,9 +368,11 @@ function readSibling(reader: Reader): Sibling {
 export function hasConflict(object: Uint8Array): boolean {
   if (liveCount(object) < 2) return false
   const { siblings } = decodeObject(object)
-  const standings = new Uint8Array(siblings.length)
-  siblingStandings(object, standings)
-  return siblings.filter(({ tombstone }, at) => !tombstone && standings[at] === STANDING.SHOWN).length > 1
+  const visibilities = new Uint8Array(siblings.length)
+  siblingVisibilities(object, visibilities)
+  return (
+    siblings.filter(({ tombstone }, at) => !tombstone && visibilities[at] === VISIBILITY.SHOWN).length > 1
+  )
 }
 
 /** Versions that have an end (crates/kernel/src/object/expiry.rs). Times are wall milliseconds. All throw KernelError for bytes that are no object. */

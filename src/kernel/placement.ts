@@ -241,7 +241,7 @@ export interface Plan {
  * owners of each. Throws KernelError `bad-changes` for bytes that encodeChanges never makes.
  */
 export function placementTable(partitions: number, copies: number, changes: Uint8Array): Placement {
-  checkBirth(partitions, copies)
+  checkInitialShape(partitions, copies)
   return unpackPlacement(orBadChanges(() => binding.placementTable(partitions, copies, changes)))
 }
 
@@ -254,7 +254,7 @@ export class PlacementCheckpoint {
 
   /** As placementTable. */
   static of(partitions: number, copies: number, changes: Uint8Array): PlacementCheckpoint {
-    checkBirth(partitions, copies)
+    checkInitialShape(partitions, copies)
     return new PlacementCheckpoint(
       orBadChanges(() => binding.placementCheckpoint(partitions, copies, changes)),
     )
@@ -277,7 +277,7 @@ export class PlacementCheckpoint {
   }
 }
 
-function checkBirth(partitions: number, copies: number): void {
+function checkInitialShape(partitions: number, copies: number): void {
   partitionCount(partitions)
   wholeNumber('copies', copies, 1, MAX_COPIES)
 }
@@ -318,16 +318,16 @@ function unpackPlacement(packed: Buffer): Placement {
   return { partitions, n, copies, members, weights, zones, cores, dues, gone, heads, voided, table }
 }
 
-const NOBODY = '0'.repeat(32)
+const NO_MEMBER = '0'.repeat(32)
 
 function unpackPlan(packed: Buffer): Plan {
   const reader = new Reader(packed, 'bad-changes', 8)
-  const somebody = () => {
+  const optionalId = () => {
     const id = idAt(reader)
-    return id === NOBODY ? undefined : id
+    return id === NO_MEMBER ? undefined : id
   }
   const moves = Array.from({ length: packed.readUInt32LE(4) }, () => {
-    const [from, to] = [somebody(), somebody()]
+    const [from, to] = [optionalId(), optionalId()]
     return { from, to, which: shorts(reader, (reader.take(4) as Buffer).readUInt32LE()) }
   })
   return { partitions: packed.readUInt32LE(0), moves }

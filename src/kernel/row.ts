@@ -73,10 +73,10 @@ const WRITE_FINGERPRINTS = 8
 const NOTHING = new Uint8Array(0)
 
 /** What a coordinator knows to be settled: operations of which no copy is left that versions would have to recognise (crates/kernel/src/object/attempts.rs). */
-export interface Settled {
+export interface Prunable {
   /** All owners have had what was written before this wall time; 0: nothing is known. */
   readonly beforeMs: number
-  /** As noteSettled fills it. */
+  /** As notePrunable fills it. */
   readonly table: Uint8Array
 }
 
@@ -97,7 +97,7 @@ export interface Write {
   /** Empty for a tombstone. */
   readonly value: Uint8Array
   /** Absent: versions carry no fingerprints, for some member knows of none. */
-  readonly settled?: Settled | undefined
+  readonly settled?: Prunable | undefined
 }
 
 /** What a key may hold before a client has to merge; tombstones do not count. */
@@ -169,10 +169,10 @@ export function mergeBound(row: Uint8Array, object: Uint8Array): number {
 }
 
 /**
- * The row without the spare entries of its object's clock (see spareEntries), into `out`, which has room for the row. Its length (not sealed), or
+ * The row without the spare entries of its object's clock (see unusedEntries), into `out`, which has room for the row. Its length (not sealed), or
  * CODES.BAD_ROW. An actor of the envelope goes with its entry, so that it never counts anew.
  */
-export function shedRow(row: Uint8Array, out: Uint8Array): number {
+export function pruneRow(row: Uint8Array, out: Uint8Array): number {
   return outcome(binding.pruneRow(row, out))
 }
 

@@ -43,15 +43,15 @@ export function allocateBlocks(file: number, from: number, to: number): boolean 
 /** Files that one process at a time may hold (crates/kernel-napi/src/lock.rs). */
 
 /**
- * Holds the file, which must exist, until `letGo` or the end of the process, however that comes. `taken`: someone else holds it, in this process or another.
+ * Holds the file, which must exist, until `unlockFile` or the end of the process, however that comes. `taken`: someone else holds it, in this process or another.
  * `impossible`: the file system cannot say who holds what, or this user may not open it.
  */
-export function holdFile(path: string): 'held' | 'taken' | 'impossible' {
+export function lockFile(path: string): 'held' | 'taken' | 'impossible' {
   const code = binding.lockFile(path)
   if (code === 0) return 'held'
   return code > 0 ? 'taken' : 'impossible'
 }
 
-export function letGo(path: string): void {
+export function unlockFile(path: string): void {
   binding.unlockFile(path)
 }

@@ -3,7 +3,7 @@ import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
-import type { CopiedRow } from '../wire/copied-rows.js'
+import type { CopiedRow } from '../wire/backup-rows.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
@@ -147,7 +147,7 @@ export interface CopyRequest {
 
 export interface CopiedRange {
   readonly status: 'ok'
-  /** See src/wire/copied-rows.ts. */
+  /** See src/wire/backup-rows.ts. */
   readonly page: Uint8Array
 }
 

@@ -1,7 +1,7 @@
 /** What a node says of itself, its cluster and its health, to whoever asks. */
 
 import type { ClusterJson, ConditionJson, GcHistoryJson, MemberJson, MoveJson } from '../cluster-json.js'
-import type { Speaks } from '../wire/versions.js'
+import type { SupportedVersions } from '../wire/versions.js'
 
 /** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */
 type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]-?: ViewOf<Json[Name]> }
@@ -10,7 +10,7 @@ export type Liveness = MemberJson['liveness']
 
 export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'speaks'>> {
   readonly replacedBy: string | undefined
-  readonly speaks: Speaks
+  readonly speaks: SupportedVersions
 }
 
 /** Members send this to each other as JSON, so its field names are part of the wire format. */

@@ -470,7 +470,7 @@ export class RotundaNode implements Database {
         else this.#running?.peerDown(peer)
       },
       frame: (peer, channel, bytes) => this.#frame(peer, channel, bytes),
-      room: (peer) => this.#running?.room(peer),
+      drained: (peer) => this.#running?.room(peer),
       peerDialFailed: (peer) => void this.#triedInVain.add(peer),
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),

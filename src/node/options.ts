@@ -3,13 +3,13 @@ import type { Audit } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import type { SideFile, Space } from '../ports/disk.js'
 import type { Engine } from '../ports/engine.js'
+import type { Host } from '../ports/host.js'
 import type { Log } from '../ports/log.js'
-import type { Machine } from '../ports/machine.js'
 import type { Network } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import type { Scheduler } from '../ports/scheduler.js'
 import type { Place } from '../wire/messages.js'
-import type { Speaks } from '../wire/versions.js'
+import type { SupportedVersions } from '../wire/versions.js'
 import type { Durability } from './storage/index.js'
 
 export type { Place }
@@ -26,7 +26,7 @@ export interface NodePorts {
   readonly space: Space
   readonly network: Network
   /** Absent: the node says nothing of it. */
-  readonly machine?: Machine
+  readonly machine?: Host
   /** Of the edge, for whoever asks how the node is; it may be renewed. Absent: clients are served in the clear. */
   readonly certificate?:
     | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }
@@ -72,8 +72,8 @@ export interface NodeOptions {
   readonly gcAfterMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
-  /** Entries of a clock that are left alone, although nothing is left of their actors; default `limits.spareEntries`. */
-  readonly spareEntries?: number
+  /** Entries of a clock that are left alone, although nothing is left of their actors; default `limits.unusedEntries`. */
+  readonly unusedEntries?: number
   /** A key whose clock has more of them is left alone for so long; default `limits.pruneAfterMs`. */
   readonly pruneAfterMs?: number
   /** How long all members have to be there before versions carry less of what their writers had seen; default `limits.settledAfterMs`. */
@@ -101,7 +101,7 @@ export interface NodeOptions {
   /** The version of the package, told to other nodes for their logs; default ''. */
   readonly build?: string
   /** The versions of wire and storage that this node speaks; default: what this build does. Another range makes it an earlier build among others. */
-  readonly speaks?: Speaks
+  readonly speaks?: SupportedVersions
 }
 
 export interface StartFailure {
@@ -132,7 +132,7 @@ export type RunningOptions = Pick<
   | 'expiryGraceMs'
   | 'shownWholeBytes'
   | 'steadyMs'
-  | 'spareEntries'
+  | 'unusedEntries'
   | 'pruneAfterMs'
   | 'settledAfterMs'
   | 'speaks'

@@ -13,7 +13,7 @@ import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
-import { rangeText, SPEAKS, type Speaks } from '../wire/versions.js'
+import { rangeText, SPEAKS, type SupportedVersions } from '../wire/versions.js'
 import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-store.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
@@ -217,7 +217,7 @@ export class Startup {
     return `${UNREADABLE} cannot be read (${reason.replaceAll(/\s+/g, ' ').trim()}). ${WHAT_TO_DO}`
   }
 
-  get #speaks(): Speaks {
+  get #speaks(): SupportedVersions {
     return this.#options.speaks ?? SPEAKS
   }
 

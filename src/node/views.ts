@@ -269,7 +269,7 @@ export function conditionOf(parts: Parts): Condition {
     inTheClear: ports.network.inTheClear?.() ?? [],
     certificateEndsMs: ports.certificate?.endsMs,
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
-    means: ports.machine?.means(),
+    means: ports.machine?.resources(),
     busyPercent: trends.busy.percent,
   }
 }

@@ -1,16 +1,16 @@
 /** Where administrative acts are written down. Never a secret, a token or a value. */
 
 /** Who did it: by a token, by the name of a certificate, by proof of the cluster's secret. null: nobody known. */
-export type Doer =
+export type Principal =
   | { readonly token: string; readonly id: string }
   | { readonly certificate: string }
   | { readonly secret: true }
   | null
 
-export interface Act {
+export interface AuditEntry {
   /** A method and its path, such as `POST /v1/cluster/leave`; or `start`, `stop`, `join`. */
   readonly act: string
-  readonly by: Doer
+  readonly by: Principal
   /** The address from which it was asked for; null: this machine's own operator. */
   readonly from: string | null
   readonly bucket?: string | undefined
@@ -22,7 +22,7 @@ export interface Act {
 
 export interface Audit {
   /** Returns at once and never throws. Of acts that are made of many requests (`isPart`), and of refusals, those that are alike become one line. */
-  record(act: Act, isPart?: boolean): void
+  record(act: AuditEntry, isPart?: boolean): void
   /** Lines that its file did not take. */
   readonly notWritten: number
 }

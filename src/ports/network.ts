@@ -48,8 +48,8 @@ export interface NetworkSink {
   peerDown(peerId: string, reason: string): void
   /** One whole message batch as the peer sent it. The bytes belong to the receiver and stay unchanged. */
   frame(peerId: string, channel: Channel, bytes: Uint8Array): void
-  /** `isCrowded` has said so of this peer, and would not any more. Once for each time; a connection that goes takes it along. */
-  room?(peerId: string): void
+  /** `isCongested` has said so of this peer, and would not any more. Once for each time; a connection that goes takes it along. */
+  drained?(peerId: string): void
   /**
    * An address given to `dial` could not be connected, or refused. Retried until given up. `reason` begins with one of these
    * names and a colon: unreachable, deadline, refused (closed without a word: probably another secret), bad-proof (its secret is
@@ -105,10 +105,10 @@ export interface Network {
   /** Peers of `setPeers` that answer at their address with another secret. Absent: this network has no secrets. */
   withOtherSecret?(): readonly string[]
   /**
-   * So much waits for this peer on `data` that what can wait had better wait with its owner until `room`. The rest of the window is for the words between it: questions,
+   * So much waits for this peer on `data` that what can wait had better wait with its owner until `drained`. The rest of the window is for the words between it: questions,
    * and answers without a value.
    */
-  isCrowded(peerId: string): boolean
+  isCongested(peerId: string): boolean
   /** Closes everything. Nothing reaches the sink after this call. */
   stop(done: () => void): void
 }
@@ -117,4 +117,4 @@ export interface Network {
  * A member that uses several cores has one port for clients and one for other nodes. Its first process listens there, and hands connections over to the others. This looks at the first bytes of
  * one. Undefined: it stays here. Else it goes to another process as soon as nobody listens to it here any more.
  */
-export type HandingOver<Connection> = (begun: Buffer) => ((connection: Connection) => void) | undefined
+export type SocketHandoff<Connection> = (begun: Buffer) => ((connection: Connection) => void) | undefined

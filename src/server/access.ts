@@ -13,7 +13,7 @@ import { RotundaError } from '../errors.js'
 import { limits } from '../limits.js'
 import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
-import type { Doer } from '../ports/audit.js'
+import type { Principal } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
 import { detachString } from './http/request.js'
@@ -137,7 +137,7 @@ export class Access {
   }
 
   /** For the audit log. */
-  principalOf(caller: Caller): Doer {
+  principalOf(caller: Caller): Principal {
     if (caller.hash === undefined) {
       const name = caller.certificate?.name
       return name === undefined ? null : { certificate: name }

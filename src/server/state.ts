@@ -7,7 +7,7 @@ import type { Database } from '../node/requests.js'
 import type { Audit } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
-import type { HandingOver } from '../ports/network.js'
+import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
@@ -38,7 +38,7 @@ export interface PortSharing {
   readonly number: number
   /** Whether there are others now. */
   readonly hasOthers: boolean
-  readonly handingOver?: HandingOver<Socket> | undefined
+  readonly socketHandoff?: SocketHandoff<Socket> | undefined
   /** Those that answer in time. */
   readonly metricsOfOthers?: (() => Promise<readonly CoreMetrics[]>) | undefined
 }

@@ -71,7 +71,7 @@ export class TlsAcceptor {
     }
     raw.once('close', ended)
     whenHeard(raw, (first) => {
-      const takeOut = this.#server.sharing?.handingOver?.(first)
+      const takeOut = this.#server.sharing?.socketHandoff?.(first)
       if (takeOut !== undefined) {
         clearTimeout(late)
         raw.off('close', ended)

@@ -8,8 +8,8 @@ import {
   KernelError,
   readContext,
   type Sibling,
-  STANDING,
-  siblingStandings,
+  siblingVisibilities,
+  VISIBILITY,
 } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import type { ClusterView } from '../node/cluster-view.js'
@@ -123,16 +123,16 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
       ? { live: [], all: [], tombstones: siblings, clock, context }
       : { live: siblings, all: siblings, tombstones: [], clock, context }
   }
-  const standings = new Uint8Array(siblings.length)
-  if (siblingStandings(object, standings) < 0) throw new Error('the database gave no valid object')
+  const visibilities = new Uint8Array(siblings.length)
+  if (siblingVisibilities(object, visibilities) < 0) throw new Error('the database gave no valid object')
   const live: Sibling[] = []
   const all: Version[] = []
   const tombstones: Sibling[] = []
   for (const [at, sibling] of siblings.entries()) {
-    const standing = standings[at]
-    if (standing === STANDING.AGAIN) continue
+    const standing = visibilities[at]
+    if (standing === VISIBILITY.RETRY) continue
     if (sibling.tombstone) tombstones.push(sibling)
-    else if (standing === STANDING.REPEAT) all.push({ ...sibling, isRepeat: true })
+    else if (standing === VISIBILITY.REPEAT) all.push({ ...sibling, isRepeat: true })
     else {
       live.push(sibling)
       all.push(sibling)

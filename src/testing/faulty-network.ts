@@ -44,7 +44,7 @@ export class FaultyNetwork implements Network {
         this.#tellUnlessCut(peerId, (sink) => sink.peerDown(peerId, reason))
       },
       frame: (peerId, channel, bytes) => this.#receive(peerId, channel, bytes),
-      room: (peerId) => this.#tellUnlessCut(peerId, (sink) => sink.room?.(peerId)),
+      drained: (peerId) => this.#tellUnlessCut(peerId, (sink) => sink.drained?.(peerId)),
       dialReached: (address, peerId) =>
         this.#tellUnlessCut(peerId, (sink) => sink.dialReached?.(address, peerId)),
       dialFailed: (...args) => this.#tell((sink) => sink.dialFailed(...args)),
@@ -79,8 +79,8 @@ export class FaultyNetwork implements Network {
     return !this.#cut.has(peerId) && this.#real.isUp(peerId)
   }
 
-  isCrowded(peerId: string): boolean {
-    return !this.#cut.has(peerId) && this.#real.isCrowded(peerId)
+  isCongested(peerId: string): boolean {
+    return !this.#cut.has(peerId) && this.#real.isCongested(peerId)
   }
 
   stop(done: () => void): void {

@@ -25,30 +25,30 @@ export class ByteWriter {
   }
 
   u8(value: number): void {
-    this.#room(1)
+    this.#reserve(1)
     this.#buffer[this.#at++] = value
   }
 
   u16(value: number): void {
-    this.#room(2)
+    this.#reserve(2)
     this.#at = this.#buffer.writeUInt16LE(value, this.#at)
   }
 
   u32(value: number): void {
-    this.#room(4)
+    this.#reserve(4)
     this.#at = this.#buffer.writeUInt32LE(value, this.#at)
   }
 
   /** An unsigned integer up to 2^53 − 1. */
   u53(value: number): void {
-    this.#room(8)
+    this.#reserve(8)
     const high = Math.floor(value / 0x1_0000_0000)
     this.#at = this.#buffer.writeUInt32LE(value - high * 0x1_0000_0000, this.#at)
     this.#at = this.#buffer.writeUInt32LE(high, this.#at)
   }
 
   f64(value: number): void {
-    this.#room(8)
+    this.#reserve(8)
     this.#at = this.#buffer.writeDoubleLE(value, this.#at)
   }
 
@@ -60,7 +60,7 @@ export class ByteWriter {
 
   /** The bytes alone; the reader must know their number. */
   raw(value: Uint8Array): void {
-    this.#room(value.length)
+    this.#reserve(value.length)
     this.#buffer.set(value, this.#at)
     this.#at += value.length
   }
@@ -70,7 +70,7 @@ export class ByteWriter {
     const length = Buffer.byteLength(value)
     if (length > 0xffff) throw new WireError('a text is too long for the wire')
     this.u16(length)
-    this.#room(length)
+    this.#reserve(length)
     this.#at += this.#buffer.write(value, this.#at, 'utf8')
   }
 
@@ -98,7 +98,7 @@ export class ByteWriter {
     if (this.#buffer.length > keepBytes) this.#buffer = EMPTY
   }
 
-  #room(more: number): void {
+  #reserve(more: number): void {
     const needed = this.#at + more
     if (needed <= this.#buffer.length) return
     const grown = Buffer.allocUnsafe(Math.max(needed, this.#buffer.length * 2, 4096))
@@ -203,7 +203,7 @@ export class ByteReader {
   }
 
   /** If the next bytes are these, they count as read. */
-  passes(bytes: Uint8Array): boolean {
+  skipIfNext(bytes: Uint8Array): boolean {
     const next = this.#at + bytes.length
     if (next > this.#end || this.#buffer.compare(bytes, 0, bytes.length, this.#at, next) !== 0) return false
     this.#at = next
@@ -256,7 +256,7 @@ export const ReplicaStatus = {
   /** Written: held in memory, and the disk has it later (durability `buffered`). It counts towards W, and is no durable copy. */
   buffered: 9,
   /** Read: another object than the one whose digest was sent; `object` is its skeleton, which tells whether it is worth asking for. */
-  skeleton: 10,
+  metadata: 10,
 } as const
 export type ReplicaStatus = (typeof ReplicaStatus)[keyof typeof ReplicaStatus]
 
@@ -275,7 +275,7 @@ export interface RemoteFailure {
   readonly numbers: readonly (readonly [string, number])[]
 }
 
-const LAST_STATUS = ReplicaStatus.skeleton
+const LAST_STATUS = ReplicaStatus.metadata
 const NAME_BYTES = 64
 const SENTENCE_BYTES = 1024
 
@@ -305,7 +305,7 @@ export function readRowKey(body: ByteReader, length: number): Buffer {
 }
 
 /** The end of a version, in wall milliseconds. Objects store it in 48 bits. */
-export function readEnd(body: ByteReader): number {
+export function readExpiryMs(body: ByteReader): number {
   const endMs = body.u53()
   if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an end is out of range')
   return endMs
@@ -320,8 +320,8 @@ export function readStatus(body: ByteReader): ReplicaStatus {
 /** Writes a text for people, cut between characters to what readers accept. A longer one would cost the connection. */
 export function writeSentence(writer: ByteWriter, text: string): void {
   if (Buffer.byteLength(text) <= SENTENCE_BYTES) return writer.text(text)
-  const room = Buffer.alloc(SENTENCE_BYTES)
-  writer.text(room.toString('utf8', 0, room.write(text)))
+  const buffer = Buffer.alloc(SENTENCE_BYTES)
+  writer.text(buffer.toString('utf8', 0, buffer.write(text)))
 }
 
 /** Begins with 255, which nothing good begins with. */

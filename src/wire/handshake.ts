@@ -122,7 +122,7 @@ export function encodeProof(proof: Proof): Uint8Array {
   const writer = open(MESSAGE.proof)
   writer.raw(fromHex(proof.link, LINK_BYTES))
   writeHello(writer, proof.hello)
-  if (proof.seeks !== undefined) writeRemark(writer, REMARK.seeks, Buffer.from(proof.seeks))
+  if (proof.seeks !== undefined) writeExtension(writer, EXTENSION.seeks, Buffer.from(proof.seeks))
   return writer.take()
 }
 
@@ -192,33 +192,33 @@ function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.u16(hello.storageMin)
   writer.u16(hello.storageMax)
   writeText(writer, hello.build)
-  if (hello.births === true) writeRemark(writer, REMARK.births, NOTHING)
+  if (hello.births === true) writeExtension(writer, EXTENSION.births, NOTHING)
   // Two bytes, for which there is always room: without them an attacker could have the link in the clear.
-  if (hello.encrypts === true) writeRemark(writer, REMARK.encrypts, NOTHING)
+  if (hello.encrypts === true) writeExtension(writer, EXTENSION.encrypts, NOTHING)
 }
 
 /**
  * What may follow the Hello: a u8 that says what it is, a u8 with its length, and its bytes. Builds without remarks skip all of them, and this one those that it does not
  * know: else nobody could tell a later build that it is too new.
  */
-const REMARK = { seeks: 1, births: 2, encrypts: 3 } as const
+const EXTENSION = { seeks: 1, births: 2, encrypts: 3 } as const
 const NOTHING = new Uint8Array(0)
 
-function writeRemark(writer: ByteWriter, remark: number, content: Uint8Array): void {
+function writeExtension(writer: ByteWriter, extension: number, content: Uint8Array): void {
   if (content.length > 255 || writer.length + 2 + content.length > SIGNED_BYTES) return
-  writer.u8(remark)
+  writer.u8(extension)
   writer.u8(content.length)
   writer.raw(content)
 }
 
-function readRemarks(reader: ByteReader): ReadonlyMap<number, Buffer> {
-  const remarks = new Map<number, Buffer>()
+function readExtensions(reader: ByteReader): ReadonlyMap<number, Buffer> {
+  const extensions = new Map<number, Buffer>()
   while (reader.left >= 2) {
-    const [remark, length] = [reader.u8(), reader.u8()]
+    const [extension, length] = [reader.u8(), reader.u8()]
     if (length > reader.left) break
-    remarks.set(remark, reader.raw(length))
+    extensions.set(extension, reader.raw(length))
   }
-  return remarks
+  return extensions
 }
 
 /** It is the last field of its message, but for remarks. */
@@ -239,13 +239,13 @@ function readHello(reader: ByteReader): { readonly hello: Hello; readonly seeks:
   if (storageMin > storageMax) throw new WireError('an empty range of storage versions')
   const build = reader.text(HELLO_TEXT_BYTES)
   const versions = { wireMin, wireMax, storageMin, storageMax, build }
-  const remarks = readRemarks(reader)
+  const extensions = readExtensions(reader)
   const said = {
-    ...(remarks.has(REMARK.births) && { births: true as const }),
-    ...(remarks.has(REMARK.encrypts) && { encrypts: true as const }),
+    ...(extensions.has(EXTENSION.births) && { births: true as const }),
+    ...(extensions.has(EXTENSION.encrypts) && { encrypts: true as const }),
   }
   const hello = { nodeId, clusterId, name, peerAddress, boot, incarnation, ...versions, ...said }
-  return { hello, seeks: remarks.get(REMARK.seeks)?.toString('utf8') }
+  return { hello, seeks: extensions.get(EXTENSION.seeks)?.toString('utf8') }
 }
 
 function writeText(writer: ByteWriter, text: string): void {

@@ -94,7 +94,7 @@ export interface GossipNews {
 }
 
 /** Between nodes without a cluster: who of them begins one. Only to those whose Hello has `births`. */
-export interface BirthWord {
+export interface BootstrapMessage {
   readonly type: 'birth'
   /** The number of the question, of whoever asks; an answer quotes it. */
   readonly id: number
@@ -139,7 +139,7 @@ export type MembershipMessage =
   | JoinAbort
   | GossipSummary
   | GossipNews
-  | BirthWord
+  | BootstrapMessage
   | TokensDigest
   | TokensProposed
   | TokensKnown
@@ -148,7 +148,7 @@ const TEXT_BYTES = 1024
 const PREPARED = ['ready', 'busy', 'data', 'stale'] as const
 
 /** The order is the wire's: append only. */
-const BIRTH_WORDS = ['ask', 'yes', 'no', 'withdrawn'] as const
+const BOOTSTRAP_WORDS = ['ask', 'yes', 'no', 'withdrawn'] as const
 
 export function encodeMembership(writer: ByteWriter, message: MembershipMessage): void {
   switch (message.type) {
@@ -172,7 +172,7 @@ export function encodeMembership(writer: ByteWriter, message: MembershipMessage)
     case 'joinAnswer':
       return encodeJoinAnswer(writer, message)
     case 'birth':
-      return encodeBirthWord(writer, message)
+      return encodeBootstrap(writer, message)
     case 'joinPrepare':
       writer.text(message.nodeId)
       writeDigest64(writer, message.ring)
@@ -229,7 +229,7 @@ export function decodeMembership(
       return {
         type,
         id,
-        word: readChoice(body, BIRTH_WORDS),
+        word: readChoice(body, BOOTSTRAP_WORDS),
         place: body.u16(),
         reason: body.text(TEXT_BYTES),
       }
@@ -294,8 +294,8 @@ function decodeJoinAnswer(id: number, body: ByteReader): JoinAnswer {
   }
 }
 
-function encodeBirthWord(writer: ByteWriter, { word, place, reason }: BirthWord): void {
-  writer.u8(BIRTH_WORDS.indexOf(word))
+function encodeBootstrap(writer: ByteWriter, { word, place, reason }: BootstrapMessage): void {
+  writer.u8(BOOTSTRAP_WORDS.indexOf(word))
   writer.u16(place)
   writeSentence(writer, reason)
 }

@@ -9,6 +9,7 @@
  */
 
 import { limits } from '../limits.js'
+import { decodeEntropy, type EntropyMessage, encodeEntropy } from './anti-entropy.js'
 import {
   asFlag,
   ByteReader,
@@ -18,7 +19,7 @@ import {
   type RemoteFailure,
   type ReplicaStatus,
   readDigest64,
-  readEnd,
+  readExpiryMs,
   readFailure,
   readRest,
   readRowKey,
@@ -28,18 +29,17 @@ import {
   writeFailure,
   writeShortBytes,
 } from './bytes.js'
-import { decodeEntropy, type EntropyMessage, encodeEntropy } from './entropy.js'
+import { decodeProxy, encodeProxy, type ProxyMessage } from './member-proxy.js'
 import { decodeMembership, encodeMembership, type MembershipMessage } from './membership.js'
-import { decodePassing, encodePassing, type PassingMessage } from './passing.js'
-import { decodeReaping, encodeReaping, type ReapMessage } from './reaping.js'
 import { decodeScan, encodeScan, type ScanMessage } from './scans.js'
+import { decodeGc, encodeGc, type GcMessage } from './tombstone-gc.js'
 
+export type * from './anti-entropy.js'
 export { type Digest64, type RemoteFailure, ReplicaStatus } from './bytes.js'
-export type * from './entropy.js'
+export type * from './member-proxy.js'
 export type * from './membership.js'
-export type * from './passing.js'
-export type * from './reaping.js'
 export type * from './scans.js'
+export type * from './tombstone-gc.js'
 
 /** Their numbers on the wire: append, never renumber. */
 export const MESSAGE_NUMBERS = {
@@ -80,16 +80,16 @@ export const MESSAGE_NUMBERS = {
   segmentKeysFound: 45,
   segmentRows: 46,
   segmentRowsFound: 47,
-  reapAsk: 48,
-  reapAnswer: 49,
-  reapAgree: 50,
-  reapDrop: 51,
-  reapDropped: 52,
-  reapFlush: 53,
-  reapFlushed: 54,
-  passedRequest: 56,
-  passedAnswer: 57,
-  passedArrived: 58,
+  gcAsk: 48,
+  gcAnswer: 49,
+  gcAgree: 50,
+  gcDrop: 51,
+  gcDropped: 52,
+  gcFlush: 53,
+  gcFlushed: 54,
+  proxyRequest: 56,
+  proxyAnswer: 57,
+  proxyAck: 58,
   expiryAsk: 60,
   tokensProposed: 75,
   listBuckets: 80,
@@ -233,8 +233,8 @@ export type Message =
   | ForwardOffer
   | ForwardAccept
   | HintedWrite
-  | ReapMessage
-  | PassingMessage
+  | GcMessage
+  | ProxyMessage
   | ScanMessage
   | MembershipMessage
   | EntropyMessage
@@ -301,19 +301,19 @@ function encodeBody(writer: ByteWriter, message: Message): void {
     case 'gossipNews':
     case 'birth':
       return encodeMembership(writer, message)
-    case 'reapAsk':
+    case 'gcAsk':
     case 'expiryAsk':
-    case 'reapAnswer':
-    case 'reapAgree':
-    case 'reapDrop':
-    case 'reapDropped':
-    case 'reapFlush':
-    case 'reapFlushed':
-      return encodeReaping(writer, message)
-    case 'passedRequest':
-    case 'passedAnswer':
-    case 'passedArrived':
-      return encodePassing(writer, message)
+    case 'gcAnswer':
+    case 'gcAgree':
+    case 'gcDrop':
+    case 'gcDropped':
+    case 'gcFlush':
+    case 'gcFlushed':
+      return encodeGc(writer, message)
+    case 'proxyRequest':
+    case 'proxyAnswer':
+    case 'proxyAck':
+      return encodeProxy(writer, message)
     default:
       return encodeEntropy(writer, message)
   }
@@ -403,19 +403,19 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
     case 'gossipNews':
     case 'birth':
       return decodeMembership(type, id, body)
-    case 'reapAsk':
+    case 'gcAsk':
     case 'expiryAsk':
-    case 'reapAnswer':
-    case 'reapAgree':
-    case 'reapDrop':
-    case 'reapDropped':
-    case 'reapFlush':
-    case 'reapFlushed':
-      return decodeReaping(type, id, body)
-    case 'passedRequest':
-    case 'passedAnswer':
-    case 'passedArrived':
-      return decodePassing(type, id, body)
+    case 'gcAnswer':
+    case 'gcAgree':
+    case 'gcDrop':
+    case 'gcDropped':
+    case 'gcFlush':
+    case 'gcFlushed':
+      return decodeGc(type, id, body)
+    case 'proxyRequest':
+    case 'proxyAnswer':
+    case 'proxyAck':
+      return decodeProxy(type, id, body)
     default:
       return decodeEntropy(type, id, body)
   }
@@ -538,7 +538,7 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const w = body.u8()
   const flags = body.u8()
   if (flags > 127) throw new WireError('an unknown flag is set')
-  const expiryMs = (flags & 32) === 0 ? 0 : readEnd(body)
+  const expiryMs = (flags & 32) === 0 ? 0 : readExpiryMs(body)
   const touches = (flags & 64) !== 0
   if (touches && expiryMs === 0) throw new WireError('a touch names an end')
   const write: ForwardWrite = {

@@ -14,7 +14,7 @@ export interface VersionRange {
   readonly max: number
 }
 
-export interface Speaks {
+export interface SupportedVersions {
   readonly wire: VersionRange
   readonly storage: VersionRange
 }
@@ -29,13 +29,13 @@ export interface Speaks {
  * Wire 8: the further ones are reached at the addresses of their member (core-address.ts). No new one is before all members know of it.
  * Wire 9: versions have ends, and buckets `ttlSeconds` and `resolve` (message 60). None is written before all members speak it.
  */
-export const SPEAKS: Speaks = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }
 
 /** From this wire version on gossip tells what differs. */
-export const WIRE_OF_NEWS = 2
+export const WIRE_OF_DELTA_GOSSIP = 2
 
 /** From this wire version on a member takes requests that another one passes on. */
-export const WIRE_OF_PASSING = 3
+export const WIRE_OF_MEMBER_PROXY = 3
 
 /** From this wire version on a put that replaces what is there is forwarded as what it is. */
 export const WIRE_OF_REPLACING = 4
@@ -68,15 +68,15 @@ export const WIRE_OF_BUCKET_NAMES = 9
 export const WIRE_OF_CONFLICT_MARKS = 9
 
 /** What a member speaks whose facts do not say. */
-export const FIRST: Speaks = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
+export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
 
 /** As a handshake's Hello has them. */
-export function announced({ wire, storage }: Speaks) {
+export function announced({ wire, storage }: SupportedVersions) {
   const [wireMin, wireMax, storageMin, storageMax] = [wire.min, wire.max, storage.min, storage.max]
   return { wireMin, wireMax, storageMin, storageMax }
 }
 
-export function sameRanges(a: Speaks, b: Speaks): boolean {
+export function sameRanges(a: SupportedVersions, b: SupportedVersions): boolean {
   return rangeText(a.wire) === rangeText(b.wire) && rangeText(a.storage) === rangeText(b.storage)
 }
 
@@ -90,7 +90,7 @@ export function highestCommon(a: VersionRange, b: VersionRange): number | undefi
 export interface Announced {
   readonly name: string
   readonly build: string
-  readonly speaks: Speaks
+  readonly speaks: SupportedVersions
 }
 
 /** Why these two cannot talk, in a sentence of the first; undefined where they can. */

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import type { NodeSettings } from '../../src/embedded/settings.js'
 import { type StartedNode, startNode } from '../../src/embedded/start-node.js'
-import { machineClock } from '../../src/io/clock.js'
+import { systemClock } from '../../src/io/clock.js'
 import { RotundaNode } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/options.js'
 import { SPEAKS } from '../../src/wire/versions.js'
@@ -19,7 +19,7 @@ const secretFile = join(directory, 'secret')
 const nodes: StartedNode[] = []
 /** By how much all clocks are ahead. */
 let aheadMs = 0
-machineClock.wallMs = () => Date.now() + aheadMs
+systemClock.wallMs = () => Date.now() + aheadMs
 
 function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial<NodeOptions> = {}) {
   const quick = { gcEveryMs: 20, gcAfterMs: 0, expiryGraceMs: 40, ...more }

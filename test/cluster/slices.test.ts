@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../bench/entropy/replica.js'
-import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
+import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
@@ -73,8 +73,8 @@ function* rows(count: number, valueBytes: number): Generator<StoredRow> {
 
 function replicaOver(guard: StorageGuard, trees: Trees): Replica {
   const stores = { guard, scheduler: eventLoopScheduler, log, lost: 'nothing' } as const
-  const { hintBytes, spareEntries, tombstoneBytes } = limits
-  const caps = { hintBytes, spareEntries, tombstoneBytes, unseen: new UnseenRanges(false) }
+  const { hintBytes, unusedEntries, tombstoneBytes } = limits
+  const caps = { hintBytes, unusedEntries, tombstoneBytes, unseen: new UnseenRanges(false) }
   const listener = { keyEffect: quiet, hintEffect: quiet, wake: quiet }
   return new Replica({ ...stores, ...caps }, new ActorSource('00'.repeat(8), 1), true, trees, listener)
 }
@@ -82,13 +82,13 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   const treeStore = new TreeStore({
     expiryIndex: { repair() {} },
-    ...{ clock: machineClock, log, guard, trees, governor },
+    ...{ clock: systemClock, log, guard, trees, governor },
     tombstones: { observeScan: quiet, record: () => new Uint8Array(0) },
     indexHasGaps: false,
   })
   while (trees.stale > 0) {
-    governor.tick(machineClock.monotonicMs())
-    treeStore.tick(machineClock.monotonicMs())
+    governor.tick(systemClock.monotonicMs())
+    treeStore.tick(systemClock.monotonicMs())
     await new Promise((resolve) => setTimeout(resolve, 1))
   }
 }

@@ -1,5 +1,5 @@
 import { basename, join } from 'node:path'
-import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
+import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import { LmdbEngine, LmdbSpace } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { MysqlEngine } from '../../src/io/engines/mysql.js'
@@ -64,7 +64,7 @@ export class StorageNode {
         durable: options.durability !== 'os',
       }),
       sideFile: new DiskSideFile(join(directory, 'boots')),
-      clock: machineClock,
+      clock: systemClock,
       random: systemRandom,
       scheduler: eventLoopScheduler,
       log: { debug: quiet, info: quiet, warn: quiet, error: quiet },

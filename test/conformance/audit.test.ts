@@ -1,6 +1,6 @@
 /** Routes × the audit log: whatever is administrative is in it, also where it was refused, and never anything secret. */
 import test from 'ava'
-import type { Act } from '../../src/ports/audit.js'
+import type { AuditEntry } from '../../src/ports/audit.js'
 import { TokenSet } from '../../src/protocol/membership/tokens.js'
 import { hashOf, proofOf } from '../../src/server/access.js'
 import { isAdministrative } from '../../src/server/http/audit.js'
@@ -48,7 +48,7 @@ test('every route × the audit log: a line for each administrative one, whatever
       server.acts.length = 0
       const sent = method === 'PUT' || method === 'POST' ? { headers, body: '{}' } : { headers }
       const { status } = await server.send(method, at, sent)
-      const acts = server.acts as readonly Act[]
+      const acts = server.acts as readonly AuditEntry[]
       if (!changesCluster(method, path)) {
         t.deepEqual(acts, [], `${method} ${path}`)
         continue

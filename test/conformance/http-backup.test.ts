@@ -2,7 +2,7 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { type CopiedRow, decodePage, encodeRows } from '../../src/wire/copied-rows.js'
+import { type CopiedRow, decodePage, encodeRows } from '../../src/wire/backup-rows.js'
 import { rowsByRange } from '../model/backup-objects.js'
 import { AWAY } from '../model/memory-database.js'
 import { TestServer } from '../model/test-server.js'

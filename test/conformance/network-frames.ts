@@ -132,23 +132,23 @@ export const frameScenarios: Record<string, Scenario> = {
     await connect(world, a, b)
     const frame = () => a.send(b, 'data', [Buffer.alloc(60_000)])
     t.is(frame(), 'sent')
-    t.false(a.call(() => a.network.isCrowded(b.id)))
+    t.false(a.call(() => a.network.isCongested(b.id)))
     world.freeze(a.id, b.id)
     let sent = 1
     // The operating system takes some of it first.
-    for (; !a.network.isCrowded(b.id); await world.settle())
-      for (; !a.network.isCrowded(b.id); sent++) if (frame() !== 'sent') t.fail('the window is full')
+    for (; !a.network.isCongested(b.id); await world.settle())
+      for (; !a.network.isCongested(b.id); sent++) if (frame() !== 'sent') t.fail('the window is full')
     const rooms = a.count('room')
     t.is(frame(), 'sent', 'what cannot wait is taken')
-    t.false(b.network.isCrowded(a.id), 'the other way is free')
+    t.false(b.network.isCongested(a.id), 'the other way is free')
     await world.settle()
     t.is(a.count('room'), rooms)
     world.thaw(a.id, b.id)
     await world.until(() => a.count('room') > rooms && b.count('frame') === sent + 1, 'room')
-    t.false(a.network.isCrowded(b.id))
+    t.false(a.network.isCongested(b.id))
     await world.settle()
     t.is(a.count('room'), rooms + 1)
-    t.false(a.network.isCrowded(helloOf('d').nodeId), 'nobody is there')
+    t.false(a.network.isCongested(helloOf('d').nodeId), 'nobody is there')
   },
 
   'dropping a peer in the middle of its frames gives none after': async (t, world, make) => {

@@ -130,7 +130,7 @@ export class TestNode implements NetworkSink {
     this.onFrame?.(peer, channel, bytes)
   }
 
-  room(peer: string): void {
+  drained(peer: string): void {
     this.#check('room')
     if (!this.#up.has(peer)) this.violations.push('room for a peer that is not up')
     this.events.push({ type: 'room', peer })

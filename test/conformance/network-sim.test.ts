@@ -26,7 +26,7 @@ class SimWorld implements NetworkWorld {
     const linkProfile = { minMs: 0.1, meanMs: 0.5, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
     const windows = {
       dataWindowBytes: limits.peerDataWindowBytes,
-      crowdedBytes: limits.peerCrowdedBytes,
+      congestedBytes: limits.peerCongestedBytes,
       controlWindowBytes: limits.peerControlWindowBytes,
     }
     this.#fabric = new Fabric(this.#timeline, prng.split('network'), {

@@ -3,7 +3,7 @@
  * deletion: those are let go of within seconds, and no two copies of a cluster would be the same.
  */
 import { makeRowKey, objectClock, rowObject } from '../../src/kernel/index.js'
-import type { CopiedRow } from '../../src/wire/copied-rows.js'
+import type { CopiedRow } from '../../src/wire/backup-rows.js'
 import { putRow } from './objects.js'
 
 const NOTHING = new Uint8Array(0)

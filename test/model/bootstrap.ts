@@ -3,7 +3,7 @@
  * its own time, crashes, disks that are lost or not, and ways that are cut.
  */
 import { Bootstrap, type BootstrapEffect } from '../../src/protocol/membership/bootstrap.js'
-import type { BirthWord } from '../../src/wire/messages.js'
+import type { BootstrapMessage } from '../../src/wire/messages.js'
 import type { Prng } from '../sim/prng.js'
 
 interface Host {
@@ -31,7 +31,7 @@ interface End {
   readonly peer: Process
   /** What the other side had when the link was made. */
   readonly peerHasCluster: boolean
-  readonly inbox: BirthWord[]
+  readonly inbox: BootstrapMessage[]
   other: End | undefined
   isBroken: boolean
 }

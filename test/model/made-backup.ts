@@ -2,7 +2,7 @@
 import * as manifests from '../../src/cli/backup/manifest.js'
 import type { RangeEnd } from '../../src/cli/backup/range-file.js'
 import { RangeFileWriter } from '../../src/cli/backup/range-file-writer.js'
-import type { CopiedRow } from '../../src/wire/copied-rows.js'
+import type { CopiedRow } from '../../src/wire/backup-rows.js'
 
 const CLUSTER = 'c'.repeat(32)
 

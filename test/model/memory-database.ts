@@ -63,7 +63,7 @@ import type {
   Written,
 } from '../../src/node/requests.js'
 import { mergeTokens, revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
-import { encodePage } from '../../src/wire/copied-rows.js'
+import { encodePage } from '../../src/wire/backup-rows.js'
 import { ALONE, REFUSED } from './members.js'
 
 const NO_ROW = new Uint8Array(0)

@@ -162,13 +162,13 @@ export const message = fc.oneof(
     next: bytes(50),
     keys: fc.array(record({ rowKey, digest: bytes(16, 16) }), { maxLength: 5 }),
   }),
-  of('segmentRows', { ring, keys: fc.array(record({ rowKey, skeleton: bytes(50) }), { maxLength: 5 }) }),
+  of('segmentRows', { ring, keys: fc.array(record({ rowKey, metadata: bytes(50) }), { maxLength: 5 }) }),
   of('segmentRowsFound', {
     status,
     incomplete: fc.boolean(),
     rows: fc.array(record({ wants: fc.boolean(), object: bytes(60) }), { maxLength: 5 }),
   }),
-  of('reapAsk', {
+  of('gcAsk', {
     state: bytes(16, 16),
     keys: fc.array(record({ rowKey, digest: bytes(16, 16) }), { maxLength: 5 }),
   }),
@@ -183,13 +183,13 @@ export const message = fc.oneof(
       { maxLength: 5 },
     ),
   }),
-  of('reapAnswer', { status, clean: bytes(10) }),
-  of('reapAgree', { clean: bytes(10) }),
-  of('reapDrop', { clean: bytes(10) }),
-  of('reapDropped', { status, clean: bytes(10) }),
-  of('reapFlush', {}),
-  of('reapFlushed', {}),
-  of('passedRequest', {
+  of('gcAnswer', { status, clean: bytes(10) }),
+  of('gcAgree', { clean: bytes(10) }),
+  of('gcDrop', { clean: bytes(10) }),
+  of('gcDropped', { status, clean: bytes(10) }),
+  of('gcFlush', {}),
+  of('gcFlushed', {}),
+  of('proxyRequest', {
     leftMs: u32,
     request: fc.oneof(
       record({ kind: fc.constant('view' as const) }),
@@ -207,9 +207,9 @@ export const message = fc.oneof(
       }),
     ),
   }),
-  of('passedAnswer', {
+  of('proxyAnswer', {
     number: u32,
     outcome: fc.oneof(failure, record({ status: fc.constant('ok' as const), body: bytes(200) })),
   }),
-  of('passedArrived', {}),
+  of('proxyAck', {}),
 ) as fc.Arbitrary<Message>

@@ -1,5 +1,11 @@
 /** Makes rows and objects for tests of the protocol, through the kernel. */
-import { applyWrite, applyWriteBound, decodeObject, rowObject, type Settled } from '../../src/kernel/index.js'
+import {
+  applyWrite,
+  applyWriteBound,
+  decodeObject,
+  type Prunable,
+  rowObject,
+} from '../../src/kernel/index.js'
 
 const NOTHING = new Uint8Array(0)
 const LIMITS = { maxSiblings: 128, maxBytes: 8 * 1024 * 1024 }
@@ -14,7 +20,7 @@ export interface Put {
   /** Encoded. */
   readonly attributes?: Uint8Array
   /** Absent: versions carry no fingerprints. */
-  readonly settled?: Settled
+  readonly settled?: Prunable
 }
 
 /** An actor of 14 bytes that begins with `name`. */

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { type IncomingHttpHeaders, type RequestOptions, request as sendRequest } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import type { Act } from '../../src/ports/audit.js'
+import type { AuditEntry } from '../../src/ports/audit.js'
 import { type Api, type ApiOptions, createApi } from '../../src/server/api.js'
 import { openapiDocument } from '../../src/server/http/openapi.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
@@ -66,7 +66,7 @@ export class TestServer {
   readonly api: Api
   readonly log: LogLine[] = []
   /** The audit log. */
-  readonly acts: Act[] = []
+  readonly acts: AuditEntry[] = []
   port = 0
 
   constructor(options: Partial<ApiOptions> = {}, database = new MemoryDatabase()) {

@@ -2,7 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import {
-  compareSkeleton,
+  compareMetadata,
   decodeObject,
   earliestEndMs,
   makeRowKey,
@@ -12,10 +12,10 @@ import {
   merkleCreate,
   merkleFree,
   merkleLevel,
+  metadataOf,
   RELATION,
   readContext,
   rowObject,
-  skeletonOf,
   touchObject,
   visibleObject,
   withoutEnded,
@@ -71,7 +71,7 @@ test('a touch raises live ends only, wins every merge but with a delete, and sho
       t.is(earliestEndMs(touched), ends.filter(Boolean).sort((a, b) => a - b)[0] ?? 0)
       t.deepEqual([join(object, touched), join(touched, object)], [touched, touched])
       const isSame = Buffer.compare(object, touched) === 0
-      t.is(compareSkeleton(object, skeletonOf(touched)), isSame ? RELATION.EQUAL : RELATION.SECOND_NEWER)
+      t.is(compareMetadata(object, metadataOf(touched)), isSame ? RELATION.EQUAL : RELATION.SECOND_NEWER)
       t.is(treeRootOf(object) === treeRootOf(touched), isSame)
       t.deepEqual(
         valuesOf(join(touched, objectOf('z', { tombstone: true, context: readContext(object) }))),

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { Outbox } from '../../src/io/network/connection.js'
+import { SendQueue } from '../../src/io/network/connection.js'
 import { FrameError, PIECE_BYTES, PIECE_CONTENT_BYTES, Reassembly, sealPiece } from '../../src/wire/frame.js'
 import { crc32c } from '../unit/crc32c.js'
 
@@ -43,13 +43,13 @@ function split(frame: Buffer, cuts: readonly number[]): Buffer[] {
 }
 
 /** All frames through an outbox and a reassembly, in the order of their arrival. */
-function carry(frames: readonly Sent[]): { arrived: Buffer[]; outbox: Outbox; largestPiece: number } {
-  const outbox = new Outbox(LIMITS, crc32c)
+function carry(frames: readonly Sent[]): { arrived: Buffer[]; queue: SendQueue; largestPiece: number } {
+  const queue = new SendQueue(LIMITS, crc32c)
   const reassembly = new Reassembly(LIMITS, crc32c)
   const arrived: Buffer[] = []
   let largestPiece = 0
   const write = (): boolean => {
-    const piece = outbox.next()
+    const piece = queue.next()
     if (piece === undefined) return false
     largestPiece = Math.max(largestPiece, piece.length)
     const frame = reassembly.take(piece)
@@ -57,17 +57,17 @@ function carry(frames: readonly Sent[]): { arrived: Buffer[]; outbox: Outbox; la
     return true
   }
   for (const [i, { bytes, cuts, inOrder, written }] of frames.entries()) {
-    outbox.push(split(content(i, bytes), cuts), bytes, inOrder)
+    queue.push(split(content(i, bytes), cuts), bytes, inOrder)
     for (let n = 0; n < written; n++) write()
   }
   while (write());
-  return { arrived, outbox, largestPiece }
+  return { arrived, queue, largestPiece }
 }
 
 test('what goes through outbox and reassembly arrives whole, once, in pieces of the right size', (t) => {
   const property = fc.property(sending, (frames) => {
-    const { arrived, outbox, largestPiece } = carry(frames)
-    if (arrived.length !== frames.length || outbox.bytes !== 0 || largestPiece > PIECE_BYTES) return false
+    const { arrived, queue, largestPiece } = carry(frames)
+    if (arrived.length !== frames.length || queue.bytes !== 0 || largestPiece > PIECE_BYTES) return false
     return arrived.every((frame) => content(frame.readUInt32LE(0), frame.length).equals(frame))
   })
   t.notThrows(() => fc.assert(property, { numRuns: 100 }))
@@ -90,12 +90,12 @@ test('a small frame waits for a bounded number of pieces, however much of large 
   const property = fc.property(
     fc.array(fc.integer({ min: 2, max: 7 }), { minLength: 1, maxLength: 12 }),
     (sizes) => {
-      const outbox = new Outbox(LIMITS, crc32c)
+      const queue = new SendQueue(LIMITS, crc32c)
       for (const [i, pieces] of sizes.entries())
-        outbox.push([content(i, pieces * PIECE_BYTES)], pieces * PIECE_BYTES, false)
-      outbox.next()
-      outbox.push([Buffer.from('small')], 5, false)
-      const next = [outbox.next()!, outbox.next()!]
+        queue.push([content(i, pieces * PIECE_BYTES)], pieces * PIECE_BYTES, false)
+      queue.next()
+      queue.push([Buffer.from('small')], 5, false)
+      const next = [queue.next()!, queue.next()!]
       return next.some((piece) => piece.length < 100)
     },
   )

@@ -2,7 +2,7 @@
  * One attempt to connect: the steps of the real handshake, each at its own time, any of which may never happen. Between them
  * processes die, ways are cut and the other side connects from its end.
  */
-import { acquaintance, refusalText } from '../../src/io/network/handshake.js'
+import { checkCompatibility, refusalText } from '../../src/io/network/handshake.js'
 import type { Hello } from '../../src/ports/network.js'
 import type { Connection } from './connection.js'
 import type { SimNetwork } from './network.js'
@@ -85,7 +85,7 @@ export class Dial {
   #proven(acceptor: SimNetwork, hello: Hello): void {
     if (this.#done === undefined || !this.#dialler.process.alive || acceptor.isStopped) return
     const answer = acceptor.hello()
-    const verdict = acquaintance(answer, hello)
+    const verdict = checkCompatibility(answer, hello)
     const { id, name } = this.#expected
     const isAnother = id !== undefined && id !== answer.nodeId
     if (isAnother && name !== undefined && !this.#dialler.isNamed(answer.nodeId))

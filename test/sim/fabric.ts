@@ -16,7 +16,7 @@ export interface FabricSizes {
   readonly patienceMs: number
   readonly dataWindowBytes: number
   /** A data connection is congested at this many unread bytes. */
-  readonly crowdedBytes: number
+  readonly congestedBytes: number
   readonly controlWindowBytes: number
 }
 

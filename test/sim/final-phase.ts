@@ -241,13 +241,13 @@ export class FinalPhase {
   /** Version vectors of idle keys must shrink to the entries of their siblings plus the allowed spare ones (A11). */
   #awaitPruning(): boolean {
     const { ledger, violations, world, book } = this.#deps
-    const { spareEntries, gcEveryMs } = world.config
+    const { unusedEntries, gcEveryMs } = world.config
     if (gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
     const crowded = (): string[] =>
       [...ledger.keys.keys()].flatMap((key) =>
         this.#rows(key).flatMap(({ node, row }) => {
           const spare = row === undefined ? 0 : spareActors(book.parse(row).object).length
-          return spare > spareEntries ? [`${node} keeps ${spare} spare entries of ${key}`] : []
+          return spare > unusedEntries ? [`${node} keeps ${spare} spare entries of ${key}`] : []
         }),
       )
     if (this.#within(GC_MS, () => crowded().length === 0)) return true

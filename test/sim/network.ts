@@ -127,16 +127,16 @@ export class SimNetwork implements Network {
     return this.#connections.get(peerId)?.endOf(this).up === true
   }
 
-  isCrowded(peerId: string): boolean {
+  isCongested(peerId: string): boolean {
     const connection = this.#connections.get(peerId)
     const end = connection?.endOf(this)
     if (connection === undefined || end?.up !== true) return false
     const pipe = connection.pipeFrom(end, 'data')
-    const { crowdedBytes } = this.fabric.sizes
-    if (pipe.unreadBytes < crowdedBytes) return false
-    pipe.whenLeft(crowdedBytes / 2, () =>
+    const { congestedBytes } = this.fabric.sizes
+    if (pipe.unreadBytes < congestedBytes) return false
+    pipe.whenLeft(congestedBytes / 2, () =>
       this.#later(0.01, 'room', () => {
-        if (this.isConnected(connection) && end.up) this.sink.room?.(peerId)
+        if (this.isConnected(connection) && end.up) this.sink.drained?.(peerId)
       }),
     )
     return true

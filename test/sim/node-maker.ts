@@ -34,7 +34,7 @@ export function makeNode(config: Config): NodeMaker {
       exchangeEveryMs: config.exchangeEveryMs,
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
-      spareEntries: config.spareEntries,
+      unusedEntries: config.unusedEntries,
       pruneAfterMs: config.gcAfterMs,
       ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
       speaks:

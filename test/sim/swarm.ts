@@ -78,7 +78,7 @@ export interface Config {
   readonly linkMs: number
   readonly dataWindowBytes: number
   /** A connection is congested at this many bytes, and values wait. */
-  readonly crowdedBytes: number
+  readonly congestedBytes: number
   readonly retries: number
   /** Share of requests with a sloppy quorum. */
   readonly sloppiness: number
@@ -90,7 +90,7 @@ export interface Config {
   readonly gcEveryMs: number
   readonly gcAfterMs: number
   /** Version-vector entries without a sibling that are tolerated before pruning. */
-  readonly spareEntries: number
+  readonly unusedEntries: number
   /** The number of hosts that join or leave while clients work. */
   readonly changes: number
   /** The lossy host dies permanently, and is removed or replaced. */
@@ -193,7 +193,7 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     exchangeEveryMs: prng.pick([0, 500, 2_000, 10_000]),
     gcEveryMs: prng.pick([0, 100, 400, 1_500]),
     gcAfterMs: prng.pick([0, 100, 1_000]),
-    spareEntries: prng.pick([0, 1, 3, 8]),
+    unusedEntries: prng.pick([0, 1, 3, 8]),
     changes: changesOf(seed),
     ...furtherOf(seed),
     splits: splitsOf(seed),
@@ -202,7 +202,7 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     ...backupsOf(seed),
     passing: passingOf(seed),
     mixed: mixedOf(seed),
-    crowdedBytes: crowdedBytesOf(seed),
+    congestedBytes: crowdedBytesOf(seed),
     ...putsOf(seed),
     ...retriesOf(seed),
     unsynced: unsyncedOf(seed),
@@ -217,7 +217,7 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
 /** Turns off newer options for canaries and kept seeds, so that they run as they were recorded. */
 export const AS_RECORDED: ConfigOverrides = {
   mixed: false,
-  crowdedBytes: limits.peerCrowdedBytes,
+  congestedBytes: limits.peerCongestedBytes,
   repeats: 0,
   replaces: 0,
   insists: 0,
@@ -244,7 +244,7 @@ function mixedOf(seed: number): boolean {
 /** Has its own stream. Values are small here, so the thresholds are too: one message, or a few. */
 function crowdedBytesOf(seed: number): number {
   const prng = new Prng(`seed ${seed}`).split('narrow ways')
-  return prng.chance(0.3) ? prng.pick([1, 1_000, 10_000]) : limits.peerCrowdedBytes
+  return prng.chance(0.3) ? prng.pick([1, 1_000, 10_000]) : limits.peerCongestedBytes
 }
 
 /** Drawn from a stream of its own: other seeds stay what they were. */
@@ -401,9 +401,9 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   const gcEveryMs = faults.has('harsh-network') ? 0 : config.gcEveryMs
   // Known limit: a disk that rolls back behind a GC round may bring back versions that others have pruned
   // (docs/correctness.md).
-  const spareEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.spareEntries
+  const unusedEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.unusedEntries
   const thinkMs = faults.has('long-pause') ? PATIENT_MS : config.thinkMs
-  const all = { ...config, faults, dataWindowBytes, gcEveryMs, spareEntries, thinkMs, ...fields }
+  const all = { ...config, faults, dataWindowBytes, gcEveryMs, unusedEntries, thinkMs, ...fields }
   // The guarantees assume one N, but the effective N of a smaller cluster changes as it grows.
   const isAble = all.nodes >= all.n && !all.unbudgeted
   const changes = isAble ? all.changes : 0

@@ -430,7 +430,7 @@ function fabricSizes(config: Config): FabricSizes {
     },
     patienceMs: 6_000,
     dataWindowBytes: config.dataWindowBytes,
-    crowdedBytes: config.crowdedBytes,
+    congestedBytes: config.congestedBytes,
     controlWindowBytes: 4 * 1024 * 1024,
   }
 }

@@ -129,7 +129,7 @@ test('a large row is not held for a peer that has no room for it: it is read aga
     admission: { isFlooded: () => false },
     reads: new Drain(),
     outbox: {
-      isCrowded: () => true,
+      isCongested: () => true,
       answerLater: (_: string, make: (done: () => void) => void) => later.push(make),
     },
     shownWholeBytes: 4_096,

@@ -14,11 +14,16 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { AuditLog, AuditLogError, checkAuditLog } from '../../src/io/audit-log.js'
 import { limits } from '../../src/limits.js'
-import type { Act } from '../../src/ports/audit.js'
+import type { AuditEntry } from '../../src/ports/audit.js'
 import { until } from '../cluster/until.js'
 
-const DONE: Act = { act: 'POST /v1/x', by: { token: 'root', id: '1' }, from: '10.0.0.1', outcome: 'done' }
-const REFUSED: Act = { ...DONE, by: null, outcome: 'UNAUTHENTICATED' }
+const DONE: AuditEntry = {
+  act: 'POST /v1/x',
+  by: { token: 'root', id: '1' },
+  from: '10.0.0.1',
+  outcome: 'done',
+}
+const REFUSED: AuditEntry = { ...DONE, by: null, outcome: 'UNAUTHENTICATED' }
 
 interface World {
   readonly path: string

@@ -8,7 +8,7 @@ import * as manifests from '../../src/cli/backup/manifest.js'
 import { rangeName } from '../../src/cli/backup/range-file.js'
 import { readRangeFile } from '../../src/cli/backup/range-file-reader.js'
 import { RangeFileWriter } from '../../src/cli/backup/range-file-writer.js'
-import { type CopiedRow, decodeRows } from '../../src/wire/copied-rows.js'
+import { type CopiedRow, decodeRows } from '../../src/wire/backup-rows.js'
 import { rowsByRange } from '../model/backup-objects.js'
 import { makeBackup } from '../model/made-backup.js'
 

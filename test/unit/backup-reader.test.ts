@@ -7,7 +7,7 @@ import type { Failure } from '../../src/node/requests.js'
 import { Slices } from '../../src/node/slices.js'
 import type { RecordPage, ScanPage } from '../../src/node/storage/index.js'
 import { encodeFallback } from '../../src/protocol/hints/record.js'
-import { type CopiedPage, decodePage } from '../../src/wire/copied-rows.js'
+import { type CopiedPage, decodePage } from '../../src/wire/backup-rows.js'
 import { putRow } from '../model/objects.js'
 
 const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))

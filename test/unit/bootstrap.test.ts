@@ -1,7 +1,7 @@
 /** Who begins a cluster, and for whom the others wait: the cases that an operator meets. That there is never a second one: test/property/bootstrap.test.ts. */
 import test from 'ava'
 import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../src/protocol/membership/bootstrap.js'
-import type { BirthWord } from '../../src/wire/messages.js'
+import type { BootstrapMessage } from '../../src/wire/messages.js'
 
 const ALL = ['a:1', 'b:1', 'c:1']
 
@@ -9,7 +9,7 @@ type Step = (birth: Bootstrap, out: BootstrapEffect[]) => void
 
 /** Nodes whose messages arrive as soon as all links stand. Ids are their names. */
 class Room {
-  readonly #waiting: { readonly from: string; readonly to: string; readonly message: BirthWord }[] = []
+  readonly #waiting: { readonly from: string; readonly to: string; readonly message: BootstrapMessage }[] = []
   readonly births = new Map<string, Bootstrap>()
   readonly begun: string[] = []
   readonly #newcomers = new Map<string, Newcomer>()

@@ -9,7 +9,7 @@ import { GcResponder, type GcResponderDeps } from '../../src/node/tombstone-gc/g
 import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
 import { keysIn } from '../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../src/protocol/tombstone-gc/watch-list.js'
-import { type ReapMessage, ReplicaStatus } from '../../src/wire/messages.js'
+import { type GcMessage, ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from '../model/objects.js'
 
 type Written = readonly (WriteOperation & { readonly type: 'system' })[]
@@ -22,7 +22,7 @@ const TOMBSTONE: LocalRow = { object: GONE, known: true, incomplete: false }
 
 /** A member that owns the key and holds the tombstone that it will be asked about; every part can be made another. */
 function member() {
-  const said: ReapMessage[] = []
+  const said: GcMessage[] = []
   const dropped: { rowKey: Uint8Array; ticket: number }[] = []
   const flushes: ((complete: boolean) => void)[] = []
   const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
@@ -72,13 +72,13 @@ function member() {
     history: () => world.history,
     now: () => 0,
     pastMs: () => 0,
-    reply: (_: string, message: ReapMessage) => said.push(message),
+    reply: (_: string, message: GcMessage) => said.push(message),
     flush: (done: (complete: boolean) => void) => flushes.push(done),
   }
   const answers = new GcResponder(deps as unknown as GcResponderDeps)
   const ask = () =>
     answers.ask('a', {
-      type: 'reapAsk',
+      type: 'gcAsk',
       id: 7,
       state: STATE,
       keys: [{ rowKey: KEY, digest: digestOf(GONE) }],
@@ -92,7 +92,7 @@ function member() {
     flushed()
     const answer = said.at(-1)
     return (
-      answer?.type === 'reapAnswer' &&
+      answer?.type === 'gcAnswer' &&
       answer.status === ReplicaStatus.ok &&
       keysIn(answer.clean, 1).length === 1
     )
@@ -143,10 +143,10 @@ test('it says nothing before what was being read is sent, and before all that wa
   t.is(flushes.length, 1)
   t.deepEqual(said, [])
   flushed(false)
-  t.like(said[0], { type: 'reapAnswer', status: ReplicaStatus.unavailable })
+  t.like(said[0], { type: 'gcAnswer', status: ReplicaStatus.unavailable })
   ask()
   flushed()
-  t.like(said[1], { type: 'reapAnswer', status: ReplicaStatus.ok })
+  t.like(said[1], { type: 'gcAnswer', status: ReplicaStatus.ok })
 })
 
 test('what touches the key while it looks, or afterwards, takes its word back', (t) => {
@@ -154,44 +154,44 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   ask()
   gcWatchList.touched(KEY)
   flushed()
-  t.deepEqual(said[0]?.type === 'reapAnswer' && [...said[0].clean], [0])
+  t.deepEqual(said[0]?.type === 'gcAnswer' && [...said[0].clean], [0])
   ask()
   flushed()
-  t.deepEqual(said[1]?.type === 'reapAnswer' && [...said[1].clean], [1])
-  answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
-  t.deepEqual(said[2]?.type === 'reapAnswer' && [...said[2].clean], [1])
+  t.deepEqual(said[1]?.type === 'gcAnswer' && [...said[1].clean], [1])
+  answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  t.deepEqual(said[2]?.type === 'gcAnswer' && [...said[2].clean], [1])
   gcWatchList.touched(KEY)
-  answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
-  t.deepEqual(said[3]?.type === 'reapAnswer' && [...said[3].clean], [0])
+  answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  t.deepEqual(said[3]?.type === 'gcAnswer' && [...said[3].clean], [0])
 })
 
 test('it lets go of nothing in a round that it does not know, and says what has gone when it has', (t) => {
   const { answers, said, dropped, world, vouches } = member()
-  answers.drop('a', { type: 'reapDrop', id: 7, clean: Uint8Array.of(1) })
-  answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
-  t.like(said[0], { type: 'reapDropped', status: ReplicaStatus.missing })
-  t.like(said[1], { type: 'reapAnswer', status: ReplicaStatus.missing })
+  answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
+  answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  t.like(said[0], { type: 'gcDropped', status: ReplicaStatus.missing })
+  t.like(said[1], { type: 'gcAnswer', status: ReplicaStatus.missing })
   t.true(vouches())
   world.state = 'fenced'
-  answers.drop('a', { type: 'reapDrop', id: 7, clean: Uint8Array.of(1) })
-  t.like(said.at(-1), { type: 'reapDropped', status: ReplicaStatus.unavailable })
+  answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
+  t.like(said.at(-1), { type: 'gcDropped', status: ReplicaStatus.unavailable })
   t.deepEqual(dropped, [])
   world.state = 'open'
-  answers.drop('a', { type: 'reapDrop', id: 7, clean: Uint8Array.of(1) })
+  answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
   const before = said.length
   t.is(dropped.length, 1)
   answers.dropFinished(dropped[0]!.ticket, true)
   answers.dropFinished(dropped[0]!.ticket, true)
   t.is(said.length, before + 1)
   const last = said.at(-1)
-  t.deepEqual(last?.type === 'reapDropped' && keysIn(last.clean, 1), [0])
+  t.deepEqual(last?.type === 'gcDropped' && keysIn(last.clean, 1), [0])
 })
 
 test('more keys than a round has are refused', (t) => {
   const { answers, said } = member()
   const keys = Array.from({ length: 513 }, () => ({ rowKey: KEY, digest: digestOf(GONE) }))
-  answers.ask('a', { type: 'reapAsk', id: 7, state: STATE, keys })
-  t.like(said[0], { type: 'reapAnswer', status: ReplicaStatus.refused })
+  answers.ask('a', { type: 'gcAsk', id: 7, state: STATE, keys })
+  t.like(said[0], { type: 'gcAnswer', status: ReplicaStatus.refused })
 })
 
 test('what may go because of its word is written down before it gives it, and what is touched meanwhile it does not vouch for', (t) => {
@@ -200,7 +200,7 @@ test('what may go because of its word is written down before it gives it, and wh
   world.history = history
   t.true(vouches())
   t.is(history.rounds, 0)
-  const agree = () => answers.agree('a', { type: 'reapAgree', id: 7, clean: Uint8Array.of(1) })
+  const agree = () => answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
   const before = said.length
   agree()
   t.is(said.length, before)
@@ -220,5 +220,5 @@ test('what may go because of its word is written down before it gives it, and wh
   t.true(vouches())
   agree()
   writes[2]!.done(new StorageFault('failed', 'the disk'))
-  t.like(said.at(-1)!, { type: 'reapAnswer', status: ReplicaStatus.unavailable })
+  t.like(said.at(-1)!, { type: 'gcAnswer', status: ReplicaStatus.unavailable })
 })

@@ -46,7 +46,7 @@ function sent(out: GcEffect[]): string[] {
 function answer(
   round: GcRound,
   from: string,
-  type: 'reapAnswer' | 'reapDropped',
+  type: 'gcAnswer' | 'gcDropped',
   clean: number,
   out: GcEffect[],
   status: 0 | 2 | 4 = 0,
@@ -56,19 +56,19 @@ function answer(
 
 test('nothing goes before every member has vouched twice, and the conductor lets go last', (t) => {
   const { round, out } = begin()
-  t.deepEqual(sent(out), ['reapAsk a', 'reapAsk b', 'reapAsk c', 'reapAsk d'])
-  for (const member of ['a', 'b', 'c']) answer(round, member, 'reapAnswer', 3, out)
+  t.deepEqual(sent(out), ['gcAsk a', 'gcAsk b', 'gcAsk c', 'gcAsk d'])
+  for (const member of ['a', 'b', 'c']) answer(round, member, 'gcAnswer', 3, out)
   t.deepEqual(sent(out), [])
-  answer(round, 'd', 'reapAnswer', 3, out)
-  t.deepEqual(sent(out), ['reapAgree a', 'reapAgree b', 'reapAgree c', 'reapAgree d'])
-  for (const member of ['d', 'c', 'b']) answer(round, member, 'reapAnswer', 3, out)
+  answer(round, 'd', 'gcAnswer', 3, out)
+  t.deepEqual(sent(out), ['gcAgree a', 'gcAgree b', 'gcAgree c', 'gcAgree d'])
+  for (const member of ['d', 'c', 'b']) answer(round, member, 'gcAnswer', 3, out)
   t.deepEqual(sent(out), [])
-  answer(round, 'a', 'reapAnswer', 1, out)
-  t.deepEqual(sent(out), ['reapDrop b', 'reapDrop c'])
-  answer(round, 'b', 'reapDropped', 1, out)
-  answer(round, 'c', 'reapDropped', 1, out)
-  t.deepEqual(sent(out), ['reapDrop a'])
-  answer(round, 'a', 'reapDropped', 1, out)
+  answer(round, 'a', 'gcAnswer', 1, out)
+  t.deepEqual(sent(out), ['gcDrop b', 'gcDrop c'])
+  answer(round, 'b', 'gcDropped', 1, out)
+  answer(round, 'c', 'gcDropped', 1, out)
+  t.deepEqual(sent(out), ['gcDrop a'])
+  answer(round, 'a', 'gcDropped', 1, out)
   t.deepEqual(out, [{ kind: 'ended', outcome: { collected: [0], stoppedBy: [] } }])
 })
 
@@ -85,12 +85,12 @@ test('one member that is away, refuses or is silent stops the round and is named
     [{ member: 'd', reason: 'away' }],
   )
   t.deepEqual(
-    stopped((round, out) => answer(round, 'c', 'reapAnswer', 3, out, 4)),
+    stopped((round, out) => answer(round, 'c', 'gcAnswer', 3, out, 4)),
     [{ member: 'c', reason: 'stale' }],
   )
   t.deepEqual(
     stopped((round, out) => {
-      for (const member of ['a', 'b', 'c']) answer(round, member, 'reapAnswer', 3, out)
+      for (const member of ['a', 'b', 'c']) answer(round, member, 'gcAnswer', 3, out)
       round.tick(1_000, out)
     }),
     [{ member: 'd', reason: 'silent' }],
@@ -98,9 +98,9 @@ test('one member that is away, refuses or is silent stops the round and is named
   // It has answered already; and whoever is no member has no say.
   t.is(
     stopped((round, out) => {
-      answer(round, 'd', 'reapAnswer', 3, out)
+      answer(round, 'd', 'gcAnswer', 3, out)
       round.step({ kind: 'lost', to: 'd' }, out)
-      answer(round, 'e', 'reapAnswer', 0, out)
+      answer(round, 'e', 'gcAnswer', 0, out)
     }),
     'goes on',
   )
@@ -108,18 +108,18 @@ test('one member that is away, refuses or is silent stops the round and is named
 
 test('an owner that keeps its row keeps the conductor from letting go', (t) => {
   const { round, out } = begin()
-  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'reapAnswer', 3, out)
-  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'reapAnswer', 3, out)
-  answer(round, 'b', 'reapDropped', 3, out)
-  answer(round, 'c', 'reapDropped', 2, out)
+  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'gcAnswer', 3, out)
+  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'gcAnswer', 3, out)
+  answer(round, 'b', 'gcDropped', 3, out)
+  answer(round, 'c', 'gcDropped', 2, out)
   const last = out.at(-1)
-  t.true(last?.kind === 'send' && last.message.type === 'reapDrop' && last.to === 'a')
-  t.deepEqual(last?.kind === 'send' && last.message.type === 'reapDrop' && [...last.message.clean], [2])
+  t.true(last?.kind === 'send' && last.message.type === 'gcDrop' && last.to === 'a')
+  t.deepEqual(last?.kind === 'send' && last.message.type === 'gcDrop' && [...last.message.clean], [2])
 })
 
 test('a key that nobody finds clean ends the round; so does another membership', (t) => {
   const { round, out } = begin()
-  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'reapAnswer', 0, out)
+  for (const member of ['a', 'b', 'c', 'd']) answer(round, member, 'gcAnswer', 0, out)
   t.deepEqual(out.at(-1), { kind: 'ended', outcome: { collected: [], stoppedBy: [] } })
   const other = begin()
   other.round.abandon(other.out)
@@ -167,7 +167,7 @@ test('a flush is complete when all others have answered, and fails with the firs
   flush.start(out)
   t.is(out.length, 2)
   const flushed = (from: string) =>
-    flush.step({ kind: 'answer', from, message: { type: 'reapFlushed', id: 5 } }, out)
+    flush.step({ kind: 'answer', from, message: { type: 'gcFlushed', id: 5 } }, out)
   flushed('b')
   flushed('b')
   t.is(out.length, 2)

@@ -9,8 +9,8 @@ import {
   checkContext,
   checkObject,
   checkRow,
+  compareMetadata,
   compareObjects,
-  compareSkeleton,
   crc32c,
   decodeClock,
   decodeObject,
@@ -22,8 +22,10 @@ import {
   mergeObjects,
   mergeObjectsBound,
   mergeRow,
+  metadataOf,
   objectClock,
   objectDigest,
+  type Prunable,
   partitionOf,
   placementTable,
   RELATION,
@@ -32,10 +34,8 @@ import {
   rowCommit,
   rowFlags,
   rowObject,
-  type Settled,
   type SiblingLimits,
   siblingCount,
-  skeletonOf,
   splitRowKey,
   versionDigest,
   writtenContext,
@@ -137,9 +137,9 @@ test('skeletons: clock and dots of each object, and equal to it', (t) => {
   const withEnds = golden<{ cases: Case[] }>('skeletons-2.json').cases
   for (const first of golden<{ cases: Case[] }>('skeletons.json').cases) {
     const c = withEnds.find(({ name }) => name === first.name) ?? first
-    if (c !== first) t.is(compareSkeleton(bytes(c.object), bytes(first.skeleton)), RELATION.FIRST_NEWER)
-    t.is(hex(skeletonOf(bytes(c.object))), c.skeleton, c.name)
-    t.is(compareSkeleton(bytes(c.object), bytes(c.skeleton)), RELATION.EQUAL, c.name)
+    if (c !== first) t.is(compareMetadata(bytes(c.object), bytes(first.skeleton)), RELATION.FIRST_NEWER)
+    t.is(hex(metadataOf(bytes(c.object))), c.skeleton, c.name)
+    t.is(compareMetadata(bytes(c.object), bytes(c.skeleton)), RELATION.EQUAL, c.name)
     t.is(checkObject(bytes(c.skeleton)), CODES.BAD_OBJECT, c.name)
   }
 })
@@ -210,7 +210,7 @@ interface WriteCase {
   code?: number
 }
 
-function checkWrites(t: ExecutionContext, cases: readonly WriteCase[], settled?: Settled): void {
+function checkWrites(t: ExecutionContext, cases: readonly WriteCase[], settled?: Prunable): void {
   for (const c of cases) {
     const { operation, attributes, value } = c.write
     const write = {

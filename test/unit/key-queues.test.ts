@@ -8,7 +8,7 @@ import {
   rowFlags,
   rowObject,
   siblingCount,
-  spareEntries,
+  unusedEntries,
 } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import {
@@ -317,7 +317,7 @@ test('a clock grows by an entry with each unclean stop, and comes down to what i
   const queues = newQueues()
   const out: KeyEffect[] = []
   const old = oldRow(100)
-  t.is(spareEntries(rowObject(old)), 99)
+  t.is(unusedEntries(rowObject(old)), 99)
   t.true(old.length > 1_600)
   queues.submit(KEY, drop(objectOf('y', { value: 'another' })), () => old, out)
   t.deepEqual(faults(out), ['refused'])
@@ -326,7 +326,7 @@ test('a clock grows by an entry with each unclean stop, and comes down to what i
   const [commit, ...others] = rowsOf(queues)
   t.is(others.length, 0)
   t.like(commit, { type: 'row', before: old, isNew: false })
-  t.is(spareEntries(rowObject(commit!.row)), 0)
+  t.is(unusedEntries(rowObject(commit!.row)), 0)
   t.deepEqual(valuesOf(rowObject(commit!.row)), ['v100'])
   t.true(commit!.row.length < 120, `${commit!.row.length} bytes`)
   t.deepEqual(out, [])
@@ -350,7 +350,7 @@ test('what a clock has pruned does not come back with a copy of what was agreed 
   queues.submit(KEY, write(2, 'new', objectClock(rowObject(old))), () => commit!.row, out)
   const [replaced] = rowsOf(queues)
   t.deepEqual(valuesOf(rowObject(replaced!.row)), ['new'])
-  t.is(spareEntries(rowObject(replaced!.row)), 20, 'its entries are back, until the next round')
+  t.is(unusedEntries(rowObject(replaced!.row)), 20, 'its entries are back, until the next round')
 })
 
 test('an owner that lost its row takes what is left of an object whose clock was pruned', (t) => {
@@ -361,5 +361,5 @@ test('an owner that lost its row takes what is left of an object whose clock was
   queues.rowRead(queueOf(out), undefined, out)
   const [made] = rowsOf(queues)
   t.deepEqual(valuesOf(rowObject(made!.row)), ['v20'])
-  t.is(spareEntries(rowObject(made!.row)), 0)
+  t.is(unusedEntries(rowObject(made!.row)), 0)
 })

@@ -2,7 +2,7 @@ import { createHmac } from 'node:crypto'
 import test from 'ava'
 import {
   AcceptorHandshake,
-  acquaintance,
+  checkCompatibility,
   DiallerHandshake,
   HandshakeError,
   type HandshakeFault,
@@ -226,8 +226,8 @@ test('who may talk to whom is the same question from both sides', (t) => {
     [{ storageMin: 2, storageMax: 3 }, {}, 'no-common-version'],
   ]
   for (const [mine, theirs, verdict] of cases) {
-    t.is(acquaintance({ ...A, ...mine }, { ...B, ...theirs }), verdict)
-    t.is(acquaintance({ ...B, ...theirs }, { ...A, ...mine }), verdict)
+    t.is(checkCompatibility({ ...A, ...mine }, { ...B, ...theirs }), verdict)
+    t.is(checkCompatibility({ ...B, ...theirs }, { ...A, ...mine }), verdict)
   }
 })
 

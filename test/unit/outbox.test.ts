@@ -13,7 +13,7 @@ const KiB = 1024
 /** A network of one peer, whose connection is as crowded, or as full, as the test says. */
 function scene() {
   const world = {
-    isCrowded: false,
+    isCongested: false,
     /** One frame makes it crowded. */
     isNarrow: false,
     result: 'sent' as SendResult,
@@ -25,13 +25,13 @@ function scene() {
   const network = {
     send: (_: string, channel: string, parts: readonly Uint8Array[], inOrder = false) => {
       if (world.result !== 'sent') return world.result
-      world.isCrowded ||= world.isNarrow
+      world.isCongested ||= world.isNarrow
       const messages: Message[] = []
       decodeBatch(Buffer.concat(parts), (message) => messages.push(message))
       world.frames.push({ channel, inOrder, messages })
       return 'sent'
     },
-    isCrowded: () => world.isCrowded,
+    isCongested: () => world.isCongested,
     drop: (_: string, reason: string) => world.dropped.push(reason),
   }
   const outbox = new Outbox({
@@ -48,12 +48,12 @@ function scene() {
     return messages.map(({ type, id }) => `${type}:${id}`)
   }
   const crowd = () => {
-    world.isCrowded = true
+    world.isCongested = true
     post(written(0))
     left()
   }
   const room = () => {
-    world.isCrowded = false
+    world.isCongested = false
     outbox.room('peer')
   }
   return { ...{ world, outbox, post, left, crowd, room } }
@@ -79,8 +79,8 @@ test('while a connection is crowded values wait and words pass; then all leave, 
   post(write(1, 1_000), 1)
   t.deepEqual(left(), ['replicaWrite:1'])
   crowd()
-  t.true(outbox.isCrowded('peer'))
-  t.false(outbox.isCrowded('another'))
+  t.true(outbox.isCongested('peer'))
+  t.false(outbox.isCongested('another'))
   post(write(2, 1_000), 2)
   post(write(3, 1_000), 3)
   post(written(7))
@@ -88,7 +88,7 @@ test('while a connection is crowded values wait and words pass; then all leave, 
   t.is(outbox.messagesWaiting, 2)
   room()
   t.deepEqual(left(), ['replicaWrite:2', 'replicaWrite:3'])
-  t.false(outbox.isCrowded('peer'))
+  t.false(outbox.isCongested('peer'))
   post(write(4, 1_000), 4)
   t.deepEqual(left(), ['replicaWrite:4'])
 })
@@ -97,11 +97,11 @@ test('a connection that becomes crowded again takes no more than it has room for
   const { world, post, left, crowd, outbox } = scene()
   crowd()
   for (let id = 1; id <= 5; id++) post(write(id, 300 * KiB), id)
-  world.isCrowded = false
+  world.isCongested = false
   world.isNarrow = true
   const taken: string[] = []
   for (let round = 0; round < 5; round++) {
-    world.isCrowded = false
+    world.isCongested = false
     outbox.room('peer')
     taken.push(left().join())
   }
@@ -139,19 +139,19 @@ test('a flush, and the answer to the ping of a node that stood still, pass nothi
   const { post, left, crowd, room, world } = scene()
   crowd()
   post(write(1, 200 * KiB), 1)
-  post({ type: 'reapFlush', id: 5 })
+  post({ type: 'gcFlush', id: 5 })
   post(write(2, 1_000), 2)
   post({ type: 'pong', id: 1 })
   post({ type: 'pong', id: 2 })
   t.deepEqual(left(), ['pong:2'])
   room()
   const order = left()
-  t.true(order.indexOf('replicaWrite:1') < order.indexOf('reapFlush:5'))
+  t.true(order.indexOf('replicaWrite:1') < order.indexOf('gcFlush:5'))
   t.true(order.indexOf('replicaWrite:2') < order.indexOf('pong:1'))
-  post({ type: 'reapFlush', id: 6 })
+  post({ type: 'gcFlush', id: 6 })
   left()
-  post({ type: 'reapFlush', id: 7 })
-  t.false(world.isCrowded)
+  post({ type: 'gcFlush', id: 7 })
+  t.false(world.isCongested)
 })
 
 test('who waits for nothing any more is not sent; who waits for a peer that is away hears that nothing was', (t) => {
@@ -171,7 +171,7 @@ test('who waits for nothing any more is not sent; who waits for a peer that is a
   post(write(4, 1_000), 4)
   outbox.away('peer', true)
   t.deepEqual(world.unsent, [1, 3, 4])
-  t.false(outbox.isCrowded('peer'))
+  t.false(outbox.isCongested('peer'))
   t.deepEqual(left(), [])
 })
 
@@ -246,7 +246,7 @@ test('answers that would be large are made one at a time, when there is room', (
   dones[2]!()
   t.deepEqual(made, [0, 1, 2, 3])
   dones[3]!()
-  t.false(outbox.isCrowded('peer'))
+  t.false(outbox.isCongested('peer'))
 })
 
 test('a thousand answers that are made at once end no stack', (t) => {

@@ -11,7 +11,7 @@ import {
   encodeMessage,
   type MemberRequest,
   type Message,
-  type PassingMessage,
+  type ProxyMessage,
 } from '../../src/wire/messages.js'
 
 const VIEW: MemberRequest = { kind: 'view' }
@@ -34,7 +34,7 @@ function pair() {
     room: Number.POSITIVE_INFINITY,
   }
   const timers: (() => void)[] = []
-  const sent: { to: 'n1' | 'n2'; message: PassingMessage }[] = []
+  const sent: { to: 'n1' | 'n2'; message: ProxyMessage }[] = []
   /** What n2 was asked: the test answers. */
   const asked: { request: MemberRequest; leftMs: number; done: Done }[] = []
   let ids = 0
@@ -56,10 +56,10 @@ function pair() {
       wireWith: () => state.wire,
       conversations: { nextId: () => ++ids },
       perform: ({ message }: Effect & { kind: 'send' }) =>
-        sent.push({ to: peer, message: message as PassingMessage }),
-      post: (_: string, message: PassingMessage, id: number) => {
+        sent.push({ to: peer, message: message as ProxyMessage }),
+      post: (_: string, message: ProxyMessage, id: number) => {
         const bytes =
-          message.type === 'passedAnswer' && message.outcome.status === 'ok' ? message.outcome.body.length : 0
+          message.type === 'proxyAnswer' && message.outcome.status === 'ok' ? message.outcome.body.length : 0
         if (bytes > state.room) setImmediate(() => passing.step(id, { kind: 'unsent', to: peer }))
         else sent.push({ to: peer, message })
       },
@@ -179,7 +179,7 @@ test('pages take a part of the window and no more: the next leaves when the one 
   const outcomes = Array.from({ length: 6 }, () => ask(PAGE))
   deliver()
   for (const { done } of asked) done(ok(1_500_000))
-  const pages = () => sent.filter(({ message }) => message.type === 'passedAnswer').length
+  const pages = () => sent.filter(({ message }) => message.type === 'proxyAnswer').length
   t.is(pages(), 2)
   t.is(codes(outcomes.flat()).length, 0)
   // Two arrive, are told to have arrived, and two more leave.

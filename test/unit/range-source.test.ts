@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava'
 import { Members } from '../../src/cli/backup/members.js'
 import { RangeSource } from '../../src/cli/backup/range-source.js'
 import { digestOf, makeRowKey } from '../../src/kernel/index.js'
-import { type CopiedRow, encodePage } from '../../src/wire/copied-rows.js'
+import { type CopiedRow, encodePage } from '../../src/wire/backup-rows.js'
 import { balancer } from '../model/balancer.js'
 import { objectOf, valuesOf } from '../model/objects.js'
 

@@ -25,7 +25,7 @@ function replicaUpon(
   const log = { debug: quiet, info: quiet, warn: quiet, error: quiet }
   const caps = {
     hintBytes: 1 << 20,
-    spareEntries: 16,
+    unusedEntries: 16,
     tombstoneBytes: 1 << 20,
     unseen: new UnseenRanges(true),
   }

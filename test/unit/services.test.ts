@@ -30,12 +30,12 @@ test('ticks come in the order of the list, and work is counted under its task', 
 test('a message goes to the service that names it, and an answer is known as one', (t) => {
   const { told, services } = world((say) => ({
     task: 'reaping',
-    takes: { reapFlush: (from, { id }) => say(`question ${id} of ${from}`) },
+    takes: { gcFlush: (from, { id }) => say(`question ${id} of ${from}`) },
     hears: { pong: (from, { id }) => say(`answer ${id} of ${from}`) },
   }))
-  const [question, answer] = [services.takerOf('reapFlush')!, services.takerOf('pong')!]
+  const [question, answer] = [services.takerOf('gcFlush')!, services.takerOf('pong')!]
   t.deepEqual([question.isAnswer, answer.isAnswer], [false, true])
-  question.take('n2', { type: 'reapFlush', id: 7 })
+  question.take('n2', { type: 'gcFlush', id: 7 })
   answer.take('n3', { type: 'pong', id: 8 })
   t.deepEqual(told, ['slice of reaping', 'question 7 of n2', 'slice of reaping', 'answer 8 of n3'])
   t.is(services.takerOf('ping'), undefined)

@@ -2,9 +2,9 @@ import test from 'ava'
 import {
   mergeObjects,
   mergeObjectsBound,
+  pruneObject,
   readContext,
   rowObject,
-  shedObject,
 } from '../../src/kernel/index.js'
 import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
 import { putRow, valuesOf } from '../model/objects.js'
@@ -47,7 +47,7 @@ function shedAndJoin(operation: { readonly operation?: string }) {
   const newer = { value: 'new', operation: 'w2', settled, context: readContext(backup) }
   const full = rowObject(putRow(old, 'b', newer))
   const room = Buffer.alloc(full.length)
-  const pruned = room.subarray(0, shedObject(full, room))
+  const pruned = room.subarray(0, pruneObject(full, room))
   const joined = Buffer.alloc(mergeObjectsBound(pruned, backup))
   const values = valuesOf(joined.subarray(0, mergeObjects(pruned, backup, joined)))
   const value = readObject(backup).siblings[0]!

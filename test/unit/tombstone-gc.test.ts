@@ -57,7 +57,7 @@ function coordinator() {
         done(keys.map(() => ({ object: GONE, known: true, incomplete: false }))),
     },
     perform: ({ message }: Extract<Effect, { kind: 'send' }>) => {
-      if (message.type === 'reapAsk') asked.push(message.keys.length)
+      if (message.type === 'gcAsk') asked.push(message.keys.length)
     },
   }
   const tombstoneGc = new TombstoneGc(deps as unknown as TombstoneGcDeps)

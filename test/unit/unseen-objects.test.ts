@@ -1,6 +1,6 @@
 /** Reads of large objects: replicas tell clock and dots first, and an object travels only where it has something that the coordinator lacks. */
 import test from 'ava'
-import { objectClock, rowObject, skeletonOf } from '../../src/kernel/index.js'
+import { metadataOf, objectClock, rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { Answering, type AnsweringParts, Drain } from '../../src/node/requests/answering.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
@@ -45,7 +45,7 @@ function answer(from: string, status: ReplicaStatus, object: Uint8Array = NOTHIN
 }
 
 function tells(from: string, object: Uint8Array, incomplete = false) {
-  return answer(from, ReplicaStatus.skeleton, skeletonOf(object), incomplete)
+  return answer(from, ReplicaStatus.metadata, metadataOf(object), incomplete)
 }
 
 /** Who is asked for the object itself. */
@@ -115,8 +115,8 @@ test('an incomplete replica does not count by its skeleton either', (t) => {
 
 test('bytes that are no skeleton count for nothing', (t) => {
   const machine = reading(NEW)
-  t.is(outcome(step(machine, answer('b', ReplicaStatus.skeleton, Buffer.from('rubbish')))), undefined)
-  t.is(outcome(step(machine, answer('b', ReplicaStatus.skeleton, NEW))), undefined)
+  t.is(outcome(step(machine, answer('b', ReplicaStatus.metadata, Buffer.from('rubbish')))), undefined)
+  t.is(outcome(step(machine, answer('b', ReplicaStatus.metadata, NEW))), undefined)
   t.like(outcome(step(machine, { kind: 'lost', to: 'c' })), { code: 'QUORUM_UNMET' })
 })
 
@@ -163,7 +163,7 @@ function carried(own: Uint8Array, rows: ReadonlyMap<string, Uint8Array>) {
       membership: { ring: { placementOf: () => ({ ring: RING }) }, own: { incomplete: false } },
       admission: { isFlooded: () => false },
       reads: new Drain(),
-      outbox: { isCrowded: () => false },
+      outbox: { isCongested: () => false },
       shownWholeBytes: limits.shownWholeBytes,
       reply: (_: string, message: Message) =>
         inbox.push(...through(message).map((decoded) => ({ from: node, message: decoded }))),

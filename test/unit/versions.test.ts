@@ -11,16 +11,19 @@ import {
   versionsInUse,
 } from '../../src/protocol/membership/versions.js'
 import { WireError } from '../../src/wire/bytes.js'
-import { FIRST, highestCommon, mismatch, type Speaks } from '../../src/wire/versions.js'
+import { FIRST, highestCommon, mismatch, type SupportedVersions } from '../../src/wire/versions.js'
 
-function speaks(wire: readonly [number, number], storage: readonly [number, number] = [1, 1]): Speaks {
+function speaks(
+  wire: readonly [number, number],
+  storage: readonly [number, number] = [1, 1],
+): SupportedVersions {
   return { wire: { min: wire[0], max: wire[1] }, storage: { min: storage[0], max: storage[1] } }
 }
 
 const ids = ['1', '2', '3'].map((digit) => digit.repeat(32))
 
 /** A cluster of as many members as there are ranges; undefined: the member's facts do not say. */
-function stateOf(ranges: readonly (Speaks | undefined)[]): ClusterState {
+function stateOf(ranges: readonly (SupportedVersions | undefined)[]): ClusterState {
   const members = ids.slice(0, ranges.length)
   return {
     birth: { clusterId: 'c'.repeat(32), n: 3, partitions: 8, bornMs: 1 },

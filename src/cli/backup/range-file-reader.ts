@@ -17,7 +17,7 @@ import {
 
 export interface Block {
   readonly count: number
-  /** As src/wire/copied-rows.ts has them. */
+  /** As src/wire/backup-rows.ts has them. */
   readonly rows: Buffer
 }
 

@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncFile } from '../../io/files.js'
-import { type CopiedRow, encodeRows, rowBytes } from '../../wire/copied-rows.js'
+import { type CopiedRow, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import type { Bar } from './bar.js'
 import {
   blockChecksum,

@@ -3,7 +3,7 @@
  *
  *     magic (8 bytes)
  *     head    u32 length, u32 CRC-32C of what follows | u8 version, text backup, text cluster, u8 range
- *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/wire/copied-rows.ts)
+ *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/wire/backup-rows.ts)
  *     end     u8 2, u53 rows, u53 bytes of rows, 32 bytes SHA-256 of all rows, 32 bytes SHA-256 of the file up to here
  *
  * Integers are little endian. CRCs of blocks go on from the head's, so that a block of another file is none of this one. The hash of the rows says nothing of blocks: two

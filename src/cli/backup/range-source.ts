@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { digestOf, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import { type CopiedPage, type CopiedRow, decodePage } from '../../wire/copied-rows.js'
+import { type CopiedPage, type CopiedRow, decodePage } from '../../wire/backup-rows.js'
 import { Fault } from '../ask.js'
 import type { Member, Members, RingSeen } from './members.js'
 

@@ -25,7 +25,7 @@ import {
 } from '../../ports/engine.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { decodeState } from '../../protocol/membership/state-codec.js'
-import type { CopiedRow } from '../../wire/copied-rows.js'
+import type { CopiedRow } from '../../wire/backup-rows.js'
 import { SPEAKS } from '../../wire/versions.js'
 import { Fault } from '../ask.js'
 

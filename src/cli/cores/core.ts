@@ -1,7 +1,7 @@
 /** A further process of a member that uses several cores (processes.ts): a node like any other, told by its first process what to do. */
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
-import { type Handed, takenOver } from '../../io/handing-over.js'
+import { adoptSocket, type HandoffMessage } from '../../io/socket-handoff.js'
 import type { ComposedNode } from '../compose.js'
 import { setAside } from '../set-aside.js'
 import { serve } from '../start.js'
@@ -27,10 +27,10 @@ export async function core(): Promise<number> {
     if (state !== told) tell(state)
     told = state
   }
-  process.on('message', (message: Handed | typeof METRICS_WANTED, socket?: Socket) => {
+  process.on('message', (message: HandoffMessage | typeof METRICS_WANTED, socket?: Socket) => {
     if (serving === undefined) socket?.destroy()
     else if (message === METRICS_WANTED) tell({ metrics: serving.api.metrics() })
-    else if (socket !== undefined) serving.take(takenOver(socket, message), message.door)
+    else if (socket !== undefined) serving.take(adoptSocket(socket, message), message.door)
   })
   let looking: NodeJS.Timeout | undefined
   const end = await serve({

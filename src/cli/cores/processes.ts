@@ -8,9 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { asksForValue, coreAsked } from '../../core-address.js'
 import { coreNumber } from '../../core-names.js'
-import { type Handed, Passage } from '../../io/handing-over.js'
+import { HandoffChannel, type HandoffMessage } from '../../io/socket-handoff.js'
 import type { Log } from '../../ports/log.js'
-import type { HandingOver } from '../../ports/network.js'
+import type { SocketHandoff } from '../../ports/network.js'
 import type { CoreMetrics } from '../../server/state.js'
 import type { NodeConfig } from '../node-config.js'
 import { coreConfig } from './plan.js'
@@ -55,7 +55,7 @@ export interface CoreProcessesParts {
 interface Core {
   readonly number: number
   child: ChildProcess | undefined
-  passage: Passage | undefined
+  passage: HandoffChannel | undefined
   startedMs: number
   pauseMs: number
   timer: NodeJS.Timeout | undefined
@@ -88,7 +88,7 @@ export class CoreProcesses {
   }
 
   /** Connections of this kind go to the process that they name. Those of clients that ask for a value and name none go to all in turns. */
-  handingOver(door: Handed['door']): HandingOver<Socket> {
+  socketHandoff(door: HandoffMessage['door']): SocketHandoff<Socket> {
     return (begun) => {
       if (this.#cores.size === 0) return undefined
       const asked = coreAsked(begun)
@@ -176,7 +176,7 @@ export class CoreProcesses {
       detached: process.platform !== 'win32',
       serialization: 'advanced',
     })
-    const passage = new Passage(child)
+    const passage = new HandoffChannel(child)
     core.child = child
     core.passage = passage
     core.startedMs = performance.now()

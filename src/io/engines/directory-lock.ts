@@ -1,6 +1,6 @@
 import { closeSync, openSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { holdFile, letGo } from '../../kernel/index.js'
+import { lockFile, unlockFile } from '../../kernel/index.js'
 import { EngineError } from '../../ports/engine.js'
 import { fileError, makeDirectory } from '../files.js'
 
@@ -31,12 +31,12 @@ export function lockDirectory(directory: string, { name, files }: EngineFiles): 
   } catch (error) {
     throw error instanceof EngineError ? error : fileError(error as NodeJS.ErrnoException)
   }
-  const held = holdFile(lock)
+  const held = lockFile(lock)
   if (held === 'taken') {
     const sentence = `${directory} is locked: stop that process, or name another directory with --data`
     throw new EngineError('locked', sentence)
   }
   if (held === 'impossible')
     throw new EngineError('unavailable', `${lock} cannot be locked on this file system: use a local disk`)
-  return () => letGo(lock)
+  return () => unlockFile(lock)
 }

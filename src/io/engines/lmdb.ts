@@ -14,7 +14,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { performance, setImmediate } from '../../real-timers.js'
-import { fileError, settle } from '../files.js'
+import { fileError, toCompletion } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
@@ -57,7 +57,7 @@ export class LmdbEngine implements Engine {
   }
 
   open(done: Completion<void>): void {
-    settle(this.#open(), done)
+    toCompletion(this.#open(), done)
   }
 
   /** Nothing is written by an opening but what has its place on the disk already. */
@@ -66,7 +66,7 @@ export class LmdbEngine implements Engine {
   }
 
   close(done: Completion<void>): void {
-    if (this.#gate.isOpen) this.#gate.shut(() => settle(this.#close(), done))
+    if (this.#gate.isOpen) this.#gate.shut(() => toCompletion(this.#close(), done))
     else refuse(done)
   }
 
@@ -90,7 +90,7 @@ export class LmdbEngine implements Engine {
   scan(range: ScanRange, done: Completion<ScanResult>): void {
     const database = this.#enter(done)
     if (database === undefined) return
-    settle(collect(database, range), (error, result) => {
+    toCompletion(collect(database, range), (error, result) => {
       this.#gate.leave()
       done(error, result)
     })

@@ -12,7 +12,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
-import { settle } from '../files.js'
+import { toCompletion } from '../files.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
 
@@ -38,15 +38,15 @@ export class LogEngine implements Engine {
   }
 
   examine(done: Completion<boolean>): void {
-    settle(this.#examine(), done)
+    toCompletion(this.#examine(), done)
   }
 
   open(done: Completion<void>): void {
-    settle(this.#open(false), done)
+    toCompletion(this.#open(false), done)
   }
 
   openReadOnly(done: Completion<void>): void {
-    settle(this.#open(true), done)
+    toCompletion(this.#open(true), done)
   }
 
   onTrouble(tell: (reason: string | null) => void): void {
@@ -54,7 +54,7 @@ export class LogEngine implements Engine {
   }
 
   close(done: Completion<void>): void {
-    if (this.#gate.isOpen) this.#gate.shut(() => settle(this.#close(), done))
+    if (this.#gate.isOpen) this.#gate.shut(() => toCompletion(this.#close(), done))
     else refuse(done)
   }
 
@@ -143,7 +143,7 @@ export class LogEngine implements Engine {
 
   /** For a call that has entered the gate. */
   #await<T>(work: Promise<T>, done: Completion<T>): void {
-    settle(native(work), (error, result) => {
+    toCompletion(native(work), (error, result) => {
       this.#gate.leave()
       done(error, result)
     })

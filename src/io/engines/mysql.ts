@@ -9,7 +9,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { performance, setImmediate } from '../../real-timers.js'
-import { settle } from '../files.js'
+import { toCompletion } from '../files.js'
 import { Gate, refuse } from './gate.js'
 import { type MysqlRows, MysqlSession, mysqlError } from './mysql-session.js'
 import { type MysqlTable, quoted, takeTable } from './mysql-table.js'
@@ -57,11 +57,11 @@ export class MysqlEngine implements Engine, Space {
   }
 
   open(done: Completion<void>): void {
-    settle(this.#open(true), done)
+    toCompletion(this.#open(true), done)
   }
 
   openReadOnly(done: Completion<void>): void {
-    settle(this.#open(false), done)
+    toCompletion(this.#open(false), done)
   }
 
   close(done: Completion<void>): void {
@@ -194,7 +194,7 @@ export class MysqlEngine implements Engine, Space {
     if (!this.#gate.enter()) return refuse(done)
     const sessions = this.#sessions
     const broken = () => Promise.reject(new EngineError('io', 'MySQL: the connection is broken'))
-    settle(sessions === undefined ? broken() : call(sessions), (error, result) => {
+    toCompletion(sessions === undefined ? broken() : call(sessions), (error, result) => {
       this.#gate.leave()
       done(error, result)
     })

@@ -13,7 +13,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
-import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, settle } from '../files.js'
+import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { Gate, refuse, toPromise } from './gate.js'
 import { type CompactionDeps, RocksdbCompaction } from './rocksdb-compaction.js'
@@ -77,7 +77,7 @@ export class RocksdbEngine implements Engine {
   }
 
   examine(done: Completion<boolean>): void {
-    settle(walHasGap(this.#directory), done)
+    toCompletion(walHasGap(this.#directory), done)
   }
 
   open(done: Completion<void>): void {
@@ -92,7 +92,7 @@ export class RocksdbEngine implements Engine {
   }
 
   #openChecked(createIfMissing: boolean, readOnly: boolean, done: Completion<void>): void {
-    settle(this.#tables.checkEnds(), (error) => {
+    toCompletion(this.#tables.checkEnds(), (error) => {
       if (error !== undefined) done(error)
       else this.#openDatabase(createIfMissing, readOnly, done)
     })
@@ -124,7 +124,7 @@ export class RocksdbEngine implements Engine {
     const aside = `${directory}-damaged`
     // Past the check of the tables: the damaged ones would not pass it.
     const open = () => toPromise<void>((opened) => this.#openDatabase(false, false, opened))
-    settle(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
+    toCompletion(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
   }
 
   close(done: Completion<void>): void {
@@ -167,7 +167,7 @@ export class RocksdbEngine implements Engine {
     }
     batch.write({ sync }, (error) => {
       if (error || !sync || flush === undefined) end(failure(error))
-      else settle(flush(join(this.#directory, ANY_FILE)), end)
+      else toCompletion(flush(join(this.#directory, ANY_FILE)), end)
     })
   }
 
@@ -178,7 +178,7 @@ export class RocksdbEngine implements Engine {
       this.#gate.leave()
       done(error, result)
     }
-    settle(this.#tables.checkAll(), (error) => {
+    toCompletion(this.#tables.checkAll(), (error) => {
       if (error === undefined) iterate(database, range, end)
       else end(error, NO_ROWS)
     })

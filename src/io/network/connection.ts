@@ -20,8 +20,8 @@ import type { ChannelCounters } from './stats.js'
 export interface ConnectionOptions {
   readonly channel: Channel
   readonly windowBytes: number
-  /** See `isCrowded`. */
-  readonly crowdedBytes: number
+  /** See `isCongested`. */
+  readonly congestedBytes: number
   readonly checksum: Checksum
   readonly timing: NetworkTiming
   readonly counters: ChannelCounters
@@ -39,14 +39,14 @@ export interface ConnectionOptions {
 export class Connection {
   onFrame: (bytes: Uint8Array) => void = () => {}
   /** It was found crowded, and is no more. Never called within a call to this connection. */
-  onRoom: () => void = () => {}
+  onDrain: () => void = () => {}
   readonly socket: PeerSocket
   readonly #options: ConnectionOptions
   readonly #frameBytes: number
-  readonly #outbox: Outbox
+  readonly #queue: SendQueue
   readonly #reassembly: Reassembly
   #corked = false
-  /** Somebody has found it crowded and waits for `onRoom`. */
+  /** Somebody has found it crowded and waits for `onDrain`. */
   #isAwaited = false
   /** For each piece given to the socket and not taken yet, in order: the slab it was cut from, if any. */
   readonly #slabs = new Fifo<Slab | undefined>()
@@ -62,7 +62,7 @@ export class Connection {
     this.#options = options
     this.#frameBytes = options.channel === 'data' ? limits.peerDataFrameBytes : limits.peerControlFrameBytes
     const partials = { partialFrames: limits.peerPartialFrames, partialBytes: limits.peerPartialBytes }
-    this.#outbox = new Outbox(partials, options.checksum)
+    this.#queue = new SendQueue(partials, options.checksum)
     this.#reassembly = new Reassembly(
       { ...partials, frameBytes: this.#frameBytes },
       options.checksum,
@@ -73,12 +73,12 @@ export class Connection {
 
   /** Bytes that wait here and in the socket. */
   get waitingBytes(): number {
-    return this.#outbox.bytes + this.socket.raw.writableLength
+    return this.#queue.bytes + this.socket.raw.writableLength
   }
 
-  /** So much waits that what can wait should do so elsewhere; `onRoom` tells when half of that has gone. */
-  get isCrowded(): boolean {
-    if (this.waitingBytes < this.#options.crowdedBytes) return false
+  /** So much waits that what can wait should do so elsewhere; `onDrain` tells when half of that has gone. */
+  get isCongested(): boolean {
+    if (this.waitingBytes < this.#options.congestedBytes) return false
     this.#isAwaited = true
     return true
   }
@@ -90,20 +90,20 @@ export class Connection {
     if (frameBytes === 0 || frameBytes > this.#frameBytes) throw this.#badLength(frameBytes)
     const counters = this.#options.counters
     const socketBytes = this.socket.raw.writableLength
-    if (this.#outbox.bytes + socketBytes + frameBytes > this.#options.windowBytes) {
+    if (this.#queue.bytes + socketBytes + frameBytes > this.#options.windowBytes) {
       counters.full++
       return 'full'
     }
     counters.framesOut++
     counters.bytesOut += frameBytes
-    const atOnce = this.#outbox.bytes === 0 && frameBytes <= PIECE_CONTENT_BYTES
+    const atOnce = this.#queue.bytes === 0 && frameBytes <= PIECE_CONTENT_BYTES
     if (atOnce && socketBytes + frameBytes <= limits.peerSocketBytes) {
       const { slabs, checksum } = this.#options
       const piece = slabs.cut(PIECE_HEADER_BYTES + frameBytes)
       sealWhole(piece, parts, checksum)
       this.#write(piece, slabs.lastCut)
     } else {
-      this.#outbox.push(parts, frameBytes, inOrder)
+      this.#queue.push(parts, frameBytes, inOrder)
       this.#pump()
     }
     return 'sent'
@@ -147,7 +147,7 @@ export class Connection {
 
   #pump(): void {
     while (this.socket.raw.writableLength < limits.peerSocketBytes) {
-      const piece = this.#outbox.next()
+      const piece = this.#queue.next()
       if (piece === undefined) return
       this.#write(piece, undefined)
     }
@@ -159,10 +159,10 @@ export class Connection {
     const slab = this.#slabs.shift()
     if (slab !== undefined) this.#options.slabs.written(slab)
     this.#taken++
-    if (this.#outbox.bytes > 0) this.#pump()
-    if (!this.#isAwaited || this.waitingBytes > this.#options.crowdedBytes / 2) return
+    if (this.#queue.bytes > 0) this.#pump()
+    if (!this.#isAwaited || this.waitingBytes > this.#options.congestedBytes / 2) return
     this.#isAwaited = false
-    this.onRoom()
+    this.onDrain()
   }
 
   #take(piece: Uint8Array): void {
@@ -216,13 +216,13 @@ interface Stream {
   sentBytes: number
 }
 
-export interface OutboxLimits {
+export interface SendQueueLimits {
   readonly partialFrames: number
   readonly partialBytes: number
 }
 
-export class Outbox {
-  readonly #limits: OutboxLimits
+export class SendQueue {
+  readonly #limits: SendQueueLimits
   readonly #checksum: Checksum
   readonly #waiting = new Fifo<Waiting>()
   /** Large frames that were reached, in order, and have no stream yet. */
@@ -235,7 +235,7 @@ export class Outbox {
   /** Bytes of small frames written since the last piece of a large one. */
   #smallBytes = 0
 
-  constructor(limits: OutboxLimits, checksum: Checksum) {
+  constructor(limits: SendQueueLimits, checksum: Checksum) {
     this.#limits = limits
     this.#checksum = checksum
     this.#freeNumbers = Array.from({ length: limits.partialFrames }, (_, number) => number)

@@ -6,7 +6,7 @@ import { WireError } from '../../wire/bytes.js'
 import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
 import type { ConnectionOptions } from './connection.js'
 import {
-  acquaintance,
+  checkCompatibility,
   DiallerHandshake,
   HandshakeError,
   type HandshakeFault,
@@ -35,12 +35,12 @@ export interface DiallerListener {
 export class Dialler {
   readonly address: string
   readonly #expected: NamedPeer | undefined
-  readonly #around: Surroundings
+  readonly #deps: LinkDeps
   readonly #listener: DiallerListener
   readonly #clock: Clock
   readonly #backoff: Backoff
   #reachedId: string | undefined
-  #attempt: Attempt | undefined
+  #attempt: DialAttempt | undefined
   #timer: NodeJS.Timeout | undefined
   #stopped = false
   /** In a row. */
@@ -48,7 +48,7 @@ export class Dialler {
 
   /** `expected` is the node that must live there; `undefined` takes whoever does. */
   constructor(
-    around: Surroundings,
+    deps: LinkDeps,
     listener: DiallerListener,
     clock: Clock,
     address: string,
@@ -56,11 +56,11 @@ export class Dialler {
   ) {
     this.address = address
     this.#expected = expected
-    this.#around = around
+    this.#deps = deps
     this.#listener = listener
     this.#clock = clock
-    const { backoffLeastMs, backoffMostMs } = around.timing
-    this.#backoff = new Backoff({ leastMs: backoffLeastMs, mostMs: backoffMostMs }, around.random)
+    const { backoffLeastMs, backoffMostMs } = deps.timing
+    this.#backoff = new Backoff({ leastMs: backoffLeastMs, mostMs: backoffMostMs }, deps.random)
   }
 
   /** The node that lives there, as far as known. */
@@ -77,14 +77,16 @@ export class Dialler {
   dialNow(): void {
     this.#clearTimer()
     if (this.#stopped || this.#attempt !== undefined || this.#linked()) return
-    this.#attempt = new Attempt(this.#around, this.address, this.#expected, (outcome) => this.#over(outcome))
+    this.#attempt = new DialAttempt(this.#deps, this.address, this.#expected, (outcome) =>
+      this.#over(outcome),
+    )
     this.#attempt.start()
   }
 
   /** The link with this node is gone; it was made at `sinceMs` (monotonic), or never complete. */
   linkLost(sinceMs: number | undefined): void {
     this.#proofsRefused = 0
-    if (sinceMs !== undefined && this.#clock.monotonicMs() - sinceMs >= this.#around.timing.stableMs)
+    if (sinceMs !== undefined && this.#clock.monotonicMs() - sinceMs >= this.#deps.timing.stableMs)
       this.#backoff.reset()
     this.#dialLater()
   }
@@ -126,7 +128,7 @@ export class Dialler {
   }
 
   #linked(): boolean {
-    return this.peerId !== undefined && this.#around.links.get(this.peerId) !== undefined
+    return this.peerId !== undefined && this.#deps.links.get(this.peerId) !== undefined
   }
 
   #dialLater(): void {
@@ -142,7 +144,7 @@ export class Dialler {
 }
 
 /** What an attempt, and an acceptance, need of the network around them. */
-export interface Surroundings {
+export interface LinkDeps {
   readonly links: Links
   readonly random: Random
   readonly timing: NetworkTiming
@@ -186,8 +188,8 @@ export type Outcome =
  * One attempt to make a link: connect control, prove both ways, then the same for data. Ends exactly once with an outcome,
  * within the handshake's deadline; after 'linked' it has no part in the link any more.
  */
-export class Attempt implements OpenDial {
-  readonly #around: Surroundings
+export class DialAttempt implements OpenDial {
+  readonly #deps: LinkDeps
   readonly #address: string
   readonly #expected: NamedPeer | undefined
   readonly #done: (outcome: Outcome) => void
@@ -202,20 +204,20 @@ export class Attempt implements OpenDial {
   #over = false
 
   constructor(
-    around: Surroundings,
+    deps: LinkDeps,
     address: string,
     expected: NamedPeer | undefined,
     done: (outcome: Outcome) => void,
   ) {
-    this.#around = around
+    this.#deps = deps
     this.#address = address
     this.#expected = expected
     this.#done = done
-    this.#isEncrypted = around.hello().encrypts === true
-    this.#linkId = Buffer.from(around.random.bytes(LINK_BYTES)).toString('hex')
-    this.#deadline = setTimeout(() => this.#fail('deadline', 'took too long'), around.timing.handshakeMs)
+    this.#isEncrypted = deps.hello().encrypts === true
+    this.#linkId = Buffer.from(deps.random.bytes(LINK_BYTES)).toString('hex')
+    this.#deadline = setTimeout(() => this.#fail('deadline', 'took too long'), deps.timing.handshakeMs)
     this.#deadline.unref()
-    around.links.opened(this)
+    deps.links.opened(this)
   }
 
   get peerId(): string | undefined {
@@ -241,7 +243,7 @@ export class Attempt implements OpenDial {
   #connect(channel: Channel, address = this.#address): void {
     let socket: PeerSocket
     try {
-      socket = this.#around.connect(address, this.#isEncrypted)
+      socket = this.#deps.connect(address, this.#isEncrypted)
     } catch (error) {
       this.#fail('unreachable', (error as Error).message)
       return
@@ -272,18 +274,18 @@ export class Attempt implements OpenDial {
   }
 
   #begin(socket: PeerSocket, channel: Channel, address: string): void {
-    const keyring = this.#around.keyring().boundTo(socket.binding)
-    const handshake = new DiallerHandshake(keyring, channel, this.#around.random.bytes(NONCE_BYTES))
+    const keyring = this.#deps.keyring().boundTo(socket.binding)
+    const handshake = new DiallerHandshake(keyring, channel, this.#deps.random.bytes(NONCE_BYTES))
     socket.onMessage = (bytes) =>
       this.#reading(() => {
-        if (channel === 'data' && this.#isAstray(handshake.challenged(bytes), address)) return
+        if (channel === 'data' && this.#redialIfMisrouted(handshake.challenged(bytes), address)) return
         this.#challenge(socket, channel, handshake, bytes)
       })
     socket.send(handshake.begin())
   }
 
   /** Behind a balancer's address the second connection may reach another node than the first: then it goes to that one's own address. */
-  #isAstray(peerId: string, address: string): boolean {
+  #redialIfMisrouted(peerId: string, address: string): boolean {
     const { peerId: wantedId, hello } = this.#link!
     if (peerId === wantedId || address === hello.peerAddress) return false
     const socket = this.#socket!
@@ -296,13 +298,13 @@ export class Attempt implements OpenDial {
 
   #challenge(socket: PeerSocket, channel: Channel, handshake: DiallerHandshake, bytes: Uint8Array): void {
     const peerId = handshake.challenged(bytes)
-    const mine = this.#around.hello()
+    const mine = this.#deps.hello()
     if (peerId === mine.nodeId) return this.#fail('same-node', 'this address leads back to this node')
     const expectedId = this.#link?.peerId ?? this.#expected?.id
     if (expectedId !== undefined && expectedId !== peerId)
-      return this.#sayWhomItSeeks(socket, channel, handshake, mine, peerId)
+      return this.#reportWrongNode(socket, channel, handshake, mine, peerId)
     if (channel === 'control') {
-      if (!this.#around.links.mayProve(this, peerId))
+      if (!this.#deps.links.mayProve(this, peerId))
         return this.#finish({ kind: 'held', peerId }, 'already linked')
       this.#challengedId = peerId
     }
@@ -314,7 +316,7 @@ export class Attempt implements OpenDial {
    * Another node lives there. One that nobody here knows is told who was expected: it may be that very member, come back without its disk, in a cluster of its
    * own or looking for one. No link comes of it, whatever it answers.
    */
-  #sayWhomItSeeks(
+  #reportWrongNode(
     socket: PeerSocket,
     channel: Channel,
     handshake: DiallerHandshake,
@@ -325,7 +327,7 @@ export class Attempt implements OpenDial {
       const who = hello === undefined ? peerId : `${hello.name}, ${peerId}`
       this.#fail('wrong-node', `another node (${who}) lives there`)
     }
-    const { links, isNamed } = this.#around
+    const { links, isNamed } = this.#deps
     const seeks = this.#expected?.name
     const isKnown = isNamed(peerId) || links.get(peerId) !== undefined
     if (channel === 'data' || seeks === undefined || isKnown) return wrong()
@@ -352,28 +354,28 @@ export class Attempt implements OpenDial {
     socket.trust()
     this.#socket = undefined
     if (channel === 'control') {
-      this.#holdHalf(socket, hello)
+      this.#addHalfOpenLink(socket, hello)
       this.#connect('data')
     } else {
-      this.#link!.attach(socket, this.#around.connectionOptions('data'))
+      this.#link!.attach(socket, this.#deps.connectionOptions('data'))
       this.#complete()
     }
   }
 
   #judge(mine: Hello, theirs: Hello): Verdict {
     if (!this.#isEncrypted && mustEncrypt(mine, theirs)) return 'in-the-clear'
-    return acquaintance(mine, theirs)
+    return checkCompatibility(mine, theirs)
   }
 
-  #holdHalf(socket: PeerSocket, hello: Hello): void {
-    const { links, listener } = this.#around
+  #addHalfOpenLink(socket: PeerSocket, hello: Hello): void {
+    const { links, listener } = this.#deps
     const acceptedOrder = links.nextOrder()
     const link = new Link(
       { id: this.#linkId, hello, dialledBySelf: true, acceptedOrder },
       this.#watching(listener),
     )
     this.#link = link
-    link.attach(socket, this.#around.connectionOptions('control'))
+    link.attach(socket, this.#deps.connectionOptions('control'))
     links.add(link, this)
   }
 
@@ -390,7 +392,7 @@ export class Attempt implements OpenDial {
 
   #complete(): void {
     const link = this.#link!
-    this.#settle({ kind: 'linked', peerId: link.peerId })
+    this.#report({ kind: 'linked', peerId: link.peerId })
     link.bringUp()
   }
 
@@ -413,16 +415,16 @@ export class Attempt implements OpenDial {
 
   #finish(outcome: Outcome, text: string): void {
     if (this.#over) return
-    this.#settle(outcome)
+    this.#report(outcome)
     this.#socket?.end('abandoned', text)
     this.#link?.end('abandoned', text)
   }
 
-  #settle(outcome: Outcome): void {
+  #report(outcome: Outcome): void {
     if (this.#over) return
     this.#over = true
     clearTimeout(this.#deadline)
-    this.#around.links.closed(this)
+    this.#deps.links.closed(this)
     this.#done(outcome)
   }
 }

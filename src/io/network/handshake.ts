@@ -115,7 +115,7 @@ export class AcceptorHandshake {
 }
 
 /** Whether two nodes that know the same secret may talk: the same question on both sides, with the same answer. */
-export function acquaintance(mine: Hello, theirs: Hello): Verdict {
+export function checkCompatibility(mine: Hello, theirs: Hello): Verdict {
   if (mine.nodeId === theirs.nodeId) return 'same-node'
   if (mine.clusterId !== '' && theirs.clusterId !== '' && mine.clusterId !== theirs.clusterId)
     return 'other-cluster'
@@ -182,7 +182,7 @@ export class Keyring {
     }
   }
 
-  /** The keys of one connection, by what only its two ends know (encryption.ts); itself for one in the clear. */
+  /** The keys of one connection, by what only its two ends know (tls.ts); itself for one in the clear. */
   boundTo(binding: Uint8Array | undefined): Keyring {
     return binding === undefined ? this : new Keyring(this.#secrets, binding)
   }

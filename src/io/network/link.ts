@@ -3,7 +3,7 @@ import type { Channel, Hello, SendResult } from '../../ports/network.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
 import type { Verdict } from '../../wire/handshake.js'
 import { Connection, type ConnectionOptions } from './connection.js'
-import { acquaintance } from './handshake.js'
+import { checkCompatibility } from './handshake.js'
 import type { EndCause, Ending, PeerSocket } from './peer-socket.js'
 
 export interface LinkOrigin extends HeldLink {
@@ -16,7 +16,7 @@ export interface LinkListener {
   linkUp(link: Link): void
   linkFrame(link: Link, channel: Channel, bytes: Uint8Array): void
   /** Its data connection was found crowded, and is no more. */
-  linkRoom(link: Link): void
+  linkDrained(link: Link): void
   /** Exactly once for each link, whether or not it was ever up. */
   linkEnded(link: Link, ending: Ending): void
 }
@@ -67,8 +67,8 @@ export class Link implements LinkOrigin {
     return this.#connections[channel]?.waitingBytes ?? 0
   }
 
-  get isCrowded(): boolean {
-    return this.#connections.data?.isCrowded === true
+  get isCongested(): boolean {
+    return this.#connections.data?.isCongested === true
   }
 
   /** Takes over a proven socket. */
@@ -79,7 +79,7 @@ export class Link implements LinkOrigin {
     connection.onFrame = (bytes) => {
       if (this.#heard()) this.#listener.linkFrame(this, channel, bytes)
     }
-    if (channel === 'data') connection.onRoom = () => this.#listener.linkRoom(this)
+    if (channel === 'data') connection.onDrain = () => this.#listener.linkDrained(this)
     socket.onPing = () => this.#heard()
     socket.onEnd = (ending) => this.#end(ending, (other) => other.end(ending.cause, ending.text))
   }
@@ -186,7 +186,7 @@ export class Links {
 
   /** What to answer to the proof of a control connection. */
   judgeControl(mine: Hello, theirs: Hello, challengeOrder: number): Verdict {
-    const verdict = acquaintance(mine, theirs)
+    const verdict = checkCompatibility(mine, theirs)
     if (verdict !== 'welcome') return verdict
     const held = this.#links.get(theirs.nodeId)
     if (held === undefined && this.#links.size >= limits.members) return 'too-many-peers'

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import type { Channel, HandingOver } from '../../ports/network.js'
+import type { Channel, SocketHandoff } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import type { Checksum } from '../../wire/frame.js'
 
@@ -22,10 +22,10 @@ export interface WsNetworkOptions {
   /** Bytes that may wait for one peer on one channel; at least the largest frame of that channel. */
   readonly windowBytes?: Partial<Readonly<Record<Channel, number>>>
   /** From so many waiting bytes on a peer's data connection is crowded. */
-  readonly crowdedBytes?: number
+  readonly congestedBytes?: number
   readonly timing?: Partial<NetworkTiming>
   /** To other processes of this member. */
-  readonly handingOver?: HandingOver<Socket> | undefined
+  readonly socketHandoff?: SocketHandoff<Socket> | undefined
 }
 
 export interface NetworkTiming {

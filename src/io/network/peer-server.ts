@@ -4,16 +4,15 @@ import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { whenHeard } from '../../first-bytes.js'
 import { limits } from '../../limits.js'
-import type { HandingOver, Hello } from '../../ports/network.js'
+import type { Hello, SocketHandoff } from '../../ports/network.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { takeConnection } from '../../take-connection.js'
 import { WireError } from '../../wire/bytes.js'
 import { NONCE_BYTES, type Proof, type Verdict } from '../../wire/handshake.js'
-import type { Surroundings } from './dialler.js'
-import { acceptEncrypted, ownIdentity, TLS_HANDSHAKE } from './encryption.js'
+import type { LinkDeps } from './dialler.js'
 import {
   AcceptorHandshake,
-  acquaintance,
+  checkCompatibility,
   HandshakeError,
   type HandshakeFault,
   mustEncrypt,
@@ -21,6 +20,7 @@ import {
 } from './handshake.js'
 import { Link } from './link.js'
 import { type Ending, PEER_PATH, PeerSocket, socketOptions } from './peer-socket.js'
+import { acceptEncrypted, ownIdentity, TLS_HANDSHAKE } from './tls.js'
 
 export interface PeerServerOptions {
   readonly host: string
@@ -29,11 +29,11 @@ export interface PeerServerOptions {
   readonly handshakeMs: number
   readonly closeMs: number
   /** To other processes of this member. */
-  readonly handingOver?: HandingOver<Socket> | undefined
+  readonly socketHandoff?: SocketHandoff<Socket> | undefined
 }
 
 /** A connection that has proven nothing yet. */
-export interface Stranger {
+export interface UnprovenConnection {
   readonly remote: string
   /** Takes it off the list of strangers, whose length and life are bounded. */
   proven(): void
@@ -41,9 +41,9 @@ export interface Stranger {
 
 export interface PeerServerListener {
   /** A WebSocket was opened on the peer path. */
-  connected(socket: PeerSocket, stranger: Stranger): void
+  connected(socket: PeerSocket, unproven: UnprovenConnection): void
   /** Something else came, or too many. */
-  turnedAway(reason: 'not-a-peer' | 'crowded' | 'deadline', remote: string): void
+  rejected(reason: 'not-a-peer' | 'crowded' | 'deadline', remote: string): void
 }
 
 /**
@@ -58,12 +58,12 @@ export class PeerServer {
   readonly #http: Server
   readonly #upgrade: WebSocketServer
   /** In the order of their coming, each with the timer that ends it. */
-  readonly #strangers = new Map<Socket, NodeJS.Timeout>()
+  readonly #unproven = new Map<Socket, NodeJS.Timeout>()
   readonly #identity = ownIdentity()
   /** Node's own: they speak HTTP with a connection. */
-  readonly #speakers: readonly ((socket: Socket) => void)[]
+  readonly #httpListeners: readonly ((socket: Socket) => void)[]
   /** What an encrypted connection runs on. */
-  readonly #carriers = new WeakMap<Socket, Socket>()
+  readonly #tcpSockets = new WeakMap<Socket, Socket>()
 
   constructor(options: PeerServerOptions, listener: PeerServerListener) {
     this.#options = options
@@ -75,19 +75,19 @@ export class PeerServer {
       clientTracking: false,
     })
     this.#upgrade.on('wsClientError', (_error, socket) => socket.destroy())
-    this.#speakers = this.#http.listeners('connection') as ((socket: Socket) => void)[]
+    this.#httpListeners = this.#http.listeners('connection') as ((socket: Socket) => void)[]
     this.#http.removeAllListeners('connection')
     this.#http.on('connection', (socket) => this.#arrived(socket))
     this.#http.on('clientError', (_error, socket) => socket.destroy())
     this.#http.on('upgrade', (request, socket, head) => this.#upgraded(request, socket, head))
     this.#http.on('request', (request, response) => {
-      this.#turnAway('not-a-peer', request.socket)
+      this.#reject('not-a-peer', request.socket)
       response.writeHead(404, { connection: 'close' }).end()
     })
   }
 
-  get strangers(): number {
-    return this.#strangers.size
+  get unproven(): number {
+    return this.#unproven.size
   }
 
   /** host:port, with the real port where 0 was asked for; '' while not listening. */
@@ -112,7 +112,7 @@ export class PeerServer {
   /** Stops listening and ends all strangers; `done` when every connection is gone, those of proven peers included. */
   close(done: () => void): void {
     this.#http.close(() => done())
-    for (const socket of this.#strangers.keys()) socket.destroy()
+    for (const socket of this.#unproven.keys()) socket.destroy()
   }
 
   /** One that reached another process of this member. */
@@ -121,35 +121,35 @@ export class PeerServer {
   }
 
   #arrived(socket: Socket): void {
-    if (this.#strangers.size >= limits.peerUnprovenConnections) {
-      const [oldest] = this.#strangers.keys()
-      this.#turnAway('crowded', oldest!)
+    if (this.#unproven.size >= limits.peerUnprovenConnections) {
+      const [oldest] = this.#unproven.keys()
+      this.#reject('crowded', oldest!)
       this.#forget(oldest!)
       oldest!.destroy()
     }
     const deadline = setTimeout(() => {
-      this.#turnAway('deadline', socket)
+      this.#reject('deadline', socket)
       socket.destroy()
     }, this.#options.handshakeMs)
-    this.#strangers.set(socket, deadline.unref())
+    this.#unproven.set(socket, deadline.unref())
     socket.on('close', () => this.#forget(socket))
     socket.on('error', () => socket.destroy())
     whenHeard(socket, (begun) => {
-      const takeOut = this.#options.handingOver?.(begun)
-      if (takeOut !== undefined) return takeOut(socket)
+      const handOff = this.#options.socketHandoff?.(begun)
+      if (handOff !== undefined) return handOff(socket)
       socket.unshift(begun)
       if (begun[0] === TLS_HANDSHAKE) this.#encrypt(socket)
-      else this.#speak(socket)
+      else this.#serveHttp(socket)
     })
   }
 
-  #encrypt(carrier: Socket): void {
+  #encrypt(tcpSocket: Socket): void {
     // Who says no more before TLS is agreed on never will.
-    carrier.allowHalfOpen = false
-    const socket = acceptEncrypted(carrier, this.#identity)
+    tcpSocket.allowHalfOpen = false
+    const socket = acceptEncrypted(tcpSocket, this.#identity)
     const giveUp = ({ code }: NodeJS.ErrnoException): void => {
       // It hung up in the midst of the handshake, as a peer does that has another connection by now, or was sent away here before: neither says who it is.
-      if (code !== 'ECONNRESET') this.#turnAway('not-a-peer', carrier)
+      if (code !== 'ECONNRESET') this.#reject('not-a-peer', tcpSocket)
       socket.destroy()
     }
     socket.once('error', giveUp)
@@ -157,38 +157,38 @@ export class PeerServer {
       socket.off('error', giveUp)
       socket.allowHalfOpen = true
       socket.on('error', () => socket.destroy())
-      this.#carriers.set(socket, carrier)
-      this.#speak(socket)
+      this.#tcpSockets.set(socket, tcpSocket)
+      this.#serveHttp(socket)
     })
   }
 
-  #speak(socket: Socket): void {
-    for (const speaker of this.#speakers) speaker.call(this.#http, socket)
+  #serveHttp(socket: Socket): void {
+    for (const listener of this.#httpListeners) listener.call(this.#http, socket)
   }
 
   #forget(socket: Socket): void {
-    clearTimeout(this.#strangers.get(socket))
-    this.#strangers.delete(socket)
+    clearTimeout(this.#unproven.get(socket))
+    this.#unproven.delete(socket)
   }
 
   #upgraded(request: IncomingMessage, stream: Duplex, head: Buffer): void {
     const socket = stream as Socket
     // Browsers say where they come from; peers do not.
     if (!PEER_PATH.test(request.url ?? '') || request.headers.origin !== undefined) {
-      this.#turnAway('not-a-peer', socket)
+      this.#reject('not-a-peer', socket)
       socket.on('error', () => {})
       socket.end('HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
       return
     }
     const remote = remoteOf(socket)
-    const carrier = this.#carriers.get(socket) ?? socket
+    const tcpSocket = this.#tcpSockets.get(socket) ?? socket
     this.#upgrade.handleUpgrade(request, socket, head, (ws) => {
-      this.#listener.connected(new PeerSocket(ws, socket), { remote, proven: () => this.#forget(carrier) })
+      this.#listener.connected(new PeerSocket(ws, socket), { remote, proven: () => this.#forget(tcpSocket) })
     })
   }
 
-  #turnAway(reason: 'not-a-peer' | 'crowded' | 'deadline', socket: Socket): void {
-    this.#listener.turnedAway(reason, remoteOf(socket))
+  #reject(reason: 'not-a-peer' | 'crowded' | 'deadline', socket: Socket): void {
+    this.#listener.rejected(reason, remoteOf(socket))
   }
 }
 
@@ -207,7 +207,7 @@ export type Refusal =
   /** Too many strangers: the oldest went. */
   | 'crowded'
 
-export interface AcceptanceListener {
+export interface InboundListener {
   /** The other side knows the secret: it is no stranger any more. */
   proven(): void
   refused(reason: Refusal, text: string, proven?: Hello): void
@@ -216,19 +216,19 @@ export interface AcceptanceListener {
 }
 
 /** The acceptor's half of one connection, from its first message until it belongs to a link or is gone. */
-export class Acceptance {
-  readonly #around: Surroundings
+export class InboundHandshake {
+  readonly #deps: LinkDeps
   readonly #socket: PeerSocket
-  readonly #listener: AcceptanceListener
+  readonly #listener: InboundListener
   readonly #handshake: AcceptorHandshake
   #challengeOrder = 0
   #over = false
 
-  constructor(around: Surroundings, socket: PeerSocket, listener: AcceptanceListener) {
-    this.#around = around
+  constructor(deps: LinkDeps, socket: PeerSocket, listener: InboundListener) {
+    this.#deps = deps
     this.#socket = socket
     this.#listener = listener
-    this.#handshake = new AcceptorHandshake(around.keyring().boundTo(socket.binding))
+    this.#handshake = new AcceptorHandshake(deps.keyring().boundTo(socket.binding))
     socket.onMessage = (bytes) => this.#reading(bytes, () => this.#begin(bytes))
     socket.onEnd = (ending) => this.#ended(ending)
   }
@@ -240,8 +240,8 @@ export class Acceptance {
   }
 
   #begin(bytes: Uint8Array): void {
-    const { links, random } = this.#around
-    const { nodeId } = this.#around.hello()
+    const { links, random } = this.#deps
+    const { nodeId } = this.#deps.hello()
     this.#challengeOrder = links.nextOrder()
     const challenge = this.#handshake.challenge(bytes, random.bytes(NONCE_BYTES), nodeId)
     this.#socket.onMessage = (proof) => this.#reading(proof, () => this.#prove(proof))
@@ -250,7 +250,7 @@ export class Acceptance {
 
   #prove(bytes: Uint8Array): void {
     const proof = this.#handshake.proven(bytes)
-    const mine = this.#around.hello()
+    const mine = this.#deps.hello()
     const verdict = this.#judge(proof, mine)
     this.#socket.send(this.#handshake.answer(verdict, mine))
     if (verdict !== 'welcome') {
@@ -267,10 +267,10 @@ export class Acceptance {
   }
 
   #judge(proof: Proof, mine: Hello): Verdict {
-    const { links } = this.#around
+    const { links } = this.#deps
     if (!this.#socket.isEncrypted && mustEncrypt(mine, proof.hello)) return 'in-the-clear'
     if (proof.seeks !== undefined) {
-      const verdict = acquaintance(mine, proof.hello)
+      const verdict = checkCompatibility(mine, proof.hello)
       return verdict === 'welcome' ? 'wrong-node' : verdict
     }
     return this.#handshake.channel === 'control'
@@ -279,18 +279,18 @@ export class Acceptance {
   }
 
   #attach(proof: Proof): void {
-    const { links } = this.#around
+    const { links } = this.#deps
     const { channel } = this.#handshake
-    const options = this.#around.connectionOptions(channel)
+    const options = this.#deps.connectionOptions(channel)
     if (channel === 'data') {
       links.get(proof.hello.nodeId)!.attach(this.#socket, options)
       return
     }
     const origin = { id: proof.link, hello: proof.hello, dialledBySelf: false, acceptedOrder: 0 }
-    const link = new Link(origin, this.#around.listener)
+    const link = new Link(origin, this.#deps.listener)
     link.attach(this.#socket, options)
     links.add(link)
-    link.completeWithin(this.#around.timing.handshakeMs)
+    link.completeWithin(this.#deps.timing.handshakeMs)
   }
 
   #reading(bytes: Uint8Array, read: () => void): void {

@@ -4,7 +4,7 @@ import { WebSocket } from 'ws'
 import { coreOf } from '../../core-address.js'
 import { limits } from '../../limits.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
-import { bindingOf, dialEncrypted } from './encryption.js'
+import { bindingOf, dialEncrypted } from './tls.js'
 
 /** Where a node answers others, also with the number of the process that is wanted (core-address.ts). */
 export const PEER_PATH = /^(\/\d{1,3})?\/peer$/
@@ -38,7 +38,7 @@ export type EndCause =
   | 'stopping'
 
 /** Close codes of RFC 6455, section 7.4: 1008 tells a stranger nothing; 4000 comes with a reason, between proven nodes only. */
-const CLOSE_STRANGER = 1008
+const CLOSE_UNPROVEN = 1008
 const CLOSE_PROVEN = 4000
 
 /** Options that both ends share. Our own peers never fragment, never compress and send no message larger than a piece. */
@@ -94,7 +94,7 @@ export class PeerSocket {
   #raw: Socket | undefined
   #ended = false
   #trusted = false
-  #strangerBytes = 0
+  #unprovenBytes = 0
 
   constructor(ws: WebSocket, raw?: Socket) {
     this.#ws = ws
@@ -137,7 +137,7 @@ export class PeerSocket {
   /** The other side is proven: from now on it may send as much as it likes, and is told why when it is closed. */
   trust(): void {
     this.#trusted = true
-    this.raw.off('data', this.#weigh)
+    this.raw.off('data', this.#countUnprovenBytes)
   }
 
   send(bytes: Uint8Array, written?: (error?: Error) => void): void {
@@ -154,7 +154,7 @@ export class PeerSocket {
     if (this.#ended) return
     this.#finish({ cause, text })
     if (this.#trusted) this.#ws.close(CLOSE_PROVEN, shortened(text))
-    else this.#ws.close(CLOSE_STRANGER)
+    else this.#ws.close(CLOSE_UNPROVEN)
   }
 
   /** Ends it at once; what waits to be written is lost and its memory free. */
@@ -165,13 +165,13 @@ export class PeerSocket {
 
   #opened(raw: Socket): void {
     this.#raw = raw
-    raw.prependListener('data', this.#weigh)
+    raw.prependListener('data', this.#countUnprovenBytes)
     this.onOpen()
   }
 
-  readonly #weigh = (chunk: Buffer): void => {
-    this.#strangerBytes += chunk.length
-    if (this.#strangerBytes > limits.peerUnprovenBytes)
+  readonly #countUnprovenBytes = (chunk: Buffer): void => {
+    this.#unprovenBytes += chunk.length
+    if (this.#unprovenBytes > limits.peerUnprovenBytes)
       this.destroy('oversize', `more than ${limits.peerUnprovenBytes} bytes before the proof`)
   }
 

@@ -5,7 +5,7 @@
  *        │                                   ├── Link ── 2 × Connection ── PeerSocket
  *        └──────── Dialler ──── Attempt ─────┘
  *
- * `PeerServer` lets strangers in, `Acceptance` and `Attempt` are the two halves of proving each other, `Links` decides which
+ * `PeerServer` lets strangers in, `InboundHandshake` and `DialAttempt` are the two halves of proving each other, `Links` decides which
  * link of two nodes stays (link.ts), `Connection` moves frames, `Dialler` comes back after a loss. This file joins them and
  * speaks to the sink. The protocol on the wire is in docs/protocol.md.
  */
@@ -18,11 +18,11 @@ import type { LogEvent } from '../../ports/log-events.js'
 import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../../ports/network.js'
 import { clearInterval, setInterval } from '../../real-timers.js'
 import { PieceSlabs } from './connection.js'
-import { Dialler, type DiallerListener, type Outcome, type Surroundings } from './dialler.js'
+import { Dialler, type DiallerListener, type LinkDeps, type Outcome } from './dialler.js'
 import { Keyring } from './handshake.js'
 import { type Link, type LinkListener, Links } from './link.js'
 import { DEFAULT_TIMING, type NetworkTiming, type WsNetworkOptions, windowsOf } from './options.js'
-import { Acceptance, PeerServer, type Refusal, type Stranger } from './peer-server.js'
+import { InboundHandshake, PeerServer, type Refusal, type UnprovenConnection } from './peer-server.js'
 import { connectPeer, type Ending, type PeerSocket } from './peer-socket.js'
 import { count, type NetworkStats, newCounters } from './stats.js'
 
@@ -33,8 +33,8 @@ export class WsNetwork implements Network {
   readonly #links = new Links()
   readonly #counters = newCounters()
   readonly #server: PeerServer
-  readonly #around: Surroundings
-  readonly #quiet: Quiet
+  readonly #deps: LinkDeps
+  readonly #warnings: ThrottledLog
   /** One for each peer of `setPeers`, and one for each address of `dial`. */
   readonly #named = new Map<string, Dialler>()
   readonly #seeds = new Map<string, Dialler>()
@@ -56,16 +56,16 @@ export class WsNetwork implements Network {
     this.#timing = { ...DEFAULT_TIMING, ...options.timing }
     this.#windows = windowsOf(options)
     this.#keyring = new Keyring(options.secrets)
-    this.#quiet = new Quiet(options.clock, options.log)
+    this.#warnings = new ThrottledLog(options.clock, options.log)
     const { handshakeMs, closeMs } = this.#timing
     this.#server = new PeerServer(
-      { host: options.host, port: options.port, handshakeMs, closeMs, handingOver: options.handingOver },
+      { host: options.host, port: options.port, handshakeMs, closeMs, socketHandoff: options.socketHandoff },
       {
-        connected: (socket, stranger) => this.#connected(socket, stranger),
-        turnedAway: (reason, remote) => this.#refused(reason, reason, remote),
+        connected: (socket, unproven) => this.#connected(socket, unproven),
+        rejected: (reason, remote) => this.#refused(reason, reason, remote),
       },
     )
-    this.#around = this.#surroundings()
+    this.#deps = this.#linkDeps()
   }
 
   /** host:port where it listens; '' while it does not. */
@@ -142,8 +142,8 @@ export class WsNetwork implements Network {
     return [...this.#named].filter(([, dialler]) => dialler.hasOtherSecret).map(([id]) => id)
   }
 
-  isCrowded(peerId: string): boolean {
-    return this.#links.get(peerId)?.isCrowded === true
+  isCongested(peerId: string): boolean {
+    return this.#links.get(peerId)?.isCongested === true
   }
 
   /** Takes a new keyring for the handshakes from now on; connections that are up stay. Throws RangeError as the constructor. */
@@ -160,7 +160,7 @@ export class WsNetwork implements Network {
     const { control, data, refused, dialFailures, closed } = this.#counters
     return {
       peersUp: this.#upSinceMs.size,
-      unproven: this.#server.strangers,
+      unproven: this.#server.unproven,
       waitingBytes,
       channels: { control: { ...control }, data: { ...data } },
       refused: Object.fromEntries(refused),
@@ -192,7 +192,7 @@ export class WsNetwork implements Network {
     }
   }
 
-  #surroundings(): Surroundings {
+  #linkDeps(): LinkDeps {
     return {
       links: this.#links,
       random: this.#options.random,
@@ -203,7 +203,7 @@ export class WsNetwork implements Network {
       connectionOptions: (channel) => ({
         channel,
         windowBytes: this.#windows[channel],
-        crowdedBytes: this.#options.crowdedBytes ?? limits.peerCrowdedBytes,
+        congestedBytes: this.#options.congestedBytes ?? limits.peerCongestedBytes,
         checksum: this.#options.checksum,
         slabs: this.#slabs,
         timing: this.#timing,
@@ -221,11 +221,11 @@ export class WsNetwork implements Network {
     return socket
   }
 
-  #connected(socket: PeerSocket, stranger: Stranger): void {
+  #connected(socket: PeerSocket, unproven: UnprovenConnection): void {
     if (this.#sink === undefined) return socket.end('stopping', 'stopping')
-    new Acceptance(this.#around, this.#tracked(socket), {
-      proven: () => stranger.proven(),
-      refused: (reason, text, proven) => this.#refused(reason, text, stranger.remote, proven),
+    new InboundHandshake(this.#deps, this.#tracked(socket), {
+      proven: () => unproven.proven(),
+      refused: (reason, text, proven) => this.#refused(reason, text, unproven.remote, proven),
       sought: (hello, name) => process.nextTick(() => this.#sink?.sought?.(hello, name)),
     })
   }
@@ -234,7 +234,7 @@ export class WsNetwork implements Network {
     count(this.#counters.refused, reason)
     if (reason === 'duplicate' || reason === 'no-such-link' || reason === 'wrong-node') return
     const who = proven === undefined ? {} : { peer: proven.nodeId, name: proven.name }
-    this.#quiet.warn('peer-refused', reason, { reason, text, remote, ...who })
+    this.#warnings.warn('peer-refused', reason, { reason, text, remote, ...who })
     this.#tellRefused(reason, text, proven)
     if (reason === 'bad-proof') this.#checkSecrets()
   }
@@ -254,7 +254,7 @@ export class WsNetwork implements Network {
         if (this.isUp(peerId)) this.#tellReached(dialler.address, peerId)
       },
     }
-    return new Dialler(this.#around, listener, this.#options.clock, address, expected)
+    return new Dialler(this.#deps, listener, this.#options.clock, address, expected)
   }
 
   #dialFailed(dialler: Dialler, outcome: Outcome & { readonly kind: 'failed' }): void {
@@ -262,7 +262,7 @@ export class WsNetwork implements Network {
     count(this.#counters.dialFailures, reason)
     // A node may well stand on the list that it was given.
     if (reason !== 'same-node')
-      this.#quiet.warn('dial-failed', `${dialler.address} ${reason}`, {
+      this.#warnings.warn('dial-failed', `${dialler.address} ${reason}`, {
         address: dialler.address,
         reason,
         text,
@@ -286,7 +286,7 @@ export class WsNetwork implements Network {
     return {
       linkUp: (link) => this.#linkUp(link),
       linkFrame: (link, channel, bytes) => this.#sink?.frame(link.peerId, channel, bytes),
-      linkRoom: (link) => this.#sink?.room?.(link.peerId),
+      linkDrained: (link) => this.#sink?.drained?.(link.peerId),
       linkEnded: (link, ending) => this.#linkEnded(link, ending),
     }
   }
@@ -323,14 +323,14 @@ export class WsNetwork implements Network {
   }
 }
 
-const QUIET_MS = 30_000
+const WARNING_INTERVAL_MS = 30_000
 const KINDS = 256
 
 /**
  * Warnings that others can provoke as often as they like: each kind is written once, then at most every half minute, with the
  * number of those left out.
  */
-export class Quiet {
+export class ThrottledLog {
   readonly #clock: Clock
   readonly #log: Log
   readonly #kinds = new Map<string, { sinceMs: number; leftOut: number }>()
@@ -344,7 +344,7 @@ export class Quiet {
     const key = `${event} ${kind}`
     const nowMs = this.#clock.monotonicMs()
     const last = this.#kinds.get(key)
-    if (last !== undefined && nowMs - last.sinceMs < QUIET_MS) {
+    if (last !== undefined && nowMs - last.sinceMs < WARNING_INTERVAL_MS) {
       last.leftOut++
       return
     }

@@ -7,7 +7,7 @@ import { chunkOf } from '../../protocol/anti-entropy/schedule.js'
 import { digestOfRoots, RING_BITS, type Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
-import type { EntropyMessage } from '../../wire/entropy.js'
+import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import {
   type Digest64,
   ReplicaStatus,
@@ -15,7 +15,7 @@ import {
   type SegmentRows,
   type SegmentRowsFound,
   type TreeNodes,
-  type TreePlace,
+  type TreePosition,
   type TreeRoots,
 } from '../../wire/messages.js'
 import type { OutgoingRow, StreamThrottle } from '../rebalance/stream-throttle.js'
@@ -136,7 +136,7 @@ export class ExchangeResponder {
     readEach({ guard, replica }, rowKeys, {
       kind: 'exchange',
       each: ({ object, known }, index) => {
-        const answer = relate(known ? object : undefined, keys[index]!.skeleton)
+        const answer = relate(known ? object : undefined, keys[index]!.metadata)
         answers.push(answer)
         incomplete ||= !known
         bytes += answer.object.length
@@ -187,7 +187,7 @@ export class ExchangeResponder {
     return ready ? undefined : ReplicaStatus.unavailable
   }
 
-  #misplaced(places: readonly TreePlace[]): ReplicaStatus | undefined {
+  #misplaced(places: readonly TreePosition[]): ReplicaStatus | undefined {
     const { shape } = this.#deps.trees
     const sound = places.every(({ level, node }) => level < shape.depth && node < shape.width(level))
     return sound && places.length <= limits.exchangePlaces ? undefined : ReplicaStatus.refused

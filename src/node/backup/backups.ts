@@ -1,10 +1,10 @@
 /** What a node at work does for backups: shows pages of its rows, and takes rows of them back; and what is meant for another member it passes on. */
 import { limits } from '../../limits.js'
 import { presentMembers } from '../../protocol/membership/state.js'
+import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { WireError } from '../../wire/bytes.js'
-import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/copied-rows.js'
+import { decodeRestored, encodeRestored, RESTORED } from '../../wire/member-proxy.js'
 import type { MemberRequest } from '../../wire/messages.js'
-import { decodeRestored, encodeRestored, RESTORED } from '../../wire/passing.js'
 import type {
   CopiedRange,
   CopyRequest,

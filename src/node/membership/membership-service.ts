@@ -37,10 +37,10 @@ import {
   FIRST,
   highestCommon,
   SPEAKS,
-  type Speaks,
+  type SupportedVersions,
   WIRE_OF_CORE_ADDRESSES,
+  WIRE_OF_DELTA_GOSSIP,
   WIRE_OF_EXPIRY,
-  WIRE_OF_NEWS,
 } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -68,7 +68,7 @@ interface MembershipServiceDeps {
   readonly outbox: Outbox
   readonly replica: Replica
   /** The versions that this node speaks; undefined: what this build does. */
-  readonly speaks: Speaks | undefined
+  readonly speaks: SupportedVersions | undefined
   /** Addresses of other members, or of what may be one. */
   readonly seeds: readonly string[]
   readonly seedsAfterMs: number | undefined
@@ -105,8 +105,8 @@ export class MembershipService implements Service {
     this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer, send, confirm })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = deps
     this.#seeds = new SeedDialer({ network, membership, peers, addresses, afterMs })
-    membership.supportsDeltas = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_NEWS
-    const describe = (now: Speaks) => this.describeSelf({ speaks: now })
+    membership.supportsDeltas = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_DELTA_GOSSIP
+    const describe = (now: SupportedVersions) => this.describeSelf({ speaks: now })
     this.versions = new VersionNegotiation({ clock, log, guard, membership, peers, speaks, describe, fatal })
     const wireInUse = () => this.versions.inUse.wire
     this.#cores = new OwnCores({
@@ -364,7 +364,7 @@ export class MembershipService implements Service {
 
 const EMPTY = new Uint8Array(0)
 
-function versionsFromHello(hello: Hello | undefined): Speaks {
+function versionsFromHello(hello: Hello | undefined): SupportedVersions {
   if (hello === undefined) return FIRST
   const { wireMin, wireMax, storageMin, storageMax } = hello
   return { wire: { min: wireMin, max: wireMax }, storage: { min: storageMin, max: storageMax } }
@@ -550,9 +550,9 @@ interface VersionNegotiationDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly peers: Peers
-  readonly speaks: Speaks
+  readonly speaks: SupportedVersions
   /** Tells the others what this node speaks from now on. */
-  describe(speaks: Speaks): void
+  describe(speaks: SupportedVersions): void
   fatal(failure: StartFailure): void
 }
 
@@ -584,7 +584,7 @@ export class VersionNegotiation {
     return this.#inUse.wire >= WIRE_OF_EXPIRY
   }
 
-  get #own(): Speaks {
+  get #own(): SupportedVersions {
     return speaksOf(this.#deps.membership.own)
   }
 

@@ -41,7 +41,7 @@ interface ReplicaDeps {
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   /** Entries of a clock that are left alone, although nothing is left of their actors. */
-  readonly spareEntries: number
+  readonly unusedEntries: number
   /** Memory for tombstones that are known. */
   readonly tombstoneBytes: number
   /** What the storage has lost of what it held. */
@@ -93,7 +93,7 @@ export class Replica {
     const { guard } = deps
     const { gcWatchList } = this
     this.hints = new Hints({ ...deps, touched: (rowKey) => gcWatchList.touched(rowKey) }, actors, listener)
-    this.tombstones = new Tombstones(guard, deps.unseen, deps.spareEntries, deps.tombstoneBytes)
+    this.tombstones = new Tombstones(guard, deps.unseen, deps.unusedEntries, deps.tombstoneBytes)
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.#guard = guard
     this.#trees = trees

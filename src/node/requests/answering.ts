@@ -3,9 +3,9 @@ import {
   hasConflict,
   liveCount,
   makeRowKey,
+  metadataOf,
   objectDigest,
   rowObject,
-  skeletonOf,
   versionDigest,
   visibleObject,
 } from '../../kernel/index.js'
@@ -52,7 +52,7 @@ export interface AnsweringParts {
   /** Rows that were read and not yet sent. */
   readonly reads: Drain
   readonly throttle: StreamThrottle
-  readonly outbox: Pick<Outbox, 'isCrowded' | 'answerLater'>
+  readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater'>
   /** Larger objects are shown without their values, where the asker has one of its own to hold against them. */
   readonly shownWholeBytes: number
   reply(to: string, message: Message): void
@@ -159,7 +159,7 @@ export class Answering {
     this.#service.began(from, id)
     this.#look(message, (answer) => {
       this.#service.ended(from, id)
-      if (answer.object.length <= HELD_BYTES || !outbox.isCrowded(from)) this.#parts.reply(from, answer)
+      if (answer.object.length <= HELD_BYTES || !outbox.isCongested(from)) this.#parts.reply(from, answer)
       else this.#showLater(from, message, clock.monotonicMs() + leftMs)
     })
   }
@@ -304,19 +304,19 @@ export class Answering {
     const status = this.#compare(row, asked)
     const whole = status === ReplicaStatus.ok ? row.object! : NOTHING
     // Whoever sent no digest has nothing to compare with, or has compared already.
-    const skeleton = asked.length === 16 ? this.#outline(whole) : undefined
+    const metadata = asked.length === 16 ? this.#outline(whole) : undefined
     const shown =
-      skeleton === undefined
+      metadata === undefined
         ? { status, object: whole }
-        : { status: ReplicaStatus.skeleton, object: skeleton }
+        : { status: ReplicaStatus.metadata, object: metadata }
     return { type: 'replicaRow', id, ...shown, incomplete, state: NOTHING }
   }
 
   /** Clock and dots of an object that is too large to be sent on the chance that it is wanted. */
   #outline(object: Uint8Array): Uint8Array | undefined {
     if (object.length <= this.#parts.shownWholeBytes) return undefined
-    const skeleton = skeletonOf(object)
-    return skeleton.length > 0 && skeleton.length < object.length ? skeleton : undefined
+    const metadata = metadataOf(object)
+    return metadata.length > 0 && metadata.length < object.length ? metadata : undefined
   }
 
   #compare({ object, known }: LocalRow, asked: Uint8Array): ReplicaStatus {

@@ -88,7 +88,7 @@ export class Outbox {
   }
 
   /** A value for this peer would have to wait. */
-  isCrowded(peer: string): boolean {
+  isCongested(peer: string): boolean {
     return this.#lines.has(peer)
   }
 
@@ -179,7 +179,7 @@ export class Outbox {
 
   #advance(peer: string, line: WaitingLine): void {
     this.#advancing = line
-    while (!this.#parts.network.isCrowded(peer)) {
+    while (!this.#parts.network.isCongested(peer)) {
       const next = line.take()
       if (next === undefined) {
         if (line.length === 0) this.#lines.delete(peer)
@@ -226,7 +226,7 @@ export class Outbox {
     bundle.inOrder = false
     if (conversations.length > 0) bundle.conversations = []
     if (result !== 'sent') this.#notTaken(bundle, result, conversations)
-    else if (channel === 'data' && !this.#lines.has(peer) && network.isCrowded(peer))
+    else if (channel === 'data' && !this.#lines.has(peer) && network.isCongested(peer))
       this.#lines.set(peer, new WaitingLine())
   }
 
@@ -245,7 +245,7 @@ export class Outbox {
 
 /** It says something about all that was sent before it: so does the answer to the ping of a node that stood still. */
 function isFlush(message: Message): boolean {
-  return message.type === 'reapFlush' || (message.type === 'pong' && message.id === PING.roundTrip)
+  return message.type === 'gcFlush' || (message.type === 'pong' && message.id === PING.roundTrip)
 }
 
 /**

@@ -20,14 +20,8 @@ import { localFailure, remoteFailure } from '../../protocol/coordinator/forward.
 import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
-import type {
-  MemberRequest,
-  PassedAnswer,
-  PassedArrived,
-  PassedRequest,
-  PassingMessage,
-} from '../../wire/messages.js'
-import { WIRE_OF_PASSING } from '../../wire/versions.js'
+import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest } from '../../wire/messages.js'
+import { WIRE_OF_MEMBER_PROXY } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 import type { Away, Service, Takes } from '../service.js'
@@ -49,7 +43,7 @@ export interface PassingParts {
   readonly conversations: Pick<Conversations, 'nextId'>
   /** A question: its peer is expected to answer something. */
   perform(effect: Effect & { kind: 'send' }): void
-  post(to: string, message: PassingMessage, conversation: number): void
+  post(to: string, message: ProxyMessage, conversation: number): void
   /** What this node says to a request that is meant for it. */
   answer(request: MemberRequest, deadlineMs: number, done: (outcome: Answered | Failure) => void): void
 }
@@ -75,15 +69,15 @@ interface Answer {
   readonly to: string
   readonly deadlineMs: number
   /** Undefined: it is too late to send it again. */
-  message: PassedAnswer | undefined
+  message: ProxyAnswer | undefined
   hasLeft: boolean
 }
 
 export class Passing implements Service {
-  readonly takes: Takes = { passedRequest: (from, message) => this.#take(from, message) }
+  readonly takes: Takes = { proxyRequest: (from, message) => this.#take(from, message) }
   readonly hears: Takes = {
-    passedAnswer: (from, message) => this.#answered(from, message),
-    passedArrived: (from, message) => this.#arrived(from, message),
+    proxyAnswer: (from, message) => this.#answered(from, message),
+    proxyAck: (from, message) => this.#arrived(from, message),
   }
   readonly #parts: PassingParts
   readonly #asked = new Map<number, Asked>()
@@ -142,7 +136,7 @@ export class Passing implements Service {
       const isMember = presentMembers(membership.state).some(({ id }) => id === to)
       return isMember ? this.#away(to) : notPassedOn('This node knows no member with that id')
     }
-    if (wireWith(to) < WIRE_OF_PASSING)
+    if (wireWith(to) < WIRE_OF_MEMBER_PROXY)
       return notPassedOn(`${this.#nameOf(to)} runs a build that has to be asked at its own address`)
     let underWay = 0
     for (const asked of this.#asked.values()) if (asked.to === to) underWay++
@@ -167,7 +161,7 @@ export class Passing implements Service {
         kind: 'send',
         conversation: id,
         to,
-        message: { type: 'passedRequest', id, leftMs, request },
+        message: { type: 'proxyRequest', id, leftMs, request },
       })
     }
     if (request.kind !== 'restore') return leave()
@@ -175,8 +169,8 @@ export class Passing implements Service {
     this.#sendWindow.send(to, { number: id, bytes: request.rows.length, leave })
   }
 
-  #answered(from: string, { id, number, outcome }: PassedAnswer): void {
-    this.#parts.post(from, { type: 'passedArrived', id: number }, 0)
+  #answered(from: string, { id, number, outcome }: ProxyAnswer): void {
+    this.#parts.post(from, { type: 'proxyAck', id: number }, 0)
     const asked = this.#asked.get(id)
     if (asked?.to !== from) return
     const { request } = asked
@@ -198,7 +192,7 @@ export class Passing implements Service {
     if (task !== undefined) this.#parts.governor.spend(task, bytes / limits.peerPieceBytes)
   }
 
-  #take(from: string, { id, leftMs, request }: PassedRequest): void {
+  #take(from: string, { id, leftMs, request }: ProxyRequest): void {
     const { clock, answer, conversations } = this.#parts
     const deadlineMs = clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs)
     answer(request, deadlineMs, (outcome) => {
@@ -207,7 +201,7 @@ export class Passing implements Service {
       const told = isTooLarge ? TOO_LARGE : outcome
       const remote = told.status === 'error' ? remoteFailure(told, isBegun(told)) : told
       const bytes = told.status === 'error' ? 0 : told.body.length
-      const message: PassedAnswer = { type: 'passedAnswer', id, number, outcome: remote }
+      const message: ProxyAnswer = { type: 'proxyAnswer', id, number, outcome: remote }
       this.#answers.set(number, { to: from, deadlineMs, message, hasLeft: false })
       this.#sendWindow.send(from, { number, bytes, leave: () => this.#leave(number) })
     })
@@ -230,7 +224,7 @@ export class Passing implements Service {
     else this.#parts.scheduler.after(LOOK_AGAIN_MS, () => this.#leave(number))
   }
 
-  #arrived(from: string, { id: number }: PassedArrived): void {
+  #arrived(from: string, { id: number }: ProxyAck): void {
     if (this.#answers.get(number)?.to === from) this.#settled(number)
   }
 

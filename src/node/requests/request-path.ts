@@ -156,7 +156,7 @@ export class RequestPath {
     options: RunningOptions,
   ): Replica {
     const { scheduler, log, random } = this.#ports
-    const { hintBytes = limits.hintBytes, spareEntries = limits.spareEntries } = options
+    const { hintBytes = limits.hintBytes, unusedEntries = limits.unusedEntries } = options
     const { tombstoneBytes = limits.tombstoneBytes } = options
     const stores = {
       guard,
@@ -164,7 +164,7 @@ export class RequestPath {
       log,
       hintBytes,
       unseen,
-      spareEntries,
+      unusedEntries,
       tombstoneBytes,
       lost: report.lost,
     }
@@ -308,7 +308,7 @@ export class RequestPath {
       outbox.post(from, channel, { type: 'pong', id })
       wake()
     } else if (type === 'forwardOffer') reply(from, { type: 'forwardAccept', id })
-    else if (type === 'reapFlush') reply(from, { type: 'reapFlushed', id })
+    else if (type === 'gcFlush') reply(from, { type: 'gcFlushed', id })
     else return false
     return true
   }

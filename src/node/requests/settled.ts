@@ -5,7 +5,7 @@
  * That says nothing of copies that a node keeps for owners. So nothing is settled unless every member is there, and has been for as long as it takes to hand
  * them over: while one is away versions carry what their writers had seen.
  */
-import { noteSettled, type Settled } from '../../kernel/index.js'
+import { notePrunable, type Prunable } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
@@ -51,7 +51,7 @@ export class SettledOperations implements Service {
   }
 
   /** For a write that is accepted now; undefined while some member knows of no fingerprints. */
-  at(wallMs: number): Settled | undefined {
+  at(wallMs: number): Prunable | undefined {
     if (this.#parts.wireInUse() < WIRE_OF_FINGERPRINTS) return undefined
     const beforeMs = this.#isWhole ? Math.max(0, wallMs - this.#parts.afterMs) : 0
     return { beforeMs, table: this.#table }
@@ -59,6 +59,6 @@ export class SettledOperations implements Service {
 
   /** All owners have this object. */
   everywhere(object: Uint8Array): void {
-    if (this.#isWhole) noteSettled(object, this.#table)
+    if (this.#isWhole) notePrunable(object, this.#table)
   }
 }

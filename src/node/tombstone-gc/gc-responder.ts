@@ -6,11 +6,11 @@ import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import { addKey, keysIn, noKeys } from '../../protocol/tombstone-gc/round.js'
 import {
   type ExpiryAsk,
-  type ReapAgree,
-  type ReapAsk,
-  type ReapDrop,
-  type ReapKey,
-  type ReapMessage,
+  type GcAgree,
+  type GcAsk,
+  type GcDrop,
+  type GcKey,
+  type GcMessage,
   ReplicaStatus,
 } from '../../wire/messages.js'
 import { RECORDS } from '../records.js'
@@ -33,7 +33,7 @@ export interface GcResponderDeps {
   now(): number
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
-  reply(to: string, message: ReapMessage): void
+  reply(to: string, message: GcMessage): void
   /** Everything that was sent until now has arrived at all members; false: that is not certain. */
   flush(done: (complete: boolean) => void): void
 }
@@ -55,7 +55,7 @@ export class GcResponder {
   }
 
   /** Watches first and looks then: what happens between the two spoils the key. */
-  ask(from: string, { id, state, keys }: ReapAsk | ExpiryAsk): void {
+  ask(from: string, { id, state, keys }: GcAsk | ExpiryAsk): void {
     const pastMs = this.#deps.pastMs()
     const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
     // Refused as a whole, so that the asker waits for this clock and does not go on to even later ends.
@@ -75,7 +75,7 @@ export class GcResponder {
   }
 
   /** After every member was clean: has anything happened here since? What may go because of the answer is written down before it is given. */
-  agree(from: string, { id, clean }: ReapAgree): void {
+  agree(from: string, { id, clean }: GcAgree): void {
     const history = this.#deps.history()
     const found = this.#deps.replica.gcWatchList.cleanOf(from, id, clean)
     const confirmedKeys = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
@@ -105,12 +105,12 @@ export class GcResponder {
     })
   }
 
-  drop(from: string, { id, clean }: ReapDrop): void {
+  drop(from: string, { id, clean }: GcDrop): void {
     const { replica, guard } = this.#deps
     const asked = replica.gcWatchList.collect(from, id, clean, this.#deps.now())
     if (asked === undefined || guard.state !== 'open') {
       const status = asked === undefined ? ReplicaStatus.missing : ReplicaStatus.unavailable
-      this.#deps.reply(from, { type: 'reapDropped', id, status, clean: NOTHING })
+      this.#deps.reply(from, { type: 'gcDropped', id, status, clean: NOTHING })
       return
     }
     const dropping = { coordinator: from, id, gone: noKeys(limits.gcKeys), left: asked.length }
@@ -141,10 +141,10 @@ export class GcResponder {
   }
 
   #dropped({ coordinator, id, gone }: Dropping): void {
-    this.#deps.reply(coordinator, { type: 'reapDropped', id, status: ReplicaStatus.ok, clean: gone })
+    this.#deps.reply(coordinator, { type: 'gcDropped', id, status: ReplicaStatus.ok, clean: gone })
   }
 
-  #checkRows(keys: readonly ReapKey[], done: () => void): void {
+  #checkRows(keys: readonly GcKey[], done: () => void): void {
     const { replica, membership } = this.#deps
     const { gcWatchList } = replica
     readEach(
@@ -163,7 +163,7 @@ export class GcResponder {
     )
   }
 
-  #checkHints(keys: readonly ReapKey[], done: () => void): void {
+  #checkHints(keys: readonly GcKey[], done: () => void): void {
     const { gcWatchList, hints } = this.#deps.replica
     let left = keys.length
     if (left === 0) done()
@@ -190,7 +190,7 @@ export class GcResponder {
 
   #reply(to: string, id: number, status: ReplicaStatus, clean: Uint8Array): void {
     this.#deps.reply(to, {
-      type: 'reapAnswer',
+      type: 'gcAnswer',
       id,
       status,
       clean: status === ReplicaStatus.ok ? clean : NOTHING,
@@ -207,7 +207,7 @@ export class GcResponder {
 }
 
 /** Nothing here, or at an owner just what was asked about, whether that is a tombstone or a value under a crowded clock. */
-function isAgreed({ object, known, incomplete }: LocalRow, { digest }: ReapKey, isOwner: boolean): boolean {
+function isAgreed({ object, known, incomplete }: LocalRow, { digest }: GcKey, isOwner: boolean): boolean {
   if (!known || incomplete) return false
   if (object === undefined) return true
   return isOwner && Buffer.compare(digestOf(object), digest) === 0

@@ -71,10 +71,10 @@ export class TombstoneGc implements Service {
   readonly task = 'reaping'
   /** What those ask who conduct a round, this node among them. */
   readonly takes: Takes = {
-    reapAsk: (from, message) => this.#responder.ask(from, message),
+    gcAsk: (from, message) => this.#responder.ask(from, message),
     expiryAsk: (from, message) => this.#responder.ask(from, message),
-    reapAgree: (from, message) => this.#responder.agree(from, message),
-    reapDrop: (from, message) => this.#responder.drop(from, message),
+    gcAgree: (from, message) => this.#responder.agree(from, message),
+    gcDrop: (from, message) => this.#responder.drop(from, message),
   }
   readonly counts = { rounds: 0, stopped: 0, collected: 0, pruned: 0, expired: 0 }
   readonly expiredRows: ExpiredRows

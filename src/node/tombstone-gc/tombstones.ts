@@ -3,7 +3,7 @@
  * trees are built, and from a slow scan of the ranges where an earlier start may have left some (tombstones.ts). So a node whose rows are all alive and young spends
  * nothing on reaping.
  */
-import { clockActors, isLiveRow, liveCount, rowObject, spareEntries } from '../../kernel/index.js'
+import { clockActors, isLiveRow, liveCount, rowObject, unusedEntries } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isBytes } from '../../realms.js'
@@ -65,12 +65,12 @@ export class Tombstones {
   #walk: Iterator<Tombstone, undefined> | undefined
   #generation = 0
 
-  /** `spareEntries`: so many of a clock are left alone. `maxBytes`: of memory for those that are known. */
-  constructor(guard: StorageGuard, unseen: UnseenRanges, spareEntries: number, maxBytes: number) {
+  /** `unusedEntries`: so many of a clock are left alone. `maxBytes`: of memory for those that are known. */
+  constructor(guard: StorageGuard, unseen: UnseenRanges, unusedEntries: number, maxBytes: number) {
     this.#guard = guard
     this.#unseen = unseen
     this.#maxBytes = maxBytes
-    this.#spareEntries = spareEntries
+    this.#spareEntries = unusedEntries
   }
 
   /** Rows known to hold nothing but tombstones. */
@@ -90,7 +90,7 @@ export class Tombstones {
   /** What a row that holds this is to be looked after for; undefined: nothing. */
   kindOf(object: Uint8Array): 'tombstone' | 'prunable' | undefined {
     if (liveCount(object) === 0) return 'tombstone'
-    return spareEntries(object) > this.#spareEntries ? 'prunable' : undefined
+    return unusedEntries(object) > this.#spareEntries ? 'prunable' : undefined
   }
 
   /** Every row has been looked at that may be one. */

@@ -19,7 +19,7 @@
  * branch of the tree, where nothing differs. Nodes that differ are taken from the end of their list, so that the list stays short however
  * much differs: it grows by eight for each node taken, level below level, and segments are dealt with as soon as a message is full of them.
  */
-import { compareSkeleton, objectDigest, RELATION, skeletonOf } from '../../kernel/index.js'
+import { compareMetadata, metadataOf, objectDigest, RELATION } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import {
   type Digest64,
@@ -27,7 +27,7 @@ import {
   type MessageType,
   ReplicaStatus,
   type SegmentRowsFound,
-  type TreePlace,
+  type TreePosition,
 } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 import { digestOfRoots, type Trees } from './trees.js'
@@ -107,7 +107,7 @@ export class Exchange {
   question: number
   readonly #trees: Trees
   /** Nodes above the segments that differ. */
-  #nodes: TreePlace[] = []
+  #nodes: TreePosition[] = []
   /** Segments that differ, counted over the ring. */
   #segments: number[] = []
   #round: Round | undefined
@@ -116,7 +116,7 @@ export class Exchange {
   #toPull: Difference[] = []
   #toPush: Difference[] = []
   /** What the question under way is about. */
-  #askedNodes: readonly TreePlace[] = []
+  #askedNodes: readonly TreePosition[] = []
   #askedRows: readonly Difference[] = []
   #merging = 0
   #storing = 0
@@ -264,7 +264,7 @@ export class Exchange {
     this.#next(nowMs, out)
   }
 
-  #descend({ partition, level, node }: TreePlace, theirs: Uint8Array): void {
+  #descend({ partition, level, node }: TreePosition, theirs: Uint8Array): void {
     if (!this.#trees.isReady(partition)) {
       this.#stale = true
       return
@@ -323,7 +323,7 @@ export class Exchange {
   #askRows(nowMs: number, out: ExchangeEffect[]): void {
     const { ring } = this.task
     const asked = this.#toPull.splice(0, limits.exchangeRows)
-    const keys = asked.map(({ rowKey, object }) => ({ rowKey, skeleton: skeletonOf(object) }))
+    const keys = asked.map(({ rowKey, object }) => ({ rowKey, metadata: metadataOf(object) }))
     this.#askedRows = asked
     this.#ask({ type: 'segmentRows', id: this.#nextQuestion(), ring, keys }, 'segmentRowsFound', nowMs, out)
   }
@@ -491,14 +491,14 @@ export function isSorted(keys: readonly FoundKey[], from: Uint8Array): boolean {
   })
 }
 
-/** What an answerer that holds `object` has to say to an asker that holds the object of `skeleton` (no bytes: none). */
+/** What an answerer that holds `object` has to say to an asker that holds the object of `metadata` (no bytes: none). */
 export function relate(
   object: Uint8Array | undefined,
-  skeleton: Uint8Array,
+  metadata: Uint8Array,
 ): { readonly wants: boolean; readonly object: Uint8Array } {
-  if (object === undefined) return { wants: skeleton.length > 0, object: NOTHING }
-  if (skeleton.length === 0) return { wants: false, object }
-  switch (compareSkeleton(object, skeleton)) {
+  if (object === undefined) return { wants: metadata.length > 0, object: NOTHING }
+  if (metadata.length === 0) return { wants: false, object }
+  switch (compareMetadata(object, metadata)) {
     case RELATION.FIRST_NEWER:
       return { wants: false, object }
     case RELATION.SECOND_NEWER:

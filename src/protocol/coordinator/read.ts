@@ -22,7 +22,7 @@
 import type { Failure } from '../../errors.js'
 import {
   checkObject,
-  compareSkeleton,
+  compareMetadata,
   digestOf,
   mergeObjects,
   mergeObjectsBound,
@@ -227,7 +227,7 @@ export class ReadMachine implements Machine {
   #answer(from: string, row: ReplicaRow, nowMs: number, out: Effect[]): void {
     const standsIn = this.#tally.standsInFor(from) !== undefined
     if (!this.#tally.isOpen(from) && this.#hasAnswered(from)) return
-    if (row.status === ReplicaStatus.skeleton) {
+    if (row.status === ReplicaStatus.metadata) {
       this.#agreed = false
       this.#unseen.add(from, row.object, !row.incomplete)
       return
@@ -381,7 +381,7 @@ export function timedOut(tally: QuorumTally, n: number): Failure {
 
 interface Unseen {
   readonly from: string
-  readonly skeleton: Uint8Array
+  readonly metadata: Uint8Array
   /** The replica counts towards R. */
   readonly counts: boolean
   asked: boolean
@@ -398,10 +398,10 @@ export class UnseenObjects {
   #unseen: Unseen[] = []
 
   /** A replica that says the same twice is asked once. */
-  add(from: string, skeleton: Uint8Array, counts: boolean): void {
+  add(from: string, metadata: Uint8Array, counts: boolean): void {
     const asked = this.#unseen.some((other) => other.from === from && other.asked)
     this.forget(from)
-    this.#unseen.push({ from, skeleton, counts, asked })
+    this.#unseen.push({ from, metadata, counts, asked })
   }
 
   /** The replica has shown its object, or will not. */
@@ -417,8 +417,8 @@ export class UnseenObjects {
   settle(merged: Uint8Array | undefined): readonly Seen[] {
     if (this.#unseen.length === 0 || merged === undefined) return NOBODY
     const seen: Seen[] = []
-    this.#unseen = this.#unseen.filter(({ from, skeleton, counts }) => {
-      const relation = compareSkeleton(merged, skeleton)
+    this.#unseen = this.#unseen.filter(({ from, metadata, counts }) => {
+      const relation = compareMetadata(merged, metadata)
       if (relation === RELATION.SECOND_NEWER || relation === RELATION.CONCURRENT) return true
       const standing =
         relation < 0 ? 'malformed' : relation === RELATION.EQUAL ? ('alike' as const) : ('behind' as const)
@@ -434,7 +434,7 @@ export class UnseenObjects {
     const names: string[] = []
     for (const unseen of this.#unseen) {
       const isAsked = this.#unseen.some(
-        ({ asked, skeleton }) => asked && Buffer.compare(skeleton, unseen.skeleton) === 0,
+        ({ asked, metadata }) => asked && Buffer.compare(metadata, unseen.metadata) === 0,
       )
       if (isAsked) continue
       unseen.asked = true

@@ -29,7 +29,7 @@
  */
 
 import { limits } from '../../limits.js'
-import type { BirthWord } from '../../wire/messages.js'
+import type { BootstrapMessage } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'
 
 /** A node without a cluster that is connected. */
@@ -50,7 +50,7 @@ interface BootstrapDeps {
 }
 
 export type BootstrapEffect =
-  | { readonly kind: 'tell'; readonly to: string; readonly message: BirthWord }
+  | { readonly kind: 'tell'; readonly to: string; readonly message: BootstrapMessage }
   /** Nobody else does. */
   | { readonly kind: 'begin' }
 
@@ -167,7 +167,7 @@ export class Bootstrap {
     entry.why = why
   }
 
-  hear(from: string, message: BirthWord, out: BootstrapEffect[]): void {
+  hear(from: string, message: BootstrapMessage, out: BootstrapEffect[]): void {
     if (!this.#newcomers.has(from)) return
     switch (message.word) {
       case 'ask':
@@ -316,7 +316,7 @@ export class Bootstrap {
     this.#no.clear()
   }
 
-  #tell(to: string, word: BirthWord['word'], out: BootstrapEffect[], round = this.#round): void {
+  #tell(to: string, word: BootstrapMessage['word'], out: BootstrapEffect[], round = this.#round): void {
     if (!this.#newcomers.has(to)) return
     const place = word === 'ask' ? this.#place : 0
     const reason = word === 'no' ? this.#whyNot(to).slice(0, REASON_CHARACTERS) : ''

@@ -297,7 +297,7 @@ export function decodeMoves(reader: ByteReader, partitions: number): Moves {
 
 function readDictionary(reader: ByteReader, partitions: number): Dictionary {
   const known = dictionaries.findLast(
-    ({ current, start }) => current.length === partitions && reader.passes(start),
+    ({ current, start }) => current.length === partitions && reader.skipIfNext(start),
   )
   if (known !== undefined) return known
   const from = reader.at

@@ -15,7 +15,7 @@
 import { isCoreName } from '../../core-names.js'
 import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, Place } from '../../wire/messages.js'
-import { type Speaks, WIRE_OF_CORES } from '../../wire/versions.js'
+import { type SupportedVersions, WIRE_OF_CORES } from '../../wire/versions.js'
 import type { Membership, MembershipEffect } from './membership.js'
 import { noMajorityText, turnoutOf } from './removal-vote.js'
 import {
@@ -53,7 +53,7 @@ export interface SponsorView {
   readonly wallMs: number
   isUp(peer: string): boolean
   /** What a connected node said that it speaks. */
-  speaks(peer: string): Speaks
+  speaks(peer: string): SupportedVersions
 }
 
 /** A join request, and the circumstances in which it arrived. */
@@ -75,7 +75,7 @@ interface Round {
   readonly untilMs: number
   readonly old: MemberFacts | undefined
   /** So that nobody takes the newcomer for an earlier build until it says so itself. */
-  readonly speaks: Speaks
+  readonly speaks: SupportedVersions
 }
 
 interface AcceptedJoin {

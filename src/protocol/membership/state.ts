@@ -12,7 +12,7 @@
  */
 import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
-import type { Speaks } from '../../wire/versions.js'
+import type { SupportedVersions } from '../../wire/versions.js'
 import { type BucketRegister, mergeBuckets } from './buckets.js'
 import { type CurrentOwners, type Moves, mergeMoves, sameList, splitMoves } from './moves.js'
 import { hostOf, hostsByProcess, type Table, tableOf } from './table.js'
@@ -96,7 +96,7 @@ export interface MemberFacts {
   /** It may lack rows and is being filled again. */
   readonly incomplete: boolean
   /** The versions that its build speaks; absent: the first ones (wire/versions.ts). */
-  readonly speaks?: Speaks
+  readonly speaks?: SupportedVersions
 }
 
 export interface ClusterState {

@@ -8,7 +8,7 @@
  *                  version of its range goes up to v: from now on no build that cannot read v can start there);
  *               2. v is written when every present member has told so.
  */
-import { FIRST, type Speaks, sameRanges } from '../../wire/versions.js'
+import { FIRST, type SupportedVersions, sameRanges } from '../../wire/versions.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 
@@ -17,12 +17,12 @@ export interface VersionsInUse {
   readonly storage: number
 }
 
-export function speaksOf({ speaks }: Pick<MemberFacts, 'speaks'>): Speaks {
+export function speaksOf({ speaks }: Pick<MemberFacts, 'speaks'>): SupportedVersions {
   return speaks ?? FIRST
 }
 
 /** As facts say it: nothing where it is what silence says. `recorded` is the storage version that the directory says it may hold. */
-export function asFacts(speaks: Speaks, recorded: number): Pick<MemberFacts, 'speaks'> {
+export function asFacts(speaks: SupportedVersions, recorded: number): Pick<MemberFacts, 'speaks'> {
   const { wire, storage } = speaks
   const told = { wire, storage: { min: Math.max(storage.min, recorded), max: storage.max } }
   return sameRanges(told, FIRST) ? {} : { speaks: told }
@@ -34,9 +34,13 @@ function arrived(state: ClusterState): readonly MemberFacts[] {
 }
 
 /** `before`: what was in use here until now; storage never falls. */
-export function versionsInUse(state: ClusterState, own: Speaks, before?: VersionsInUse): VersionsInUse {
+export function versionsInUse(
+  state: ClusterState,
+  own: SupportedVersions,
+  before?: VersionsInUse,
+): VersionsInUse {
   const others = arrived(state).map(speaksOf)
-  const lowest = (of: (speaks: Speaks) => number) => Math.min(of(own), ...others.map(of))
+  const lowest = (of: (speaks: SupportedVersions) => number) => Math.min(of(own), ...others.map(of))
   return {
     wire: lowest(({ wire }) => wire.max),
     storage: Math.max(
@@ -47,7 +51,7 @@ export function versionsInUse(state: ClusterState, own: Speaks, before?: Version
 }
 
 /** The storage version that every member's build could read, by its facts. */
-export function readableByAll(state: ClusterState, own: Speaks): number {
+export function readableByAll(state: ClusterState, own: SupportedVersions): number {
   return Math.min(own.storage.max, ...arrived(state).map((facts) => speaksOf(facts).storage.max))
 }
 

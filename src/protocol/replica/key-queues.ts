@@ -17,13 +17,13 @@ import {
   mergeBound,
   mergeRow,
   objectDigest,
+  pruneObject,
+  pruneRow,
   rowActor,
   rowEndMs,
   rowFlags,
   rowObject,
   setIncomplete,
-  shedObject,
-  shedRow,
   withoutEnded,
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -356,7 +356,7 @@ export class KeyQueues {
 
   #prune(queue: KeyQueue, row: Uint8Array, operation: KeyDrop, out: KeyEffect[]): void {
     const buffer = this.#memory.take(queue.rowKey, row.length)
-    const length = shedRow(row, buffer)
+    const length = pruneRow(row, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, length < row.length ? Math.max(0, length) : 0)
     if (length <= 0) this.#finish(operation, 'refused', out)
     else if (length === row.length) this.#unchanged(queue, operation, out)
@@ -415,7 +415,7 @@ function endOf(row: CommitFields['before']): number {
 
 function prune(object: Uint8Array): Uint8Array {
   const buffer = Buffer.allocUnsafe(object.length)
-  const length = shedObject(object, buffer)
+  const length = pruneObject(object, buffer)
   return length > 0 ? buffer.subarray(0, length) : object
 }
 

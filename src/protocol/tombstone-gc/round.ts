@@ -19,10 +19,10 @@
  * Any member that does not answer stops the round; nothing is lost by that, and the next one begins anew. Riak reaps when its owners are up
  * (riak_kv#1094): a tombstone that was left on a fallback came back and killed a key that had been made anew.
  */
-import { type Message, type ReapKey, ReplicaStatus } from '../../wire/messages.js'
+import { type GcKey, type Message, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 
-export interface GcCandidate extends ReapKey {
+export interface GcCandidate extends GcKey {
   /** It holds a value: only what its clock has to spare, or what has expired, is to go. */
   readonly isLive: boolean
   /** Node ids; this node is one of them. */
@@ -71,7 +71,7 @@ export class GcRound {
 
   start(out: GcEffect[]): void {
     const { id, members, state, keys } = this.task
-    const type = keys.some((key) => key.expiry !== undefined || key.skipsHistory) ? 'expiryAsk' : 'reapAsk'
+    const type = keys.some((key) => key.expiry !== undefined || key.skipsHistory) ? 'expiryAsk' : 'gcAsk'
     this.#askAll(members, () => ({ type, id, state, keys }), out)
   }
 
@@ -102,7 +102,7 @@ export class GcRound {
 
   #answer(from: string, message: Message, out: GcEffect[]): void {
     const isDropping = this.#phase === 'dropping' || this.#phase === 'dropping-own'
-    if (message.type !== (isDropping ? 'reapDropped' : 'reapAnswer') || !this.#waiting.has(from)) return
+    if (message.type !== (isDropping ? 'gcDropped' : 'gcAnswer') || !this.#waiting.has(from)) return
     if (message.status !== ReplicaStatus.ok) {
       this.#stop([from], nameOf(message.status), out)
       return
@@ -129,7 +129,7 @@ export class GcRound {
     switch (this.#phase) {
       case 'asking':
         this.#phase = 'agreeing'
-        this.#askAll(members, () => ({ type: 'reapAgree', id, clean: this.#clean }), out)
+        this.#askAll(members, () => ({ type: 'gcAgree', id, clean: this.#clean }), out)
         return
       case 'agreeing':
         this.#phase = 'dropping'
@@ -159,7 +159,7 @@ export class GcRound {
     const owners = nodes.filter((node) =>
       keys.some((key, index) => hasKey(this.#clean, index) && key.owners.includes(node)),
     )
-    this.#askAll(owners, (owner) => ({ type: 'reapDrop', id, clean: this.#ownedBy(owner) }), out)
+    this.#askAll(owners, (owner) => ({ type: 'gcDrop', id, clean: this.#ownedBy(owner) }), out)
   }
 
   #ownedBy(owner: string): KeySet {
@@ -223,13 +223,13 @@ export class FlushBarrier {
   start(out: FlushEffect[]): void {
     if (this.#waiting.size === 0) this.#end(true, out)
     for (const to of this.#waiting)
-      out.push({ kind: 'send', conversation: this.id, to, message: { type: 'reapFlush', id: this.id } })
+      out.push({ kind: 'send', conversation: this.id, to, message: { type: 'gcFlush', id: this.id } })
   }
 
   step(input: Input, out: FlushEffect[]): void {
     switch (input.kind) {
       case 'answer':
-        if (input.message.type !== 'reapFlushed' || !this.#waiting.delete(input.from)) return
+        if (input.message.type !== 'gcFlushed' || !this.#waiting.delete(input.from)) return
         if (this.#waiting.size === 0) this.#end(true, out)
         return
       case 'unsent':

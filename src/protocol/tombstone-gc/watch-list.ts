@@ -4,7 +4,7 @@
  * remembered for a while: a replica that has no row any more need not take it back from one that still has.
  */
 import { digestOf } from '../../kernel/index.js'
-import type { ReapKey } from '../../wire/messages.js'
+import type { GcKey } from '../../wire/messages.js'
 import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 
 /** A round that has not come to its end by then never will. */
@@ -17,7 +17,7 @@ const COLLECTED_KEYS = 16_384
 interface Round {
   readonly id: number
   readonly state: Uint8Array
-  readonly keys: readonly ReapKey[]
+  readonly keys: readonly GcKey[]
   readonly untilMs: number
   clean: KeySet
 }
@@ -35,7 +35,7 @@ export class GcWatchList {
   readonly #collected = new Map<string, Collected>()
 
   /** Watches these keys from now on, in place of those of the round before. */
-  begin(coordinator: string, id: number, state: Uint8Array, keys: readonly ReapKey[], nowMs: number): void {
+  begin(coordinator: string, id: number, state: Uint8Array, keys: readonly GcKey[], nowMs: number): void {
     this.end(coordinator)
     const round = { id, state, keys, untilMs: nowMs + ROUND_MS, clean: allKeys(keys.length) }
     this.#rounds.set(coordinator, round)
@@ -58,7 +58,7 @@ export class GcWatchList {
     coordinator: string,
     id: number,
     asked?: KeySet,
-  ): { readonly clean: KeySet; readonly state: Uint8Array; readonly keys: readonly ReapKey[] } | undefined {
+  ): { readonly clean: KeySet; readonly state: Uint8Array; readonly keys: readonly GcKey[] } | undefined {
     const round = this.#roundOf(coordinator, id)
     if (round === undefined) return undefined
     if (asked !== undefined) round.clean = bothKeys(round.clean, asked)
@@ -71,7 +71,7 @@ export class GcWatchList {
     id: number,
     asked: KeySet,
     nowMs: number,
-  ): readonly { readonly index: number; readonly key: ReapKey }[] | undefined {
+  ): readonly { readonly index: number; readonly key: GcKey }[] | undefined {
     const round = this.#roundOf(coordinator, id)
     if (round === undefined) return undefined
     return keysIn(asked, round.keys.length).map((index) => {

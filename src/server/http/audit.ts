@@ -1,6 +1,6 @@
 /** What the audit log is told of a request: gathered while it is carried out, and written with its answer, whether anybody is still there to take that or not. */
 import { isUtf8 } from 'node:buffer'
-import type { Audit, Doer } from '../../ports/audit.js'
+import type { Audit, Principal } from '../../ports/audit.js'
 import type { Permission } from '../access.js'
 import type { HttpRequest } from './request.js'
 import { bucketOf, type Target } from './url.js'
@@ -15,7 +15,7 @@ export class AuditEntry {
   /** One of many requests that make up an act. */
   isPart: boolean
   readonly #from: string | null
-  by: Doer = null
+  by: Principal = null
   /** Of its body, nothing that is secret. */
   what: unknown
 

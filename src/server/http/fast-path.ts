@@ -139,7 +139,7 @@ export class FastPathConnection {
 
   /** It is for another process of this member, or that one may as well have it. */
   #handOff(chunk: Buffer): boolean {
-    const takeOut = this.#deps.server.sharing?.handingOver?.(chunk)
+    const takeOut = this.#deps.server.sharing?.socketHandoff?.(chunk)
     if (takeOut === undefined) return false
     this.#detach()
     takeOut(this.#socket)

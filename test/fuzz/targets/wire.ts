@@ -3,18 +3,18 @@ import fc from 'fast-check'
 import { crc32c } from '../../../src/kernel/index.js'
 import { limits } from '../../../src/limits.js'
 import type { Hello } from '../../../src/ports/network.js'
-import { ByteWriter, WireError } from '../../../src/wire/bytes.js'
 import {
   type CopiedRow,
   decodePage,
   decodeRows,
   encodePage,
   encodeRows,
-} from '../../../src/wire/copied-rows.js'
+} from '../../../src/wire/backup-rows.js'
+import { ByteWriter, WireError } from '../../../src/wire/bytes.js'
 import { FrameError, PIECE_HEADER_BYTES, Reassembly, sealPiece } from '../../../src/wire/frame.js'
 import * as handshake from '../../../src/wire/handshake.js'
+import { decodeRestored, encodeRestored } from '../../../src/wire/member-proxy.js'
 import { decodeBatch, encodeMessage, type Message } from '../../../src/wire/messages.js'
-import { decodeRestored, encodeRestored } from '../../../src/wire/passing.js'
 import { message } from '../../model/messages.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 

@@ -63,11 +63,11 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     [
       {
         file: 'src/kernel/object.js',
-        find: 'const length = objectSkeleton(object, skeleton);',
+        find: 'const length = objectMetadata(object, metadata);',
         replace: `const blurred = Buffer.from(object);
         for (const { operation, expiryMs } of decodeObject(blurred).siblings)
           if (expiryMs) blurred.writeUIntBE(1, operation.byteOffset - blurred.byteOffset + operation.length, 6);
-        const length = objectSkeleton(blurred, skeleton);`,
+        const length = objectMetadata(blurred, metadata);`,
       },
     ],
   ),

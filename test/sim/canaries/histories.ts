@@ -13,7 +13,7 @@ const BACKED = {
   oddQuorums: 0,
   gcEveryMs: 100,
   gcAfterMs: 0,
-  spareEntries: 8,
+  unusedEntries: 8,
   changes: 0,
   backups: 4,
 } as const

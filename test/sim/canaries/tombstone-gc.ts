@@ -161,7 +161,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
         file: 'src/protocol/replica/key-queues.js',
         find: 'const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));',
         replace:
-          'const whole = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));\n        const made = code > 0 ? whole.subarray(0, shedRow(Buffer.from(whole), whole)) : whole;',
+          'const whole = this.#memory.fit(queue.rowKey, buffer, Math.max(0, code));\n        const made = code > 0 ? whole.subarray(0, pruneRow(Buffer.from(whole), whole)) : whole;',
       },
     ],
   },
@@ -172,7 +172,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/tombstone-gc/tombstones.js',
-        find: "return spareEntries(object) > this.#spareEntries ? 'prunable' : undefined;",
+        find: "return unusedEntries(object) > this.#spareEntries ? 'prunable' : undefined;",
         replace: 'return undefined;',
       },
     ],
@@ -182,13 +182,13 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description:
       'A replica that has shed the entry of its own actor begins to count again from one, under the same actor.',
     breaks: ['A7'],
-    focus: { ...TOMBSTONES, deletes: 0.1, spareEntries: 0, only: ['pause', 'partition-single'] },
+    focus: { ...TOMBSTONES, deletes: 0.1, unusedEntries: 0, only: ['pause', 'partition-single'] },
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
-        find: 'const length = shedRow(row, buffer);',
+        find: 'const length = pruneRow(row, buffer);',
         replace:
-          '(this.shedding ??= new Map()).set(queue.name, rowActor(row));\n        const length = shedRow(row, buffer);',
+          '(this.shedding ??= new Map()).set(queue.name, rowActor(row));\n        const length = pruneRow(row, buffer);',
       },
       {
         file: 'src/protocol/replica/key-queues.js',

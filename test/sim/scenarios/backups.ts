@@ -4,7 +4,7 @@
  */
 import type { CopiedRange, CopyRequest, Restored, RestoreRequest } from '../../../src/node/administration.js'
 import type { Failure } from '../../../src/node/requests.js'
-import { decodePage } from '../../../src/wire/copied-rows.js'
+import { decodePage } from '../../../src/wire/backup-rows.js'
 import { type Backup, type BackupRow, backupRow, distinct, type Mark } from '../backup.js'
 import type { GcHistoryCheck } from '../check/gc-history-check.js'
 import type { Counters } from '../counters.js'

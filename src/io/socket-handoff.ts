@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 
 /** What goes with a connection. */
-export interface Handed {
+export interface HandoffMessage {
   /** Who listens where it came in. */
   readonly door: 'clients' | 'peers'
   /** Its first bytes. */
@@ -28,7 +28,7 @@ interface Receiving {
 const HANGS_MS = 1_000
 
 /** The way to one other process. Node sends the next connection when the last has arrived there. */
-export class Passage {
+export class HandoffChannel {
   readonly #to: ChildProcess
   /** The first since when. */
   readonly #waiting = new Map<Socket, number>()
@@ -42,7 +42,7 @@ export class Passage {
     return performance.now() - sinceMs > HANGS_MS
   }
 
-  take(socket: Socket, handed: Handed): void {
+  take(socket: Socket, handed: HandoffMessage): void {
     const inside = socket as unknown as Inside
     // What comes from now on is for the other process to read.
     inside._handle?.readStop()
@@ -64,7 +64,7 @@ export class Passage {
 }
 
 /** At the other end: as it would come from a server there. */
-export function takenOver(socket: Socket, { begun }: Handed): Socket {
+export function adoptSocket(socket: Socket, { begun }: HandoffMessage): Socket {
   socket.allowHalfOpen = true
   socket.unshift(Buffer.from(begun))
   return socket

@@ -1,14 +1,14 @@
 /** Rows between nodes and backups as bytes: what goes in comes out, and nothing else is taken for it. */
 import test from 'ava'
 import fc from 'fast-check'
-import { WireError } from '../../src/wire/bytes.js'
 import {
   type CopiedPage,
   decodePage,
   decodeRows,
   encodePage,
   encodeRows,
-} from '../../src/wire/copied-rows.js'
+} from '../../src/wire/backup-rows.js'
+import { WireError } from '../../src/wire/bytes.js'
 
 const bytes = (maxLength: number) => fc.uint8Array({ minLength: 1, maxLength })
 const rows = fc

@@ -1,6 +1,6 @@
 /** The real clock, random numbers and scheduler keep what their ports promise. */
 import test from 'ava'
-import { eventLoopScheduler, machineClock } from '../../src/io/clock.js'
+import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import { systemRandom } from '../../src/io/random.js'
 
 test('below: whole numbers within the bound, all of them, evenly', (t) => {
@@ -31,13 +31,13 @@ test('bytes: as many as asked for, fresh each time, and ours to keep', (t) => {
 })
 
 test('the monotonic clock goes forward; the wall clock is the date', (t) => {
-  let last = machineClock.monotonicMs()
+  let last = systemClock.monotonicMs()
   for (let reading = 0; reading < 10_000; reading++) {
-    const now = machineClock.monotonicMs()
+    const now = systemClock.monotonicMs()
     t.true(now >= last)
     last = now
   }
-  t.true(Math.abs(machineClock.wallMs() - Date.now()) < 1_000)
+  t.true(Math.abs(systemClock.wallMs() - Date.now()) < 1_000)
 })
 
 test('afterTurn runs once, after the promises and callbacks of this turn', async (t) => {

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { openFilesLimit } from '../kernel/index.js'
-import type { Machine } from '../ports/machine.js'
+import type { Host } from '../ports/host.js'
 import { processMemory, usableCores } from './resources.js'
 
 /** The machine on which this process runs. */
-export const ownMachine: Machine = {
-  means() {
+export const systemHost: Host = {
+  resources() {
     const openFiles = openFilesLimit()
     return {
       openFilesLimit: Number.isFinite(openFiles) ? openFiles : undefined,

@@ -32,7 +32,7 @@ export interface TreeRootsFound {
   readonly roots: Uint8Array
 }
 /** A node of a partition's hash tree; the asker wants those right below it. */
-export interface TreePlace {
+export interface TreePosition {
   readonly partition: number
   /** 0 = the root. */
   readonly level: number
@@ -42,7 +42,7 @@ export interface TreeNodes {
   readonly type: 'treeNodes'
   readonly id: number
   readonly ring: Digest64
-  readonly places: readonly TreePlace[]
+  readonly places: readonly TreePosition[]
 }
 export interface TreeNodesFound {
   readonly type: 'treeNodesFound'
@@ -78,7 +78,7 @@ export interface SegmentRows {
   readonly id: number
   readonly ring: Digest64
   /** Each with the skeleton of the asker's object; empty = it has none. */
-  readonly keys: readonly { readonly rowKey: Uint8Array; readonly skeleton: Uint8Array }[]
+  readonly keys: readonly { readonly rowKey: Uint8Array; readonly metadata: Uint8Array }[]
 }
 export interface SegmentRowsFound {
   readonly type: 'segmentRowsFound'
@@ -104,7 +104,7 @@ export type EntropyMessage =
   | SegmentRowsFound
 
 const DIGEST_BYTES = 16
-const PLACE_BYTES = 7
+const POSITION_BYTES = 7
 const SEGMENT_BYTES = 4
 
 export function encodeEntropy(writer: ByteWriter, message: EntropyMessage): void {
@@ -120,7 +120,7 @@ export function encodeEntropy(writer: ByteWriter, message: EntropyMessage): void
       return
     case 'treeNodes':
       writeDigest64(writer, message.ring)
-      for (const place of message.places) encodePlace(writer, place)
+      for (const place of message.places) encodePosition(writer, place)
       return
     case 'treeNodesFound':
       writeHead(writer, message)
@@ -141,9 +141,9 @@ export function encodeEntropy(writer: ByteWriter, message: EntropyMessage): void
       return
     case 'segmentRows':
       writeDigest64(writer, message.ring)
-      for (const { rowKey, skeleton } of message.keys) {
+      for (const { rowKey, metadata } of message.keys) {
         writeShortBytes(writer, rowKey)
-        writer.bytes(skeleton)
+        writer.bytes(metadata)
       }
       return
     case 'segmentRowsFound':
@@ -165,7 +165,7 @@ export function decodeEntropy(type: EntropyMessage['type'], id: number, body: By
     case 'treeRootsFound':
       return { type, id, ...readHead(body), roots: nodes(body) }
     case 'treeNodes':
-      return { type, id, ring: readDigest64(body), places: all(body, PLACE_BYTES, decodePlace) }
+      return { type, id, ring: readDigest64(body), places: all(body, POSITION_BYTES, decodePosition) }
     case 'treeNodesFound':
       return { type, id, ...readHead(body), nodes: nodes(body) }
     case 'segmentKeys':
@@ -202,13 +202,13 @@ function readHead(body: ByteReader): Head {
   return { status, incomplete: incomplete === 1 }
 }
 
-function encodePlace(writer: ByteWriter, { partition, level, node }: TreePlace): void {
+function encodePosition(writer: ByteWriter, { partition, level, node }: TreePosition): void {
   writer.u16(partition)
   writer.u8(level)
   writer.u32(node)
 }
 
-function decodePlace(body: ByteReader): TreePlace {
+function decodePosition(body: ByteReader): TreePosition {
   return { partition: body.u16(), level: body.u8(), node: body.u32() }
 }
 
@@ -234,7 +234,7 @@ function keysFound(id: number, body: ByteReader): SegmentKeysFound {
 function segmentRows(id: number, body: ByteReader): SegmentRows {
   const digest = readDigest64(body)
   const keys = []
-  while (body.left > 0) keys.push({ rowKey: readRowKey(body, body.u16()), skeleton: body.bytes() })
+  while (body.left > 0) keys.push({ rowKey: readRowKey(body, body.u16()), metadata: body.bytes() })
   return { type: 'segmentRows', id, ring: digest, keys }
 }
 

@@ -1,5 +1,5 @@
 /** What the system lets this process have, and how much of it the process takes. Undefined: this platform does not say. */
-export interface Means {
+export interface HostResources {
   readonly openFilesLimit: number | undefined
   readonly memoryBytes: number
   /** What the machine has, or the container, whichever is less. */
@@ -10,8 +10,8 @@ export interface Means {
   readonly cores: number
 }
 
-export interface Machine {
-  means(): Means
+export interface Host {
+  resources(): HostResources
   /** For so long the main thread has worked since it began. */
   busyMs(): number
 }

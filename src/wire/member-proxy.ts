@@ -1,4 +1,6 @@
 /** Requests that reached another member than the one that is meant, and what that one answers (types 56 to 58, wire version 3; src/node/requests/passing.ts). */
+
+import { ROW_KEY_BYTES } from './backup-rows.js'
 import {
   ByteReader,
   ByteWriter,
@@ -8,7 +10,6 @@ import {
   writeFailure,
   writeShortBytes,
 } from './bytes.js'
-import { ROW_KEY_BYTES } from './copied-rows.js'
 
 /** What can be asked of a member by its id. */
 export type MemberRequest =
@@ -33,38 +34,38 @@ export type MemberRequest =
       readonly rows: Uint8Array
     }
 
-export interface PassedRequest {
-  readonly type: 'passedRequest'
+export interface ProxyRequest {
+  readonly type: 'proxyRequest'
   readonly id: number
   readonly leftMs: number
   readonly request: MemberRequest
 }
-export interface PassedAnswer {
-  readonly type: 'passedAnswer'
+export interface ProxyAnswer {
+  readonly type: 'proxyAnswer'
   readonly id: number
-  /** Of the answer: `PassedArrived` has it. */
+  /** Of the answer: `ProxyAck` has it. */
   readonly number: number
   readonly outcome: RemoteFailure | { readonly status: 'ok'; readonly body: Uint8Array }
 }
 /** "Your answer with this number is here": there is room for the next one. */
-export interface PassedArrived {
-  readonly type: 'passedArrived'
+export interface ProxyAck {
+  readonly type: 'proxyAck'
   readonly id: number
 }
 
-export type PassingMessage = PassedRequest | PassedAnswer | PassedArrived
+export type ProxyMessage = ProxyRequest | ProxyAnswer | ProxyAck
 
 /** The order is the wire's: append only. */
 const KINDS = ['view', 'rows', 'digests', 'kept', 'restore'] as const
 const HISTORY_BYTES = 16
 
-export function encodePassing(writer: ByteWriter, message: PassingMessage): void {
+export function encodeProxy(writer: ByteWriter, message: ProxyMessage): void {
   switch (message.type) {
-    case 'passedRequest':
+    case 'proxyRequest':
       writer.u32(message.leftMs)
       writeRequest(writer, message.request)
       return
-    case 'passedAnswer': {
+    case 'proxyAnswer': {
       const { number, outcome } = message
       writer.u32(number)
       if (outcome.status === 'error') return writeFailure(writer, outcome)
@@ -72,7 +73,7 @@ export function encodePassing(writer: ByteWriter, message: PassingMessage): void
       writer.raw(outcome.body)
       return
     }
-    case 'passedArrived':
+    case 'proxyAck':
       return
     default:
       message satisfies never
@@ -93,18 +94,18 @@ function writeRequest(writer: ByteWriter, request: MemberRequest): void {
   }
 }
 
-export function decodePassing(type: PassingMessage['type'], id: number, body: ByteReader): PassingMessage {
+export function decodeProxy(type: ProxyMessage['type'], id: number, body: ByteReader): ProxyMessage {
   switch (type) {
-    case 'passedRequest':
+    case 'proxyRequest':
       return { type, id, leftMs: body.u32(), request: readRequest(body) }
-    case 'passedAnswer': {
+    case 'proxyAnswer': {
       const number = body.u32()
       const mark = body.u8()
       if (mark === 255) return { type, id, number, outcome: readFailure(body) }
       if (mark !== 0) throw new WireError('an answer is neither good nor bad')
       return { type, id, number, outcome: { status: 'ok', body: body.raw(body.left) } }
     }
-    case 'passedArrived':
+    case 'proxyAck':
       return { type, id }
   }
 }
@@ -142,12 +143,12 @@ function readRequest(body: ByteReader): MemberRequest {
       return { kind, history, rounds, allowReaped: allowed === 1, rows: body.raw(body.left) }
     }
     default:
-      return { kind, from: readBorder(body, body.u16()), to: readBorder(body, body.left) }
+      return { kind, from: readRangeBound(body, body.u16()), to: readRangeBound(body, body.left) }
   }
 }
 
 /** Of a range of row keys: one byte more than a key, for what comes right after the longest. */
-function readBorder(body: ByteReader, length: number): Buffer {
+function readRangeBound(body: ByteReader, length: number): Buffer {
   if (length > ROW_KEY_BYTES + 1) throw new WireError('the border of a range is longer than any row key')
   return body.raw(length)
 }

@@ -3,7 +3,7 @@ import {
   type ByteReader,
   type ByteWriter,
   type ReplicaStatus,
-  readEnd,
+  readExpiryMs,
   readRowKey,
   readStatus,
   WireError,
@@ -11,7 +11,7 @@ import {
 } from './bytes.js'
 
 /** A tombstone, as the digest of the object in which nothing but tombstones is left. */
-export interface ReapKey {
+export interface GcKey {
   readonly rowKey: Uint8Array
   /** 16 bytes. */
   readonly digest: Uint8Array
@@ -30,72 +30,64 @@ export interface Expiry {
 }
 
 /** "Have you nothing of these keys but this?" Asked of every member. */
-export interface ReapAsk {
-  readonly type: 'reapAsk'
+export interface GcAsk {
+  readonly type: 'gcAsk'
   readonly id: number
   /** 16 bytes: digest of the asker's whole membership state. */
   readonly state: Uint8Array
-  readonly keys: readonly ReapKey[]
+  readonly keys: readonly GcKey[]
 }
 /** The same question, with `expiry` and `skipsHistory` of its keys. Wire version 9. */
-export interface ExpiryAsk extends Omit<ReapAsk, 'type'> {
+export interface ExpiryAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'expiryAsk'
 }
-/** To `ReapAsk` and `ReapAgree`. */
-export interface ReapAnswer {
-  readonly type: 'reapAnswer'
+/** To `GcAsk` and `GcAgree`. */
+export interface GcAnswer {
+  readonly type: 'gcAnswer'
   readonly id: number
   readonly status: ReplicaStatus
   /** One bit for each key of the round, the lowest of the first byte first: it is clean here. */
   readonly clean: Uint8Array
 }
 /** "All members were clean of these of the keys: have you heard nothing of them since?" */
-export interface ReapAgree {
-  readonly type: 'reapAgree'
+export interface GcAgree {
+  readonly type: 'gcAgree'
   readonly id: number
   readonly clean: Uint8Array
 }
 /** "It is certain: let go of these of the keys, unless they have changed." Asked of owners. */
-export interface ReapDrop {
-  readonly type: 'reapDrop'
+export interface GcDrop {
+  readonly type: 'gcDrop'
   readonly id: number
   readonly clean: Uint8Array
 }
-export interface ReapDropped {
-  readonly type: 'reapDropped'
+export interface GcDropped {
+  readonly type: 'gcDropped'
   readonly id: number
   readonly status: ReplicaStatus
   /** Keys that have no row here any more. */
   readonly clean: Uint8Array
 }
 /** "You have now all that I sent before this." It overtakes nothing. */
-export interface ReapFlush {
-  readonly type: 'reapFlush'
+export interface GcFlush {
+  readonly type: 'gcFlush'
   readonly id: number
 }
-export interface ReapFlushed {
-  readonly type: 'reapFlushed'
+export interface GcFlushed {
+  readonly type: 'gcFlushed'
   readonly id: number
 }
 
-export type ReapMessage =
-  | ReapAsk
-  | ExpiryAsk
-  | ReapAnswer
-  | ReapAgree
-  | ReapDrop
-  | ReapDropped
-  | ReapFlush
-  | ReapFlushed
+export type GcMessage = GcAsk | ExpiryAsk | GcAnswer | GcAgree | GcDrop | GcDropped | GcFlush | GcFlushed
 
 const DIGEST_BYTES = 16
 
 /** The byte after each key of an `expiryAsk`. The last two are followed by an end. */
 const KIND = { plain: 0, skipsHistory: 1, expiry: 2, expiryOfNewest: 3 } as const
 
-export function encodeReaping(writer: ByteWriter, message: ReapMessage): void {
+export function encodeGc(writer: ByteWriter, message: GcMessage): void {
   switch (message.type) {
-    case 'reapAsk':
+    case 'gcAsk':
     case 'expiryAsk':
       writer.raw(message.state)
       for (const key of message.keys) {
@@ -104,41 +96,41 @@ export function encodeReaping(writer: ByteWriter, message: ReapMessage): void {
         if (message.type === 'expiryAsk') writeKind(writer, key)
       }
       return
-    case 'reapAnswer':
-    case 'reapDropped':
+    case 'gcAnswer':
+    case 'gcDropped':
       writer.u8(message.status)
       writer.raw(message.clean)
       return
-    case 'reapAgree':
-    case 'reapDrop':
+    case 'gcAgree':
+    case 'gcDrop':
       writer.raw(message.clean)
       return
-    case 'reapFlush':
-    case 'reapFlushed':
+    case 'gcFlush':
+    case 'gcFlushed':
       return
     default:
       message satisfies never
   }
 }
 
-export function decodeReaping(type: ReapMessage['type'], id: number, body: ByteReader): ReapMessage {
+export function decodeGc(type: GcMessage['type'], id: number, body: ByteReader): GcMessage {
   switch (type) {
-    case 'reapAsk':
+    case 'gcAsk':
     case 'expiryAsk':
       return { type, id, state: body.raw(DIGEST_BYTES), keys: keys(body, type === 'expiryAsk') }
-    case 'reapAnswer':
-    case 'reapDropped':
+    case 'gcAnswer':
+    case 'gcDropped':
       return { type, id, status: readStatus(body), clean: body.raw(body.left) }
-    case 'reapAgree':
-    case 'reapDrop':
+    case 'gcAgree':
+    case 'gcDrop':
       return { type, id, clean: body.raw(body.left) }
-    case 'reapFlush':
-    case 'reapFlushed':
+    case 'gcFlush':
+    case 'gcFlushed':
       return { type, id }
   }
 }
 
-function keys(body: ByteReader, hasKinds: boolean): ReapKey[] {
+function keys(body: ByteReader, hasKinds: boolean): GcKey[] {
   const found = []
   while (body.left > 0) {
     const key = { rowKey: readRowKey(body, body.u16()), digest: body.raw(DIGEST_BYTES) }
@@ -147,7 +139,7 @@ function keys(body: ByteReader, hasKinds: boolean): ReapKey[] {
   return found
 }
 
-function writeKind(writer: ByteWriter, { expiry, skipsHistory }: ReapKey): void {
+function writeKind(writer: ByteWriter, { expiry, skipsHistory }: GcKey): void {
   if (expiry === undefined) writer.u8(skipsHistory ? KIND.skipsHistory : KIND.plain)
   else {
     writer.u8(expiry.newest ? KIND.expiryOfNewest : KIND.expiry)
@@ -155,10 +147,10 @@ function writeKind(writer: ByteWriter, { expiry, skipsHistory }: ReapKey): void 
   }
 }
 
-function withKind(body: ByteReader, { rowKey, digest }: ReapKey): ReapKey {
+function withKind(body: ByteReader, { rowKey, digest }: GcKey): GcKey {
   const kind = body.u8()
   if (kind === KIND.plain) return { rowKey, digest }
   if (kind === KIND.skipsHistory) return { rowKey, digest, skipsHistory: true }
   if (kind > KIND.expiryOfNewest) throw new WireError('a key of tombstone GC is of an unknown kind')
-  return { rowKey, digest, expiry: { endMs: readEnd(body), newest: kind === KIND.expiryOfNewest } }
+  return { rowKey, digest, expiry: { endMs: readExpiryMs(body), newest: kind === KIND.expiryOfNewest } }
 }
