@@ -73,9 +73,9 @@ export const limits = {
   /** Nodes that were there when their cluster began are waited for, so long at most, before clients write: a write before they are in would have fewer copies. */
   awaitFoundersMs: 10_000,
   /** Requests of peers that wait for lists of owners to be adopted which are known here and not yet on the disk, bytes of their keys and objects (not of the frames that they came in), and for how long at the most. */
-  earlyRequests: 4_096,
-  earlyBytes: 16 * MiB,
-  earlyMs: 100,
+  deferredRequests: 4_096,
+  deferredBytes: 16 * MiB,
+  deferredMs: 100,
   /** Of what members handed over, as it was last spelled, for each of the few spellings that are remembered. */
   movesBytes: 4 * MiB,
   /** Rumours that are known when they come again, from another side: some seconds' worth where many nodes start at once. */
@@ -117,7 +117,7 @@ export const limits = {
    * A replica that holds another object than the coordinator shows it whole up to this size, which costs less than being asked once more; of a larger one it tells
    * clock and dots first.
    */
-  shownWholeBytes: 4 * KiB,
+  inlineObjectBytes: 4 * KiB,
   /** Bytes of hints that a node keeps for others, counted once for each target: a share of the disk that a long outage cannot pass. */
   hintBytes: 4 * 1024 * MiB,
   /** Operations waiting in one key's lane: a hot key must not hold the memory of all. */
@@ -326,8 +326,8 @@ export const limits = {
    * So long all members must have been there before operations of clients count as settled: exchanges have come round by then, and what was kept for owners has been handed over. Memory for
    * operations that are: eight bytes for each that somebody went on from lately.
    */
-  settledAfterMs: 60_000,
-  settledBytes: 512 * KiB,
+  prunableAfterMs: 60_000,
+  prunableBytes: 512 * KiB,
   /** Keys of one round of reaping, and bytes of them: one message, and one look at each key on every member. */
   gcKeys: 512,
   gcKeyBytes: 256 * KiB,
@@ -352,8 +352,8 @@ export const limits = {
    * Pages and rows of backups on their way to one other member because the request reached the wrong one: a quarter of the link's window, so that clients' requests find room. And
    * such requests under way to one member.
    */
-  passedBytes: 4 * MiB,
-  passedAtOnce: 16,
+  proxiedBytes: 4 * MiB,
+  proxiedAtOnce: 16,
   /** Of one request, rows on their way to their owners at a time, and those begun in one piece: half a millisecond or two. */
   restoredRowsAtOnce: 256,
   restoredRowsInSlice: 128,

@@ -13,7 +13,7 @@ import { ExchangeResponder } from '../../src/node/anti-entropy/exchange-responde
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
 import { StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
-import { Drain } from '../../src/node/requests/answering.js'
+import { InFlightTracker } from '../../src/node/requests/replica-handler.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
@@ -81,7 +81,7 @@ export class MemoryReplica {
       membership: membership as unknown as Membership,
       replica: { readMany: (keys, done) => done(keys.map((key) => this.#local(key))) } as Replica,
       trees: this.trees,
-      reads: new Drain(),
+      reads: new InFlightTracker(),
       lister: this.lister,
       waits: () => this.waits,
       shared: (peer) => (members.includes(peer) ? all : []),

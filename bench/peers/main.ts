@@ -16,7 +16,7 @@ import { SYSTEMS } from './systems.js'
 const WARM_UP_MS = 2_000
 /** Until V8 has compiled what is hot: until then a put costs a third more. */
 const FIRST_WARM_UP_MS = 12_000
-/** For a minute after their start the nodes of Rotunda write down more of what each version replaces (src/node/requests/settled.ts): up to a fifth of a put. Then each key has to be written once more. */
+/** For a minute after their start the nodes of Rotunda write down more of what each version replaces (src/node/requests/prunable-fingerprints.ts): up to a fifth of a put. Then each key has to be written once more. */
 const SETTLED_MS = 90_000
 
 function say(line: string): void {

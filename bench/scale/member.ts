@@ -107,8 +107,8 @@ export class Member {
   #take(from: string, message: Message, nowMs: number): void {
     if (message.type === 'ping') this.#tell(from, { type: 'pong', id: message.id })
     else {
-      const taker = this.#services.takerOf(message.type)
-      taker?.take(from, message)
+      const taker = this.#services.routeOf(message.type)
+      taker?.handle(from, message)
       if (taker?.isAnswer) this.#peerMonitor.answered(from, nowMs)
     }
   }

@@ -121,7 +121,7 @@ export function newCounts() {
     forwarded: 0,
     suspicions: 0,
     probes: 0,
-    stoodIn: 0,
+    coordinatedAsFallback: 0,
     sparing: 0,
   }
 }

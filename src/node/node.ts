@@ -27,12 +27,12 @@ import type {
   ViewRequest,
 } from './administration.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
-import { measurements } from './measuring.js'
+import { measurements } from './collect-metrics.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
-import { encodeApart, RECORDS } from './records.js'
-import { NO_EXPIRY } from './requests/coordination.js'
+import { encodeStandalone, RECORDS } from './records.js'
+import { NO_EXPIRY } from './requests/coordinator.js'
 import type {
   BucketNamesRequest,
   BucketsFound,
@@ -51,11 +51,11 @@ import { type OpenReport, StorageGuard } from './storage/index.js'
 import {
   clusterView,
   conditionOf,
+  explainPlacement,
   NO_CLUSTER,
   reasonsNotReady,
   ringView,
   warningsOf,
-  whereabouts,
 } from './views.js'
 
 /** How long `stop` lets requests in flight finish. */
@@ -71,7 +71,7 @@ const NOT_READY: Failure = {
   message: 'The node is starting or stopping; nothing was done.',
 }
 
-const STOOD_STILL: Failure = {
+const WAS_PAUSED: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The node stood still for a while; nothing was written.',
@@ -92,9 +92,9 @@ export class RotundaNode implements Database {
   #ended = false
   #stopping = false
   #networkUp = false
-  #hearUntilMs = Number.NEGATIVE_INFINITY
+  #awaitPeersUntilMs = Number.NEGATIVE_INFINITY
   /** Members that could not be reached since the start. */
-  readonly #triedInVain = new Set<string>()
+  readonly #unreachable = new Set<string>()
   #started: Started | undefined
   /** Why this node's cluster is given up, in words: from then on nobody is served by it. */
   #mistake: string | undefined
@@ -156,11 +156,12 @@ export class RotundaNode implements Database {
     this.#stopping = true
     this.#joiner?.close()
     this.#running?.hintReplay.stop()
-    this.#running?.requests.coordination.turnAway()
+    this.#running?.requests.coordinator.refuseForwards()
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
       const running = this.#running
-      const idle = running === undefined || (running.isIdle && running.requests.coordination.isLeftAlone)
+      const idle =
+        running === undefined || (running.isIdle && running.requests.coordinator.forwardsHaveStopped)
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
       else this.#close(done)
@@ -183,21 +184,21 @@ export class RotundaNode implements Database {
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
-    running.requests.coordination.get(request, this.#timed(running, done))
+    running.requests.coordinator.get(request, this.#timed(running, done))
   }
 
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     // Clients name their writes to give them to another node where one says nothing. Carried out here so late, one would replace what was written since.
-    if (request.operation !== undefined && running.mayReadBacklog()) return done(STOOD_STILL)
-    running.requests.coordination.write(request, this.#timed(running, done))
+    if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
+    running.requests.coordinator.write(request, this.#timed(running, done))
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
-    if (request.precedesWrites && running.mayReadBacklog()) return done(STOOD_STILL)
+    if (request.precedesWrites && running.mayReadBacklog()) return done(WAS_PAUSED)
     running.listing.begin(request, running.enter(), done)
   }
 
@@ -214,8 +215,8 @@ export class RotundaNode implements Database {
     running.enter()
     const { bucket, key, deadlineMs } = request
     const rowKey = makeRowKey(bucket, key)
-    const where = whereabouts(running.membership, rowKey)
-    running.requests.coordination.explain(rowKey, deadlineMs, (answers) =>
+    const where = explainPlacement(running.membership, rowKey)
+    running.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
       done(where(keyHash(bucket, key), answers)),
     )
   }
@@ -332,9 +333,9 @@ export class RotundaNode implements Database {
     if (this.#stopping || this.#ended) return ['the node is stopping']
     if (this.#mistake !== undefined) return [this.#mistake]
     if (this.#running === undefined) return [this.#joiner?.waitsFor ?? 'the node is starting']
-    if (this.#running.knowsTooLittle)
+    if (this.#running.lacksMembership)
       return ['the membership was lost with other rows; the node waits for a member to call']
-    if (this.#waitsToHear) return ['the other members have not been reached yet']
+    if (this.#awaitsPeers) return ['the other members have not been reached yet']
     return reasonsNotReady(this.#running, this.#guard)
   }
 
@@ -352,7 +353,7 @@ export class RotundaNode implements Database {
 
   #serving(): RunningNode | undefined {
     if (this.#stopping || this.#ended || this.#mistake !== undefined) return undefined
-    return this.#running?.knowsTooLittle || this.#waitsToHear ? undefined : this.#running
+    return this.#running?.lacksMembership || this.#awaitsPeers ? undefined : this.#running
   }
 
   /** While it is no member it says what it waits for. */
@@ -365,17 +366,17 @@ export class RotundaNode implements Database {
    * It may have been removed while it was away: it serves nobody before it has heard a member, or has waited long enough. And before it has tried to reach each member: who is
    * not connected yet would count as away, and this node, which stands in, would say that there is nothing.
    */
-  get #waitsToHear(): boolean {
+  get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
     const { membership, peers } = this.#running
     if (membership.isOut) return true
-    if (this.#ports.clock.monotonicMs() >= this.#hearUntilMs) return false
+    if (this.#ports.clock.monotonicMs() >= this.#awaitPeersUntilMs) return false
     const isUntried = (id: string) =>
-      id !== membership.self && !peers.isConnected(id) && !this.#triedInVain.has(id)
+      id !== membership.self && !peers.isConnected(id) && !this.#unreachable.has(id)
     if (!membership.confirmed || membership.ring.members.some(isUntried)) return true
     // What becomes of connections from now on is the failure detector's affair.
-    this.#hearUntilMs = Number.NEGATIVE_INFINITY
-    this.#triedInVain.clear()
+    this.#awaitPeersUntilMs = Number.NEGATIVE_INFINITY
+    this.#unreachable.clear()
     return false
   }
 
@@ -390,7 +391,7 @@ export class RotundaNode implements Database {
         log: this.#ports.log,
         request: { nodeId, name, address, peerAddress, zone, weight, boot, incarnation, place },
         addresses,
-        unfit: startup.unfitness(report),
+        unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
         begin: () => startup.found(nodeId, report),
         accepted: (answer, storageInUse) => startup.joined(answer, storageInUse, report),
@@ -420,7 +421,7 @@ export class RotundaNode implements Database {
       this.#joiner = undefined
       this.#started = started
       this.#running = running
-      this.#hearUntilMs = this.#ports.clock.monotonicMs() + (this.#options.hearMembersMs ?? 0)
+      this.#awaitPeersUntilMs = this.#ports.clock.monotonicMs() + (this.#options.hearMembersMs ?? 0)
       running.begin()
       this.#startDone()
     })
@@ -471,7 +472,7 @@ export class RotundaNode implements Database {
       },
       frame: (peer, channel, bytes) => this.#frame(peer, channel, bytes),
       drained: (peer) => this.#running?.room(peer),
-      peerDialFailed: (peer) => void this.#triedInVain.add(peer),
+      peerDialFailed: (peer) => void this.#unreachable.add(peer),
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
       sought: (caller, name) => this.#sought(caller, name),
@@ -490,13 +491,13 @@ export class RotundaNode implements Database {
     const { clusterId } = this.#hello
     if (name !== this.#options.name || caller.clusterId === '' || caller.clusterId === clusterId) return
     if (this.#running === undefined) return this.#joiner?.sought(caller)
-    if (this.#started!.isApart || this.#mistake !== undefined) return
+    if (this.#started!.isStandalone || this.#mistake !== undefined) return
     const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running)
-    if (mistake !== undefined) this.#giveUp(mistake, caller, this.#running)
+    if (mistake !== undefined) this.#abandonCluster(mistake, caller, this.#running)
   }
 
   /** This node's cluster is a mistake. What is under way ends, and then it goes over to the caller's, unless it holds rows: what they are worth only people know. */
-  #giveUp(mistake: string, caller: Hello, running: RunningNode): void {
+  #abandonCluster(mistake: string, caller: Hello, running: RunningNode): void {
     this.#mistake = mistake
     const { log, clock, scheduler } = this.#ports
     log.warn('cluster-given-up', { reason: mistake, through: caller.peerAddress })
@@ -504,13 +505,13 @@ export class RotundaNode implements Database {
     const drain = (): void => {
       if (this.#stopping || this.#ended) return
       if (!running.isIdle && clock.monotonicMs() < untilMs) scheduler.after(DRAIN_STEP_MS, drain)
-      else if (running.requests.replica.isEmpty) this.#changeOver(caller, running)
-      else this.#standStill(recoveryAdvice(mistake, caller.peerAddress))
+      else if (running.requests.replica.isEmpty) this.#switchCluster(caller, running)
+      else this.#failPermanently(recoveryAdvice(mistake, caller.peerAddress))
     }
     drain()
   }
 
-  #changeOver({ peerAddress, clusterId }: Hello, running: RunningNode): void {
+  #switchCluster({ peerAddress, clusterId }: Hello, running: RunningNode): void {
     const { network } = this.#ports
     this.#knownIn = clusterId
     running.leave()
@@ -520,12 +521,12 @@ export class RotundaNode implements Database {
     for (const peer of running.peers.allIds) network.drop(peer, 'the cluster is given up')
     const { incarnation, boot } = this.#guard
     const report = { ...this.#started!.report, incarnation, boot }
-    this.#newStartup([...new Set([...this.#options.join, peerAddress])]).beginAnew(report)
+    this.#newStartup([...new Set([...this.#options.join, peerAddress])]).rejoin(report)
   }
 
   /** The next start says the same at once, before anybody is served. */
-  #standStill(message: string): void {
-    const record = { type: 'system', name: RECORDS.apart, value: encodeApart(message) } as const
+  #failPermanently(message: string): void {
+    const record = { type: 'system', name: RECORDS.standalone, value: encodeStandalone(message) } as const
     this.#guard.write([record], () => this.#fatal({ kind: 'fault', message }))
   }
 

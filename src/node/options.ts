@@ -76,8 +76,8 @@ export interface NodeOptions {
   readonly unusedEntries?: number
   /** A key whose clock has more of them is left alone for so long; default `limits.pruneAfterMs`. */
   readonly pruneAfterMs?: number
-  /** How long all members have to be there before versions carry less of what their writers had seen; default `limits.settledAfterMs`. */
-  readonly settledAfterMs?: number
+  /** How long all members have to be there before versions carry less of what their writers had seen; default `limits.prunableAfterMs`. */
+  readonly prunableAfterMs?: number
   /** The rounds of reaping are remembered, so that an old backup can be told from one that brings back what was deleted. Default: false. */
   readonly reapHistory?: boolean
   /** It keeps API tokens, and tells other members of them. Default: false. */
@@ -90,8 +90,8 @@ export interface NodeOptions {
   readonly durability: Durability
   readonly freeSpaceFloorBytes: number
   readonly cacheBytes: number
-  /** Objects above this are shown to coordinators without their values first; default `limits.shownWholeBytes`. */
-  readonly shownWholeBytes?: number
+  /** Objects above this are shown to coordinators without their values first; default `limits.inlineObjectBytes`. */
+  readonly inlineObjectBytes?: number
   /** Owners that have been there for so long are no more likely to be behind than others; default `limits.steadyMs`. */
   readonly steadyMs?: number
   /** Bytes that may be kept for owners that are away; default `limits.hintBytes`. */
@@ -130,11 +130,11 @@ export type RunningOptions = Pick<
   | 'gcEveryMs'
   | 'gcAfterMs'
   | 'expiryGraceMs'
-  | 'shownWholeBytes'
+  | 'inlineObjectBytes'
   | 'steadyMs'
   | 'unusedEntries'
   | 'pruneAfterMs'
-  | 'settledAfterMs'
+  | 'prunableAfterMs'
   | 'speaks'
   | 'tokens'
   | 'join'

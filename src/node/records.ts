@@ -13,7 +13,7 @@ export const RECORDS = {
   /** The history of tombstone GC by bucket. Earlier builds pass it over. */
   reapedBuckets: 'reaped-buckets',
   /** Whether a cluster of its own was meant, where others know the node of this directory as their member. Earlier builds pass it over. */
-  apart: 'apart',
+  standalone: 'apart',
   /** API tokens. Earlier builds pass it over. */
   tokens: 'tokens',
   /** Never written: a write of it tells when all writes before it have landed. */
@@ -31,7 +31,7 @@ export interface Identity {
 }
 
 /** '' = it was meant; else why this node must not go on, for people. */
-export function encodeApart(reason: string): Uint8Array {
+export function encodeStandalone(reason: string): Uint8Array {
   const writer = new ByteWriter(512)
   writer.u8(1)
   writer.text(reason)
@@ -39,7 +39,7 @@ export function encodeApart(reason: string): Uint8Array {
 }
 
 /** Undefined where nothing was recorded, or nothing that can be read: then whoever calls says it again. */
-export function decodeApart(bytes: Uint8Array | 'unreadable' | undefined): string | undefined {
+export function decodeStandalone(bytes: Uint8Array | 'unreadable' | undefined): string | undefined {
   if (bytes === undefined || bytes === 'unreadable') return undefined
   try {
     const reader = new ByteReader(bytes)

@@ -21,9 +21,9 @@ import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
 import { TableRepair } from './replica/table-repair.js'
 import { BucketNames, Listing } from './requests/listing.js'
-import { Passing } from './requests/passing.js'
-import { type Neighbours, RequestPath } from './requests/request-path.js'
-import { SettledOperations } from './requests/settled.js'
+import { MemberProxy } from './requests/member-proxy.js'
+import { PrunableFingerprints } from './requests/prunable-fingerprints.js'
+import { type NodeServices, RequestPath } from './requests/request-path.js'
 import { Services } from './service.js'
 import type { Started } from './startup.js'
 import type { ReopenReport, StorageGuard } from './storage/index.js'
@@ -40,7 +40,7 @@ export interface RunningListener {
   condition(): Condition
 }
 
-export class RunningNode implements Neighbours {
+export class RunningNode implements NodeServices {
   readonly membership: Membership
   readonly peers = new Peers()
   readonly counts = newCounts()
@@ -55,7 +55,7 @@ export class RunningNode implements Neighbours {
   readonly tokens: TokenService | undefined
   readonly backups: Backups
   readonly membershipService: MembershipService
-  readonly settled: SettledOperations
+  readonly settled: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly hintReplay: HintReplay
   readonly transfers: Rebalancer
@@ -93,7 +93,7 @@ export class RunningNode implements Neighbours {
     const { trees, indexHasGaps, history } = started
     const { clock, random, scheduler, log, audit, network } = ports
     const { peers, counts, governor } = this
-    const { conversations, coordination, replica, outbox, reads, throttle, perform, reply, post, wake } =
+    const { conversations, coordinator, replica, outbox, reads, throttle, perform, reply, post, wake } =
       requests
     this.#peerMonitor = new PeerMonitor(nowMs, {
       random,
@@ -129,7 +129,7 @@ export class RunningNode implements Neighbours {
     })
     this.membershipService = membershipService
     const wireInUse = () => membershipService.versions.inUse.wire
-    this.listing = new Listing({ clock, membership, coordination, conversations, perform, wireInUse })
+    this.listing = new Listing({ clock, membership, coordinator, conversations, perform, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
       membershipService.setBucket(bucket, properties),
     )
@@ -146,8 +146,8 @@ export class RunningNode implements Neighbours {
     this.tokens = options.tokens
       ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
       : undefined
-    const afterMs = options.settledAfterMs ?? limits.settledAfterMs
-    this.settled = new SettledOperations({ membership, peers, afterMs, wireInUse })
+    const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
+    this.settled = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
     const hintReplay = new HintReplay({
       clock,
       random,
@@ -155,7 +155,7 @@ export class RunningNode implements Neighbours {
       membership,
       replica,
       conversations,
-      coordination,
+      coordinator,
       governor,
       guard,
     })
@@ -204,7 +204,7 @@ export class RunningNode implements Neighbours {
         guard,
         membership,
         conversations,
-        coordination,
+        coordinator,
         peers,
         governor,
         trees,
@@ -233,7 +233,7 @@ export class RunningNode implements Neighbours {
       begun: history,
       hasExpiry,
     })
-    const passing = new Passing({
+    const memberProxy = new MemberProxy({
       clock,
       scheduler,
       membership,
@@ -245,7 +245,7 @@ export class RunningNode implements Neighbours {
       wireWith,
       answer: (...asked) => this.backups.answer(...asked),
     })
-    this.backups = new Backups({ clock, scheduler, condition }, guard, this, passing)
+    this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
 
     // In this order each hears of what happens.
     this.services = new Services(guard.slices, [
@@ -253,12 +253,12 @@ export class RunningNode implements Neighbours {
       this.#peerMonitor,
       new DiskStallMonitor(guard, ports.log),
       new TableRepair({ clock, log, guard, membership, peers, canRepair: ports.engine.repair !== undefined }),
-      requests.underWay,
+      requests.inFlight,
       this.listing,
       this.bucketNames,
       this.buckets,
       ...(this.tokens === undefined ? [] : [this.tokens]),
-      passing,
+      memberProxy,
       membershipService,
       this.settled,
       this.rebuilder,
@@ -269,7 +269,7 @@ export class RunningNode implements Neighbours {
       antiEntropy,
       this.tombstoneGc,
       // Last: what is held back goes on under what all others have made of the news.
-      requests.heldBack,
+      requests.deferred,
     ])
   }
 
@@ -289,7 +289,7 @@ export class RunningNode implements Neighbours {
   /** The cluster is given up while the process goes on: whoever waits for an answer gets it. */
   leave(): void {
     this.hintReplay.stop()
-    this.requests.coordination.refuseHeld()
+    this.requests.coordinator.refuseDeferred()
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens?.tick(Number.POSITIVE_INFINITY)
@@ -298,7 +298,7 @@ export class RunningNode implements Neighbours {
   }
 
   /** The membership was lost with other rows, and no member was heard yet: what is here answers for nothing. */
-  get knowsTooLittle(): boolean {
+  get lacksMembership(): boolean {
     const { confirmed, ring } = this.membership
     return this.#started.forgotOthers && (!confirmed || ring.members.length === 1)
   }
@@ -337,7 +337,7 @@ export class RunningNode implements Neighbours {
     const nowMs = this.enter()
     this.peers.heard(peer, nowMs)
     this.counts.framesIn++
-    if (this.requests.takeFrame(peer, bytes, channel)) this.#peerMonitor.answered(peer, nowMs)
+    if (this.requests.receiveFrame(peer, bytes, channel)) this.#peerMonitor.answered(peer, nowMs)
   }
 
   /** There is room on the way to this peer again. */
@@ -378,11 +378,11 @@ export class RunningNode implements Neighbours {
   #tick(): void {
     if (this.#stopped) return
     const nowMs = this.enter()
-    const stoodStillMs = Math.max(0, nowMs - this.#tickDueMs)
+    const pausedMs = Math.max(0, nowMs - this.#tickDueMs)
     // First: how much may be done now.
-    this.requests.admission.look(stoodStillMs, nowMs)
+    this.requests.admission.look(pausedMs, nowMs)
     this.governor.tick(nowMs)
-    this.services.tick(nowMs, stoodStillMs)
+    this.services.tick(nowMs, pausedMs)
     this.trends.look(nowMs, this.#guard.stats.freeBytes, this.#ports.machine?.busyMs)
     this.#tickIn(this.services.isBusy ? BUSY_TICK_MS : IDLE_TICK_MS)
   }

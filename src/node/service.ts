@@ -10,10 +10,10 @@ import type { Slices } from './slices.js'
 import type { ReopenReport } from './storage/index.js'
 
 /** Nothing more is to be expected of this peer for now: `lost` with its connection, or `suspected`, as it does not answer. */
-export type Away = Input & { readonly kind: 'lost' | 'suspected' }
+export type PeerUnavailable = Input & { readonly kind: 'lost' | 'suspected' }
 
 /** By the name of the message, who takes it. It may throw WireError for what this peer must not send. */
-export type Takes = {
+export type MessageHandlers = {
   readonly [Type in MessageType]?: (from: string, message: Extract<Message, { type: Type }>) => void
 }
 
@@ -21,9 +21,9 @@ export interface Service {
   /** Its ticks, its conversations and the messages that it takes are counted as slices of this work (slices.ts). Absent: they are too little to be. */
   readonly task?: BackgroundTask
   /** Questions and news of peers that are its business. Two services take no message of one name. */
-  readonly takes?: Takes
+  readonly handlers?: MessageHandlers
   /** Answers that it waits for otherwise than by the number of a conversation. */
-  readonly hears?: Takes
+  readonly replyHandlers?: MessageHandlers
   /** Its work goes on as fast as it may: the next tick comes soon. */
   readonly isBusy?: boolean
   /** The number is of a conversation that it has under way, of those that `Conversations.nextId` gave it. */
@@ -31,41 +31,41 @@ export interface Service {
   /** An input for such a conversation. */
   step?(conversation: number, input: Input): void
   peerUp?(peer: string, hello: Hello): void
-  away?(input: Away): void
+  away?(input: PeerUnavailable): void
   /** Another state of membership is in force; `ringChanged`: and with it other lists of owners. */
   adopted?(ringChanged: boolean): void
   /** The storage was fenced and is open again, perhaps with fewer rows. */
   reopened?(report: ReopenReport): void
-  /** Comes all the time, every 25 to 250 ms; `stoodStillMs`: it should have come so much earlier. */
-  tick?(nowMs: number, stoodStillMs: number): void
+  /** Comes all the time, every 25 to 250 ms; `pausedMs`: it should have come so much earlier. */
+  tick?(nowMs: number, pausedMs: number): void
 }
 
 /** All services of a node. Each hears of what concerns it, one after the other in the order of their list. */
 
-export interface Taker {
+export interface MessageRoute {
   /** Its messages are answers: who sends one is there. */
   readonly isAnswer: boolean
-  take(from: string, message: Message): void
+  handle(from: string, message: Message): void
 }
 
 export class Services {
   readonly #slices: Pick<Slices, 'run'>
   readonly #all: readonly Service[]
-  readonly #takers = new Map<MessageType, Taker>()
+  readonly #routes = new Map<MessageType, MessageRoute>()
 
   /** Throws where two of them take the same message. */
   constructor(slices: Pick<Slices, 'run'>, all: readonly Service[]) {
     this.#slices = slices
     this.#all = all
     for (const service of all) {
-      this.#enlist(service, service.takes, false)
-      this.#enlist(service, service.hears, true)
+      this.#register(service, service.handlers, false)
+      this.#register(service, service.replyHandlers, true)
     }
   }
 
   /** Undefined: no service takes such messages. */
-  takerOf(type: MessageType): Taker | undefined {
-    return this.#takers.get(type)
+  routeOf(type: MessageType): MessageRoute | undefined {
+    return this.#routes.get(type)
   }
 
   /** One of them has a conversation with this number. They are asked what they have at hand, so that no number has to be given back. */
@@ -75,7 +75,7 @@ export class Services {
 
   step(conversation: number, input: Input): void {
     const owner = this.#ownerOf(conversation)
-    if (owner !== undefined) this.#work(owner, () => owner.step?.(conversation, input))
+    if (owner !== undefined) this.#runSlice(owner, () => owner.step?.(conversation, input))
   }
 
   get isBusy(): boolean {
@@ -86,7 +86,7 @@ export class Services {
     for (const service of this.#all) service.peerUp?.(peer, hello)
   }
 
-  away(input: Away): void {
+  away(input: PeerUnavailable): void {
     for (const service of this.#all) service.away?.(input)
   }
 
@@ -98,28 +98,28 @@ export class Services {
     for (const service of this.#all) service.reopened?.(report)
   }
 
-  tick(nowMs: number, stoodStillMs: number): void {
+  tick(nowMs: number, pausedMs: number): void {
     for (const service of this.#all)
-      if (service.tick !== undefined) this.#work(service, () => service.tick?.(nowMs, stoodStillMs))
+      if (service.tick !== undefined) this.#runSlice(service, () => service.tick?.(nowMs, pausedMs))
   }
 
   #ownerOf(conversation: number): Service | undefined {
     return this.#all.find((service) => service.owns?.(conversation))
   }
 
-  #work({ task }: Service, slice: () => void): void {
+  #runSlice({ task }: Service, slice: () => void): void {
     if (task === undefined) slice()
     else this.#slices.run(task, slice)
   }
 
-  #enlist(service: Service, takes: Takes = {}, isAnswer: boolean): void {
-    for (const [name, taken] of Object.entries(takes)) {
+  #register(service: Service, handlers: MessageHandlers = {}, isAnswer: boolean): void {
+    for (const [name, handler] of Object.entries(handlers)) {
       const type = name as MessageType
-      if (this.#takers.has(type)) throw new Error(`two services take ${type}: only one of them may`)
-      const take = taken as Taker['take']
-      this.#takers.set(type, {
+      if (this.#routes.has(type)) throw new Error(`two services take ${type}: only one of them may`)
+      const handle = handler as MessageRoute['handle']
+      this.#routes.set(type, {
         isAnswer,
-        take: (from, message) => this.#work(service, () => take(from, message)),
+        handle: (from, message) => this.#runSlice(service, () => handle(from, message)),
       })
     }
   }

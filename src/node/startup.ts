@@ -17,7 +17,7 @@ import { rangeText, SPEAKS, type SupportedVersions } from '../wire/versions.js'
 import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-store.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
-import { decodeApart, decodeIdentity, encodeApart, encodeIdentity, RECORDS } from './records.js'
+import { decodeIdentity, decodeStandalone, encodeIdentity, encodeStandalone, RECORDS } from './records.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
 import { UnseenRanges } from './tombstone-gc/tombstones.js'
 
@@ -25,7 +25,7 @@ const DEFAULT_N = 3
 const DEFAULT_PARTITIONS = 256
 
 /** It need not be said again at later starts. */
-const APART: WriteOperation = { type: 'system', name: RECORDS.apart, value: encodeApart('') }
+const STANDALONE: WriteOperation = { type: 'system', name: RECORDS.standalone, value: encodeStandalone('') }
 
 /** Everything that a running node starts from. */
 export interface Started {
@@ -46,7 +46,7 @@ export interface Started {
   /** Undefined where none is kept. */
   readonly history: GcHistory | undefined
   /** Its cluster is meant to be one of its own, whoever else knows this node. */
-  readonly isApart: boolean
+  readonly isStandalone: boolean
 }
 
 export interface StartupListener {
@@ -67,9 +67,9 @@ export class Startup {
   #tombstonesRecord: RowRead
   #history: GcHistory | undefined
   #indexHasGaps = false
-  #isApart = false
+  #isStandalone = false
   /** This directory belonged to a cluster that is given up. */
-  #isBegunAnew = false
+  #isRejoining = false
   /** What keeps a record from being read, by its name. */
   readonly #damage = new Map<string, string>()
 
@@ -96,7 +96,7 @@ export class Startup {
   }
 
   /** Why a node that starts on this directory must begin no cluster, although all others on its list have none either; undefined: it may. */
-  unfitness(report: OpenReport): string | undefined {
+  whyCannotFound(report: OpenReport): string | undefined {
     if (this.#options.place !== undefined)
       return 'this node is to take the place of a member, and begins none'
     return mayFound(report) ? undefined : 'this directory was used before, and its database is gone'
@@ -104,12 +104,12 @@ export class Startup {
 
   /** There is no cluster yet, and nobody else begins one: this node does, under the id that the others know. */
   found(nodeId: string, report: OpenReport): void {
-    this.#bear(report, nodeId)
+    this.#createCluster(report, nodeId)
   }
 
   /** Instead of `begin`, in the same process: what this directory belonged to was a mistake, and no row is in it. */
-  beginAnew(report: OpenReport): void {
-    this.#isBegunAnew = true
+  rejoin(report: OpenReport): void {
+    this.#isRejoining = true
     this.#listener.join(this.#hex(16), report)
   }
 
@@ -119,7 +119,7 @@ export class Startup {
     const storage = Math.max(storageInUse, this.#speaks.storage.min)
     const identity = { nodeId, name: this.#options.name, bootBase, storage }
     const state = decodeState(answer.state)
-    this.#keep(identity, state, () =>
+    this.#saveIdentity(identity, state, () =>
       this.#start(identity, state, report, report.incarnation, true, undefined),
     )
   }
@@ -160,13 +160,13 @@ export class Startup {
     this.#tombstonesRecord = tombstones
     this.#history = report.lost === 'nothing' ? knownHistory(reaped, reapedBuckets, report) : undefined
     this.#indexHasGaps = saysIndexHasGaps(trees)
-    if (identity === 'unreadable' || membership === 'unreadable') return this.#fail(this.#nobody())
+    if (identity === 'unreadable' || membership === 'unreadable') return this.#fail(this.#identityError())
     if (identity !== undefined && membership !== undefined) {
       this.#resume(identity, membership, rebuild === 'unreadable' ? undefined : rebuild, report)
-    } else if (this.#hasRows) this.#fail(this.#nobody())
+    } else if (this.#hasRows) this.#fail(this.#identityError())
     else if (this.#options.join.length > 0 && !this.#isNewCluster) this.#listener.join(this.#hex(16), report)
     else if (!mayFound(report)) this.#fail(LOST)
-    else this.#bear(report, this.#hex(16))
+    else this.#createCluster(report, this.#hex(16))
   }
 
   get #isNewCluster(): boolean {
@@ -187,31 +187,31 @@ export class Startup {
       if (unreadable !== undefined) return this.#fail(unreadable)
       state = decodeState(stateBytes)
     } catch (error) {
-      return this.#fail(this.#nobody((error as Error).message))
+      return this.#fail(this.#identityError((error as Error).message))
     }
     if (removed(state).includes(identity.nodeId))
       return this.#listener.failed({ kind: 'removed', message: removalMessage(state, identity.nodeId) })
-    const wrong = this.#contradiction(identity, state)
+    const wrong = this.#configConflict(identity, state)
     if (wrong !== undefined) return this.#listener.failed({ kind: 'config', message: wrong })
     const start = () => this.#start(identity, state, report, this.#hex(8), false, rebuild)
-    this.#isApart = this.#isNewCluster
-    if (this.#isApart) this.#write([APART], start)
+    this.#isStandalone = this.#isNewCluster
+    if (this.#isStandalone) this.#write([STANDALONE], start)
     else if (presentMembers(state).length > 1) start()
     else this.#unlessMistaken(start)
   }
 
   /** A cluster of one may have been found out as begun by mistake, in an earlier start. */
   #unlessMistaken(start: () => void): void {
-    this.#guard.readSystem(RECORDS.apart, (value) => {
-      const reason = decodeApart(value)
-      this.#isApart = reason === ''
+    this.#guard.readSystem(RECORDS.standalone, (value) => {
+      const reason = decodeStandalone(value)
+      this.#isStandalone = reason === ''
       if (reason === undefined || reason === '') start()
       else this.#fail(reason)
     })
   }
 
   /** The directory does not say whose it is. */
-  #nobody(why?: string): string {
+  #identityError(why?: string): string {
     const found = [RECORDS.identity, RECORDS.membership].flatMap((name) => this.#damage.get(name) ?? [])
     const reason = why ?? found[0] ?? 'one of the two is missing'
     return `${UNREADABLE} cannot be read (${reason.replaceAll(/\s+/g, ' ').trim()}). ${WHAT_TO_DO}`
@@ -232,7 +232,7 @@ export class Startup {
   }
 
   /** What was asked for and what the directory says do not go together. */
-  #contradiction(identity: Identity, { birth, changes }: ClusterState): string | undefined {
+  #configConflict(identity: Identity, { birth, changes }: ClusterState): string | undefined {
     const { name, n, partitions } = this.#options
     const now = tableOf(birth, changes)
     if (identity.name !== name)
@@ -248,7 +248,7 @@ export class Startup {
   }
 
   /** A new cluster of one. */
-  #bear(report: OpenReport, nodeId: string): void {
+  #createCluster(report: OpenReport, nodeId: string): void {
     const { name, n = DEFAULT_N, partitions = DEFAULT_PARTITIONS, weight, zone } = this.#options
     const bad = birthProblem(n, partitions)
     if (bad !== undefined) return this.#listener.failed({ kind: 'config', message: bad })
@@ -273,8 +273,8 @@ export class Startup {
       buckets: [],
       facts: [facts],
     }
-    this.#isApart = this.#isNewCluster
-    this.#keep(identity, state, () => this.#start(identity, state, report, session, true, undefined))
+    this.#isStandalone = this.#isNewCluster
+    this.#saveIdentity(identity, state, () => this.#start(identity, state, report, session, true, undefined))
   }
 
   #start(
@@ -307,7 +307,7 @@ export class Startup {
         trees,
         unseen: UnseenRanges.resume(this.#tombstonesRecord, report),
         history: this.#history,
-        isApart: this.#isApart,
+        isStandalone: this.#isStandalone,
       }),
     )
   }
@@ -330,15 +330,22 @@ export class Startup {
     }
   }
 
-  #keep(identity: Identity, state: ClusterState, done: () => void): void {
-    const old = this.#isBegunAnew
-      ? [RECORDS.rebuild, RECORDS.trees, RECORDS.tombstones, RECORDS.reaped, RECORDS.apart, RECORDS.tokens]
+  #saveIdentity(identity: Identity, state: ClusterState, done: () => void): void {
+    const old = this.#isRejoining
+      ? [
+          RECORDS.rebuild,
+          RECORDS.trees,
+          RECORDS.tombstones,
+          RECORDS.reaped,
+          RECORDS.standalone,
+          RECORDS.tokens,
+        ]
       : []
     const records = [
       { type: 'system', name: RECORDS.identity, value: encodeIdentity(identity) },
       { type: 'system', name: RECORDS.membership, value: encodeState(mergeStates(state, state)) },
       ...old.map((name) => ({ type: 'system', name, value: undefined }) as const),
-      ...(this.#isApart ? [APART] : []),
+      ...(this.#isStandalone ? [STANDALONE] : []),
     ] as const
     this.#write(records, done)
   }

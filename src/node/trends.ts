@@ -2,7 +2,7 @@
 import type { RunningNode } from './running.js'
 import { FreeSpaceTrend } from './storage/free-space.js'
 
-const LOOK_MS = 1_000
+const SAMPLE_MS = 1_000
 
 type Watched = Pick<RunningNode, 'peers' | 'requests' | 'tombstoneGc'>
 
@@ -12,11 +12,11 @@ export class Trends {
   readonly #running: Watched
   #nowMs = Number.NEGATIVE_INFINITY
   #up = -1
-  #delivered = 0
-  #handedOverMs = 0
+  #replayed = 0
+  #replayProgressMs = 0
   #tombstones = 0
-  #reaped = 0
-  #letGoMs = 0
+  #collected = 0
+  #gcProgressMs = 0
 
   constructor(running: Watched) {
     this.#running = running
@@ -24,17 +24,17 @@ export class Trends {
 
   /** Since a hint was handed over, none was held, or a member came or went. */
   get hintsStillSeconds(): number {
-    return this.#secondsSince(this.#handedOverMs)
+    return this.#secondsSince(this.#replayProgressMs)
   }
 
   /** Since a tombstone went, there was none, or a member came or went. */
   get reapingStillSeconds(): number {
-    return this.#secondsSince(this.#letGoMs)
+    return this.#secondsSince(this.#gcProgressMs)
   }
 
   /** Call often. `freeBytes` below 0: not known yet. `busyMs`: undefined for a node that has no machine of its own. */
   look(nowMs: number, freeBytes: number, busyMs?: () => number): void {
-    if (nowMs - this.#nowMs < LOOK_MS) return
+    if (nowMs - this.#nowMs < SAMPLE_MS) return
     this.#nowMs = nowMs
     this.room.sample(nowMs, freeBytes)
     if (busyMs !== undefined) this.busy.look(nowMs, busyMs())
@@ -44,14 +44,14 @@ export class Trends {
     const tombstones = requests.replica.tombstones.count
     const { collected } = tombstoneGc.counts
     // What waited for somebody who was away can only be done now.
-    const isNewCompany = up !== this.#up
-    if (isNewCompany || hints === 0 || replayed !== this.#delivered) this.#handedOverMs = nowMs
-    if (isNewCompany || tombstones === 0 || tombstones < this.#tombstones || collected !== this.#reaped)
-      this.#letGoMs = nowMs
+    const peersChanged = up !== this.#up
+    if (peersChanged || hints === 0 || replayed !== this.#replayed) this.#replayProgressMs = nowMs
+    if (peersChanged || tombstones === 0 || tombstones < this.#tombstones || collected !== this.#collected)
+      this.#gcProgressMs = nowMs
     this.#up = up
-    this.#delivered = replayed
+    this.#replayed = replayed
     this.#tombstones = tombstones
-    this.#reaped = collected
+    this.#collected = collected
   }
 
   /** 0 before the first look. */
@@ -62,24 +62,24 @@ export class Trends {
 
 /** How busy this process's main thread has been: whatever a node does for clients passes through it, and it uses one processor core at most. */
 const EVERY_MS = 60_000
-const LOOKS = 10
+const SAMPLES = 10
 
 export class BusyTrend {
   /** When it was looked at, and how long the thread had worked by then; the oldest first. */
-  #looks: (readonly [nowMs: number, busyMs: number])[] = []
+  #samples: (readonly [nowMs: number, busyMs: number])[] = []
 
   /** May be called as often as one likes. */
   look(nowMs: number, busyMs: number): void {
-    const last = this.#looks.at(-1)
+    const last = this.#samples.at(-1)
     if (last !== undefined && nowMs < last[0] + EVERY_MS) return
-    this.#looks.push([nowMs, busyMs])
-    if (this.#looks.length > LOOKS + 1) this.#looks.shift()
+    this.#samples.push([nowMs, busyMs])
+    if (this.#samples.length > SAMPLES + 1) this.#samples.shift()
   }
 
   /** Of the last ten minutes; undefined: it is too early to tell. */
   get percent(): number | undefined {
-    if (this.#looks.length <= LOOKS) return undefined
-    const [[fromMs, before], [toMs, after]] = [this.#looks[0]!, this.#looks.at(-1)!]
+    if (this.#samples.length <= SAMPLES) return undefined
+    const [[fromMs, before], [toMs, after]] = [this.#samples[0]!, this.#samples.at(-1)!]
     return Math.round((100 * (after - before)) / (toMs - fromMs))
   }
 }

@@ -173,7 +173,7 @@ export function ringView({ state, ring }: Membership): RingView {
 }
 
 /** Where a key is, as it is now; what its replicas answer is put beside that. */
-export function whereabouts(
+export function explainPlacement(
   { ring, state }: Membership,
   rowKey: Uint8Array,
 ): (hash: bigint, answers: readonly ReplicaAnswer[]) => Explained {
@@ -231,15 +231,15 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
 
 /** How a node is, as only it can say: for whoever looks for trouble in the whole cluster. */
 
-interface Parts extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
+interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
   readonly ports: Pick<NodePorts, 'clock' | 'machine' | 'certificate' | 'network'>
   readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'freeSpaceFloorBytes'>
 }
 
-export function conditionOf(parts: Parts): Condition {
-  const { running, guard, ports, options, reasons, knownElsewhere } = parts
+export function conditionOf(deps: ConditionDeps): Condition {
+  const { running, guard, ports, options, reasons, knownElsewhere } = deps
   const { trends } = running
   const { build = '', exposure = [], hintBytes = limits.hintBytes, freeSpaceFloorBytes } = options
   const { stats } = guard

@@ -1,4 +1,4 @@
-/** Requests that reached another member than the one that is meant, and what that one answers (types 56 to 58, wire version 3; src/node/requests/passing.ts). */
+/** Requests that reached another member than the one that is meant, and what that one answers (types 56 to 58, wire version 3; src/node/requests/member-proxy.ts). */
 
 import { ROW_KEY_BYTES } from './backup-rows.js'
 import {

@@ -27,7 +27,7 @@ const BEFORE_FINGERPRINTS = [
     replace: 'const isNamed = false &&',
   },
   {
-    file: 'src/node/requests/coordination.js',
+    file: 'src/node/requests/coordinator.js',
     find: 'context: message.blind ? undefined : message.context,',
     replace:
       "context: message.blind ? undefined : message.context[0] === 2 ? Buffer.from('no clock') : message.context,",

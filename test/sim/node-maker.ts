@@ -15,7 +15,7 @@ export function makeNode(config: Config): NodeMaker {
   const prng = new Prng(`seed ${config.seed}`).split('options')
   const cacheBytes = prng.pick([0, 4_096, 8 * 1024 * 1024])
   // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
-  const shownWholeBytes = prng.pick([0, 0, 4_096])
+  const inlineObjectBytes = prng.pick([0, 0, 4_096])
   return (ports, identity, join, place) =>
     new RotundaNode(ports, {
       ...identity,
@@ -29,7 +29,7 @@ export function makeNode(config: Config): NodeMaker {
       freeSpaceFloorBytes: 64 * 1024,
       cacheBytes,
       hintBytes: config.hintBytes,
-      shownWholeBytes,
+      inlineObjectBytes,
       steadyMs: config.steadyMs,
       exchangeEveryMs: config.exchangeEveryMs,
       gcEveryMs: config.gcEveryMs,
@@ -41,7 +41,7 @@ export function makeNode(config: Config): NodeMaker {
         config.sessions || config.insists + config.cores > 0 || (config.mixed && builds.chance(0.6))
           ? SPEAKS
           : FIRST,
-      settledAfterMs: config.settledAfterMs,
+      prunableAfterMs: config.prunableAfterMs,
       ...(config.backups > 0 ? { reapHistory: true } : {}),
       seedsAfterMs: config.mixed || config.islands ? SEEDS_AFTER_MS : 0,
     })

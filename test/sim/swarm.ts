@@ -126,7 +126,7 @@ export interface Config {
    */
   readonly insists: number
   /** How long all members must be up before fingerprints are pruned. */
-  readonly settledAfterMs: number
+  readonly prunableAfterMs: number
   /** The number of hosts whose members grow to several processes. */
   readonly cores: number
   /** How long all owners have to be there before reads ask no more of them than they need; Infinity = reads ask all. */
@@ -231,9 +231,9 @@ function putsOf(seed: number): Pick<Config, 'repeats' | 'replaces'> {
 }
 
 /** Drawn from a stream of its own, too. */
-function retriesOf(seed: number): Pick<Config, 'insists' | 'settledAfterMs'> {
+function retriesOf(seed: number): Pick<Config, 'insists' | 'prunableAfterMs'> {
   const prng = new Prng(`seed ${seed}`).split('retries')
-  return { insists: prng.pick([0, 0, 0.4, 0.9]), settledAfterMs: prng.pick([3_000, 10_000, 60_000]) }
+  return { insists: prng.pick([0, 0, 0.4, 0.9]), prunableAfterMs: prng.pick([3_000, 10_000, 60_000]) }
 }
 
 /** Drawn from a stream of its own: other seeds stay what they were. */

@@ -1,7 +1,11 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { Admission } from '../../src/node/requests/admission.js'
-import { Answering, type AnsweringParts, Drain } from '../../src/node/requests/answering.js'
+import {
+  InFlightTracker,
+  ReplicaHandler,
+  type ReplicaHandlerDeps,
+} from '../../src/node/requests/replica-handler.js'
 import { newStats } from '../../src/node/storage/guard.js'
 import type { GuardStats } from '../../src/node/storage/index.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
@@ -87,7 +91,7 @@ test('a replica that is flooded says so to whoever wants a row written, kept or 
     admission: { isFlooded: () => true },
     reply: (_to: string, message: Message) => replies.push(message),
   }
-  const answering = new Answering(parts as unknown as AnsweringParts)
+  const answering = new ReplicaHandler(parts as unknown as ReplicaHandlerDeps)
   const common = { ring: RING, rowKey: new Uint8Array(20), leftMs: 100 }
   answering.write('peer', {
     type: 'replicaWrite',
@@ -127,15 +131,15 @@ test('a large row is not held for a peer that has no room for it: it is read aga
       encoded: Buffer.from('state'),
     },
     admission: { isFlooded: () => false },
-    reads: new Drain(),
+    reads: new InFlightTracker(),
     outbox: {
       isCongested: () => true,
       answerLater: (_: string, make: (done: () => void) => void) => later.push(make),
     },
-    shownWholeBytes: 4_096,
+    inlineObjectBytes: 4_096,
     reply: (_to: string, message: Message) => replies.push(message),
   }
-  const answering = new Answering(parts as unknown as AnsweringParts)
+  const answering = new ReplicaHandler(parts as unknown as ReplicaHandlerDeps)
   const read = {
     type: 'replicaRead',
     ring: RING,
@@ -177,7 +181,7 @@ test('a row is taken by its owners only, whoever hands it over', (t) => {
     admission: { isFlooded: () => false },
     reply: (_to: string, message: Message) => replies.push(message),
   }
-  const answering = new Answering(parts as unknown as AnsweringParts)
+  const answering = new ReplicaHandler(parts as unknown as ReplicaHandlerDeps)
   const write = {
     type: 'replicaWrite',
     ring: RING,

@@ -1,14 +1,18 @@
 import test from 'ava'
 import type { Failure } from '../../src/errors.js'
 import { liveCovered, objectClock, objectDigest, rowObject } from '../../src/kernel/index.js'
-import { isBegun } from '../../src/node/requests/coordination.js'
-import { contextToReplace, DeleteMachine, ReplaceMachine } from '../../src/protocol/coordinator/look-first.js'
+import { isBegun } from '../../src/node/requests/coordinator.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
+import {
+  contextToReplace,
+  DeleteMachine,
+  ReplaceMachine,
+} from '../../src/protocol/coordinator/read-then-write.js'
 import { WriteMachine } from '../../src/protocol/coordinator/write.js'
 import type { Effect, Machine, Placement } from '../../src/protocol/effects.js'
 import { type Message, type ReplicaRow, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf, putRow, valuesOf } from '../model/objects.js'
-import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './machines.js'
+import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './state-machines.js'
 
 const RING = { high: 1, low: 2 }
 const PLACEMENT = { ring: RING, owners: ['a', 'b', 'c'], beyond: [] as string[] }
@@ -326,11 +330,11 @@ test('read: an own row that comes after the first answer is merged with it', (t)
   t.deepEqual(valuesOf(found.object).sort(), ['v1', 'v2'])
 })
 
-function sparing(needed: number, spared: readonly string[]): ReadMachine {
+function sparing(needed: number, skipped: readonly string[]): ReadMachine {
   const placement = PLACEMENT
   return new ReadMachine({
     ...{ id: 1, self: 'a', rowKey: KEY, needed, sloppy: true, placement, deadlineMs: 1_000 },
-    ...{ spared, lateAfterMs: 30 },
+    ...{ skipped, lateAfterMs: 30 },
   })
 }
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { ForwardMachine } from '../../src/protocol/coordinator/forward.js'
 import { objectOf } from '../model/objects.js'
-import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './machines.js'
+import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './state-machines.js'
 
 const FORWARD = {
   ...FIELDS,

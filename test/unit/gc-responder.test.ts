@@ -2,7 +2,7 @@
 import test from 'ava'
 import { digestOf, makeRowKey } from '../../src/kernel/index.js'
 import type { LocalRow } from '../../src/node/replica/replica.js'
-import { Drain } from '../../src/node/requests/answering.js'
+import { InFlightTracker } from '../../src/node/requests/replica-handler.js'
 import { Slices } from '../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../src/node/storage/index.js'
 import { GcResponder, type GcResponderDeps } from '../../src/node/tombstone-gc/gc-responder.js'
@@ -27,7 +27,7 @@ function member() {
   const flushes: ((complete: boolean) => void)[] = []
   const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
   const gcWatchList = new GcWatchList()
-  const reads = new Drain()
+  const reads = new InFlightTracker()
   const world = {
     row: TOMBSTONE,
     busy: false,

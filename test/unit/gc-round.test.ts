@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../src/kernel/index.js'
-import { Drain } from '../../src/node/requests/answering.js'
+import { InFlightTracker } from '../../src/node/requests/replica-handler.js'
 import {
   allKeys,
   bothKeys,
@@ -185,7 +185,7 @@ test('a flush is complete when all others have answered, and fails with the firs
 })
 
 test('a drain waits for what is under way, and not for what begins afterwards', (t) => {
-  const drain = new Drain()
+  const drain = new InFlightTracker()
   const over: string[] = []
   drain.after(() => over.push('nothing'))
   t.deepEqual(over, ['nothing'])

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { measurements } from '../../src/node/measuring.js'
+import { measurements } from '../../src/node/collect-metrics.js'
 import { rowKeyOf, World } from './storage-world.js'
 
 /** Durability `buffered`: rows are acknowledged from memory and written out behind it. */

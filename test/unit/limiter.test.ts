@@ -1,6 +1,6 @@
 import test from 'ava'
 import * as fc from 'fast-check'
-import { Limiter, RetrySpread } from '../../src/node/requests/admission.js'
+import { Limiter, RetryJitter } from '../../src/node/requests/admission.js'
 
 const LOOK_MS = 25
 const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000 }
@@ -123,7 +123,7 @@ test('a limit is not lowered again before what was in progress has come down to 
 })
 
 test('those who are shed are told different seconds, evenly; more of them are told more', (t) => {
-  const spread = new RetrySpread()
+  const spread = new RetryJitter()
   const counts = (answers: number) => {
     const seconds = new Map<number, number>()
     for (let i = 0; i < answers; i++) {

@@ -4,7 +4,7 @@ import { limits } from '../../src/limits.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
 import type { Network, SendResult } from '../../src/ports/network.js'
 import { decodeBatch, type Message, ReplicaStatus } from '../../src/wire/messages.js'
-import { KEY } from './machines.js'
+import { KEY } from './state-machines.js'
 
 const RING = { high: 1, low: 2 }
 const NOTHING = new Uint8Array(0)

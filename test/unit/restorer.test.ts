@@ -43,7 +43,7 @@ function world() {
         done(state.outcomes.shift() ?? 'written')
       },
     },
-    coordination: {
+    coordinator: {
       read: (_: unknown, done: (outcome: Found | Failure) => void) => {
         state.reads++
         if (state.readFails) done({ status: 'error', code: 'QUORUM_UNMET' })

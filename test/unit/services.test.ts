@@ -30,20 +30,20 @@ test('ticks come in the order of the list, and work is counted under its task', 
 test('a message goes to the service that names it, and an answer is known as one', (t) => {
   const { told, services } = world((say) => ({
     task: 'reaping',
-    takes: { gcFlush: (from, { id }) => say(`question ${id} of ${from}`) },
-    hears: { pong: (from, { id }) => say(`answer ${id} of ${from}`) },
+    handlers: { gcFlush: (from, { id }) => say(`question ${id} of ${from}`) },
+    replyHandlers: { pong: (from, { id }) => say(`answer ${id} of ${from}`) },
   }))
-  const [question, answer] = [services.takerOf('gcFlush')!, services.takerOf('pong')!]
+  const [question, answer] = [services.routeOf('gcFlush')!, services.routeOf('pong')!]
   t.deepEqual([question.isAnswer, answer.isAnswer], [false, true])
-  question.take('n2', { type: 'gcFlush', id: 7 })
-  answer.take('n3', { type: 'pong', id: 8 })
+  question.handle('n2', { type: 'gcFlush', id: 7 })
+  answer.handle('n3', { type: 'pong', id: 8 })
   t.deepEqual(told, ['slice of reaping', 'question 7 of n2', 'slice of reaping', 'answer 8 of n3'])
-  t.is(services.takerOf('ping'), undefined)
+  t.is(services.routeOf('ping'), undefined)
 })
 
 test('two services cannot take the same message', (t) => {
-  const takesPing = (): Service => ({ takes: { ping: () => {} } })
-  const hearsPing = (): Service => ({ hears: { ping: () => {} } })
+  const takesPing = (): Service => ({ handlers: { ping: () => {} } })
+  const hearsPing = (): Service => ({ replyHandlers: { ping: () => {} } })
   t.throws(() => world(takesPing, hearsPing), { message: 'two services take ping: only one of them may' })
 })
 

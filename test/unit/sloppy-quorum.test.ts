@@ -6,7 +6,7 @@ import type { Effect, Input, Machine } from '../../src/protocol/effects.js'
 import { HintReplayMachine } from '../../src/protocol/hints/replay.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf, valuesOf } from '../model/objects.js'
-import { closes, FIELDS, KEY, NOTHING, outcome } from './machines.js'
+import { closes, FIELDS, KEY, NOTHING, outcome } from './state-machines.js'
 
 const PLACEMENT = { ring: { high: 1, low: 2 }, owners: ['a', 'b', 'c'], beyond: ['d', 'e'] }
 const OBJECT = objectOf('x', { value: 'v' })
@@ -34,7 +34,7 @@ function reading(needed: number, { self = 'a', sloppy = true } = {}): ReadMachin
 }
 
 const applied = { kind: 'applied', code: 1, object: OBJECT, actor: actorOf('x') } as const
-const settled = { kind: 'settled', fault: undefined } as const
+const allAnswered = { kind: 'settled', fault: undefined } as const
 const unsent = (to: string) => ({ kind: 'unsent', to }) as const
 const suspected = (to: string) => ({ kind: 'suspected', to }) as const
 
@@ -76,8 +76,8 @@ test('tally: those who stand in count only as far as the owners cannot', (t) => 
   const tally = new QuorumTally(['a', 'b', 'c'], 2, true)
   tally.count('a')
   tally.fail('c')
-  t.is(tally.standIn('c', PLACEMENT, 'a'), 'd')
-  tally.countStandIn('d')
+  t.is(tally.nextFallback('c', PLACEMENT, 'a'), 'd')
+  tally.countFallback('d')
   t.false(tally.enough, 'b may still answer, and is an owner')
   tally.fail('b')
   t.true(tally.enough)
@@ -89,18 +89,18 @@ test('tally: nobody counts who was not asked, nobody twice, and with a strict qu
   tally.count('a')
   tally.fail('b')
   tally.fail('c')
-  t.is(tally.standIn('b', PLACEMENT, 'a'), 'd')
-  tally.countStandIn('e')
-  tally.countStandIn('d')
-  tally.countStandIn('d')
-  t.is(tally.gotInAll, 2)
+  t.is(tally.nextFallback('b', PLACEMENT, 'a'), 'd')
+  tally.countFallback('e')
+  tally.countFallback('d')
+  tally.countFallback('d')
+  t.is(tally.gotWithFallbacks, 2)
   t.false(tally.enough)
   const strict = new QuorumTally(['a', 'b', 'c'], 2)
   strict.count('a')
   strict.fail('b')
   strict.fail('c')
-  strict.standIn('b', PLACEMENT, 'a')
-  strict.countStandIn('d')
+  strict.nextFallback('b', PLACEMENT, 'a')
+  strict.countFallback('d')
   t.false(strict.enough)
   t.true(strict.hopeless)
 })
@@ -108,14 +108,14 @@ test('tally: nobody counts who was not asked, nobody twice, and with a strict qu
 test('tally: who stands in counts no more once its owner does: what was kept may have been handed over', (t) => {
   const tally = new QuorumTally(['a', 'b', 'c'], 3, true)
   tally.count('a')
-  t.is(tally.standIn('b', PLACEMENT, 'a'), 'd')
-  tally.countStandIn('d')
+  t.is(tally.nextFallback('b', PLACEMENT, 'a'), 'd')
+  tally.countFallback('d')
   tally.fail('c')
   tally.count('b')
   t.deepEqual([tally.enough, tally.hopeless], [false, true])
-  t.is(tally.standIn('c', PLACEMENT, 'a'), 'e')
+  t.is(tally.nextFallback('c', PLACEMENT, 'a'), 'e')
   t.false(tally.hopeless)
-  tally.countStandIn('e')
+  tally.countFallback('e')
   t.true(tally.enough)
 })
 
@@ -124,13 +124,13 @@ test('write: the copy of an owner that is away goes to the next node beyond the 
   t.deepEqual(sent(run(machine, applied)), ['b:replicaWrite', 'c:replicaWrite'])
   t.deepEqual(sent(run(machine, unsent('b'))), ['d:hintedWrite for b'])
   t.deepEqual(sent(run(machine, suspected('c'))), ['e:hintedWrite for c'])
-  t.is(outcome(run(machine, settled)), undefined)
+  t.is(outcome(run(machine, allAnswered)), undefined)
   t.like(outcome(run(machine, stored('d'))), { status: 'ok' })
 })
 
 test('write: with a strict quorum a hint is kept all the same, and counts for nothing', (t) => {
   const machine = writing(2, { sloppy: false })
-  run(machine, applied, settled)
+  run(machine, applied, allAnswered)
   t.deepEqual(sent(run(machine, unsent('b'))), ['d:hintedWrite for b'])
   t.is(outcome(run(machine, stored('d'))), undefined)
   t.like(outcome(run(machine, unsent('c'))), { code: 'QUORUM_UNMET' })
@@ -138,14 +138,14 @@ test('write: with a strict quorum a hint is kept all the same, and counts for no
 
 test('write: one that merely takes its time is waited for', (t) => {
   const machine = writing(2)
-  run(machine, applied, settled, unsent('b'))
+  run(machine, applied, allAnswered, unsent('b'))
   t.is(outcome(run(machine, stored('d'))), undefined)
   t.like(outcome(run(machine, stored('c'))), { status: 'ok' })
 })
 
 test('write: where nobody is left to ask, the coordinator keeps the hint, which counts for nothing', (t) => {
   const machine = writing(2)
-  run(machine, applied, settled)
+  run(machine, applied, allAnswered)
   t.deepEqual(kept(run(machine, unsent('b'), unsent('d'), unsent('e'))), ['b'])
   const out = run(machine, unsent('c'))
   t.deepEqual(kept(out), ['c'])
@@ -155,14 +155,14 @@ test('write: where nobody is left to ask, the coordinator keeps the hint, which 
 
 test('write: a stand-in that has no room is passed over; an owner without room gets a hint', (t) => {
   const machine = writing(2)
-  run(machine, applied, settled)
+  run(machine, applied, allAnswered)
   t.deepEqual(sent(run(machine, stored('b', ReplicaStatus.full))), ['d:hintedWrite for b'])
   t.deepEqual(sent(run(machine, stored('d', ReplicaStatus.full))), ['e:hintedWrite for b'])
 })
 
 test('write: an owner that dies after the answer is not forgotten', (t) => {
   const machine = writing(2)
-  const answered = run(machine, applied, settled, stored('b'))
+  const answered = run(machine, applied, allAnswered, stored('b'))
   t.like(outcome(answered), { status: 'ok' })
   t.false(closes(answered))
   t.deepEqual(sent(run(machine, { kind: 'lost', to: 'c' })), ['d:hintedWrite for c'])
@@ -180,9 +180,9 @@ test('write: with every owner away a node that is none mints into what it keeps 
   t.deepEqual(sent(run(machine, unsent('a'))), [], 'this node itself stands in for the first')
   t.deepEqual(sent(run(machine, unsent('b'))), ['d:hintedWrite for b'])
   run(machine, unsent('c'), unsent('d'))
-  t.like(outcome(run(machine, settled)), { status: 'ok' })
+  t.like(outcome(run(machine, allAnswered)), { status: 'ok' })
   const two = writing(2, { self: 'e' })
-  const out2 = run(two, applied, settled, unsent('a'), unsent('b'), unsent('c'), unsent('d'))
+  const out2 = run(two, applied, allAnswered, unsent('a'), unsent('b'), unsent('c'), unsent('d'))
   t.like(outcome(out2), { code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1 } })
 })
 
@@ -232,7 +232,7 @@ test('deliver: the hint is let go only after the target has said that it holds i
   const released = run(machine, stored('b'))
   t.like(released[0], { kind: 'release', target: 'b', number: 7 })
   t.is(outcome(released), undefined)
-  t.is(outcome(run(machine, settled)), 'replayed')
+  t.is(outcome(run(machine, allAnswered)), 'replayed')
 })
 
 test('deliver: whatever goes wrong leaves the hint where it is', (t) => {

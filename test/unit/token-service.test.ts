@@ -69,11 +69,11 @@ class Members {
     for (let second = 0; second < 6; second++) {
       while (this.#sent.length > 0) {
         const [from, to, message] = this.#sent.shift()!
-        const takes = this.#services.get(to)!.takes as Record<
+        const handlers = this.#services.get(to)!.handlers as Record<
           string,
           (from: string, message: Message) => void
         >
-        if (!this.silent.has(from) && !this.silent.has(to)) takes[message.type]!(from, message)
+        if (!this.silent.has(from) && !this.silent.has(to)) handlers[message.type]!(from, message)
       }
       this.#nowMs += 1_000
       for (const service of this.#services.values()) service.tick(this.#nowMs)

@@ -35,9 +35,9 @@ import type { Peers } from '../membership/peers.js'
 import type { RunningOptions } from '../options.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Replica } from '../replica/replica.js'
-import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { Away, Service, Takes } from '../service.js'
+import type { InFlightTracker } from '../requests/replica-handler.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { ExchangeResponder } from './exchange-responder.js'
 import { SegmentLister } from './segment-lister.js'
@@ -59,7 +59,7 @@ export interface AntiEntropyDeps {
   readonly indexHasGaps: boolean
   readonly governor: Governor
   /** Rows that were read and not yet sent; an exchange holds some all the time. */
-  readonly reads: Drain
+  readonly reads: InFlightTracker
   readonly throttle: StreamThrottle
   /** Exchanges conducted at a time, each with another peer. */
   readonly atOnce: number
@@ -88,7 +88,7 @@ type Requester = TreeRefill | PartitionTransfer
 export class AntiEntropy implements Service {
   readonly task = 'exchange'
   /** What those ask who conduct an exchange with this node. */
-  readonly takes: Takes = {
+  readonly handlers: MessageHandlers = {
     treeRoots: (from, message) => this.#responder.roots(from, message),
     treeNodes: (from, message) => this.#responder.nodes(from, message),
     segmentKeys: (from, message) => this.#responder.keys(from, message),
@@ -208,7 +208,7 @@ export class AntiEntropy implements Service {
     this.#schedule.peerUp(peer, this.#deps.clock.monotonicMs(), this.#chance)
   }
 
-  away({ to }: Away): void {
+  away({ to }: PeerUnavailable): void {
     for (const id of [...this.#running.keys()]) this.step(id, { kind: 'lost', to })
   }
 

@@ -20,7 +20,7 @@ import {
 } from '../../wire/messages.js'
 import type { OutgoingRow, StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type Replica, readEach } from '../replica/replica.js'
-import type { Drain } from '../requests/answering.js'
+import type { InFlightTracker } from '../requests/replica-handler.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { SegmentLister } from './segment-lister.js'
 
@@ -35,7 +35,7 @@ export interface ExchangeResponderDeps {
   readonly trees: Trees
   readonly lister: SegmentLister
   /** Rows that were read and not yet sent. */
-  readonly reads: Drain
+  readonly reads: InFlightTracker
   /** The partitions that this node and a peer both own, rising, under the table in force. */
   shared(peer: string): readonly number[]
   /** The peer is being handed hints, and this chunk can wait until it has them. */

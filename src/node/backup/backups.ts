@@ -15,7 +15,7 @@ import type {
 } from '../administration.js'
 import type { ClusterView, Condition } from '../cluster-view.js'
 import type { NodePorts } from '../options.js'
-import type { Answered, Passing } from '../requests/passing.js'
+import type { Answered, MemberProxy } from '../requests/member-proxy.js'
 import type { Database, Failure } from '../requests.js'
 import type { RunningListener, RunningNode } from '../running.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -34,7 +34,7 @@ type Done<Outcome> = (outcome: Outcome | Failure) => void
 
 export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   readonly #running: RunningNode
-  readonly #passing: Passing
+  readonly #memberProxy: MemberProxy
   readonly #condition: () => Condition
   readonly #reader: BackupReader
   readonly #restorer: Restorer
@@ -47,12 +47,12 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     }: Pick<NodePorts, 'clock' | 'scheduler'> & Pick<RunningListener, 'condition'>,
     guard: StorageGuard,
     running: RunningNode,
-    passing: Passing,
+    memberProxy: MemberProxy,
   ) {
     const { membership, governor } = running
-    const { replica, conversations, coordination } = running.requests
+    const { replica, conversations, coordinator } = running.requests
     this.#running = running
-    this.#passing = passing
+    this.#memberProxy = memberProxy
     this.#condition = condition
     this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica })
     const history = () => running.tombstoneGc.history
@@ -63,7 +63,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
       membership,
       governor,
       conversations,
-      coordination,
+      coordinator,
       history,
     })
   }
@@ -73,7 +73,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     const other = this.#other(member)
     if (other === undefined) done({ status: 'ok', cluster: this.#view })
     else
-      this.#passing.pass(other, { kind: 'view' }, deadlineMs, (outcome) =>
+      this.#memberProxy.pass(other, { kind: 'view' }, deadlineMs, (outcome) =>
         done(read(outcome, (body) => ({ status: 'ok', cluster: decodeView(body) }))),
       )
   }
@@ -84,7 +84,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     const other = this.#other(request.member)
     if (other === undefined) this.#reader.begin(request, done)
     else
-      this.#passing.pass(other, { kind: of, from, to }, deadlineMs, (outcome) =>
+      this.#memberProxy.pass(other, { kind: of, from, to }, deadlineMs, (outcome) =>
         done(read(outcome, (page) => ({ status: 'ok', page }))),
       )
   }
@@ -99,7 +99,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   /** To a request that another member passed on. */
   answer(request: MemberRequest, deadlineMs: number, done: Done<Answered>): void {
     if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
-    if (this.#running.knowsTooLittle || this.#running.membership.isOut) return done(NO_MEMBER)
+    if (this.#running.lacksMembership || this.#running.membership.isOut) return done(NO_MEMBER)
     switch (request.kind) {
       case 'restore': {
         const { history, rounds, allowReaped, rows } = request
@@ -149,7 +149,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     } as const
     const next = (left: readonly (readonly CopiedRow[])[]): void => {
       const [piece = [], ...others] = left
-      this.#passing.pass(member, { ...head, rows: encodeRows(piece) }, deadlineMs, (outcome) => {
+      this.#memberProxy.pass(member, { ...head, rows: encodeRows(piece) }, deadlineMs, (outcome) => {
         const restored = read(outcome, decodeRestored)
         if (restored.status === 'ok') for (const name of RESTORED) sum[name] += restored[name]
         else if (piece[0] === rows[0]) return done(restored)

@@ -17,7 +17,7 @@ import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../wire/backup-rows.js'
 import type { Restored, RestoreRequest } from '../administration.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { Coordination } from '../requests/coordination.js'
+import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure } from '../requests.js'
 import type { StorageGuard } from '../storage/index.js'
 
@@ -30,7 +30,7 @@ export interface RestorerDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly conversations: Conversations
-  readonly coordination: Coordination
+  readonly coordinator: Coordinator
   readonly governor: Pick<Governor, 'take'>
   history(): GcHistory | undefined
 }
@@ -121,7 +121,7 @@ export class Restorer {
   #readFirst(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
     const { deadlineMs } = request
     const order = { rowKey: row.rowKey, r: undefined, sloppy: true, deadlineMs, forwarded: false }
-    this.#deps.coordination.read(order, (outcome) => {
+    this.#deps.coordinator.read(order, (outcome) => {
       if (outcome.status === 'error') done('failed')
       else {
         const { object } = outcome

@@ -14,7 +14,7 @@ import { gone } from '../../protocol/membership/state.js'
 import type { Peers } from '../membership/peers.js'
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { Coordination } from '../requests/coordination.js'
+import type { Coordinator } from '../requests/coordinator.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 
@@ -30,7 +30,7 @@ export interface HintReplayDeps {
   readonly membership: Membership
   readonly replica: Replica
   readonly conversations: Conversations
-  readonly coordination: Coordination
+  readonly coordinator: Coordinator
   readonly governor: Governor
   readonly guard: Pick<StorageGuard, 'slices'>
 }
@@ -92,9 +92,9 @@ export class HintReplay implements Service {
   }
 
   #replay(target: string, hint: HintRef): void {
-    const { conversations, clock, coordination, replica } = this.#deps
+    const { conversations, clock, coordinator, replica } = this.#deps
     const nowMs = clock.monotonicMs()
-    const placement = coordination.placement(hint.rowKey)
+    const placement = coordinator.placement(hint.rowKey)
     const id = conversations.nextId()
     const machine = new HintReplayMachine(id, hint.rowKey, target, placement, nowMs + REPLAY_TIMEOUT_MS)
     conversations.begin(machine, nowMs, (outcome) => {

@@ -46,7 +46,7 @@ import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { Outbox } from '../requests/outbox.js'
-import type { Away, Service, Takes } from '../service.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { MembershipChanges } from './changes.js'
 import type { Peers } from './peers.js'
@@ -82,7 +82,7 @@ interface MembershipServiceDeps {
 }
 
 export class MembershipService implements Service {
-  readonly takes: Takes
+  readonly handlers: MessageHandlers
   readonly #deps: MembershipServiceDeps
   readonly #sponsor: Sponsor
   /** What operators ask for. */
@@ -96,7 +96,7 @@ export class MembershipService implements Service {
   constructor(deps: MembershipServiceDeps) {
     this.#deps = deps
     this.#sponsor = new Sponsor(deps.membership)
-    this.takes = { ...this.#gossip(), ...this.#joining() }
+    this.handlers = { ...this.#gossip(), ...this.#joining() }
     const { membership, clock, log, peers, network, guard, fatal } = deps
     const newId = () => Buffer.from(deps.random.bytes(16)).toString('hex')
     const offer = (state: ClusterState) => this.offer(state)
@@ -158,7 +158,7 @@ export class MembershipService implements Service {
     if (!this.#deps.peers.isStranger(peer)) this.#run((out) => this.#deps.membership.greet(peer, out))
   }
 
-  away({ kind, to }: Away): void {
+  away({ kind, to }: PeerUnavailable): void {
     if (kind === 'lost') this.#run((out) => this.#sponsor.peerDown(to, out))
   }
 
@@ -199,7 +199,7 @@ export class MembershipService implements Service {
     return membership.isAdopting
   }
 
-  #gossip(): Takes {
+  #gossip(): MessageHandlers {
     const { membership } = this.#deps
     const hear = (from: string, message: Message) =>
       this.#run((out) => membership.message(from, message, out))
@@ -207,7 +207,7 @@ export class MembershipService implements Service {
   }
 
   /** What is said of nodes that ask to be let in. */
-  #joining(): Takes {
+  #joining(): MessageHandlers {
     const sponsor = this.#sponsor
     const { clock, membership } = this.#deps
     const nowMs = () => clock.monotonicMs()

@@ -5,7 +5,7 @@ import type { Hello } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { FailureDetector } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
-import type { Service, Takes } from '../service.js'
+import type { MessageHandlers, Service } from '../service.js'
 
 /** Heard from within this time, a peer is handed a write without being asked first. */
 const FRESH_MS = 1000
@@ -236,7 +236,7 @@ interface PeerMonitorDeps {
 }
 
 export class PeerMonitor implements Service {
-  readonly hears: Takes = { pong: (from, { id }) => this.#pong(from, id) }
+  readonly replyHandlers: MessageHandlers = { pong: (from, { id }) => this.#pong(from, id) }
   readonly #deps: PeerMonitorDeps
   #lastTurnMs: number
   #backlogUntilMs = Number.NEGATIVE_INFINITY

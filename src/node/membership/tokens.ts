@@ -36,7 +36,7 @@ import type { TokenChange, TokenChanged } from '../administration.js'
 import { RECORDS } from '../records.js'
 import type { Outbox } from '../requests/outbox.js'
 import type { Failure } from '../requests.js'
-import type { Service, Takes } from '../service.js'
+import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 import type { Peers } from './peers.js'
 
@@ -71,7 +71,7 @@ interface Proposal extends Omit<Waiting, 'change'> {
 }
 
 export class TokenService implements Service {
-  readonly takes: Takes
+  readonly handlers: MessageHandlers
   readonly #deps: TokenServiceDeps
   /** All records, as on the disk. */
   #stored: readonly TokenRecord[] = []
@@ -92,7 +92,7 @@ export class TokenService implements Service {
 
   constructor(deps: TokenServiceDeps) {
     this.#deps = deps
-    this.takes = {
+    this.handlers = {
       tokensDigest: (from, { digest }) => {
         if (Buffer.compare(digest, this.#digest) !== 0) this.#tell([from], this.#book.records, true)
       },

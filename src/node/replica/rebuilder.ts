@@ -17,8 +17,8 @@ import { WireError } from '../../wire/bytes.js'
 import type { Peers } from '../membership/peers.js'
 import { RECORDS } from '../records.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { Coordination } from '../requests/coordination.js'
-import type { Away, Service } from '../service.js'
+import type { Coordinator } from '../requests/coordinator.js'
+import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
@@ -34,7 +34,7 @@ interface RebuilderDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly conversations: Conversations
-  readonly coordination: Coordination
+  readonly coordinator: Coordinator
   readonly peers: Peers
   readonly governor: Governor
   readonly trees: Trees
@@ -121,7 +121,7 @@ export class Rebuilder implements Service {
     this.#onInput(input)
   }
 
-  away(input: Away): void {
+  away(input: PeerUnavailable): void {
     this.#onInput(input)
   }
 
@@ -184,12 +184,12 @@ export class Rebuilder implements Service {
   }
 
   #recoverRows(nowMs: number): void {
-    const { conversations, coordination, membership } = this.#deps
+    const { conversations, coordinator, membership } = this.#deps
     this.#rowsAgainMs = nowMs + ROW_RETRY_MS
     for (const [name, rowKey] of this.#suspects) {
       if (this.#recovering >= ROWS_AT_ONCE) break
       this.#recovering++
-      const placement = coordination.placement(rowKey)
+      const placement = coordinator.placement(rowKey)
       const machine = new RecoverRowMachine(
         conversations.nextId(),
         membership.self,

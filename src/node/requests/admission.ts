@@ -9,7 +9,7 @@ export class Admission {
   readonly #stats: Readonly<GuardStats>
   readonly #operations: () => number
   readonly #limiter: Limiter
-  readonly #spread = new RetrySpread()
+  readonly #jitter = new RetryJitter()
   #spreadMs: number
   #behindSinceMs: number | undefined
   #behindMs = 0
@@ -53,7 +53,7 @@ export class Admission {
 
   /** When the next client that is shed may come back. */
   retryAfterSeconds(): number {
-    return this.#spread.next()
+    return this.#jitter.next()
   }
 
   /** More was asked by peers than can be done soon: they hear so at once, and need not wait for it. */
@@ -69,14 +69,14 @@ export class Admission {
   /** Call it with every tick; `lateMs`: by how much the tick itself was late, which is what any input waits now. */
   look(lateMs: number, nowMs: number): void {
     this.#lateMs = Math.max(0, lateMs)
-    this.#lookAtDisk(nowMs)
+    this.#sampleDisk(nowMs)
     this.#limiter.look(Math.max(this.#lateMs, this.#behindMs), nowMs)
     if (nowMs - this.#spreadMs < SPREAD_EVERY_MS) return
     this.#spreadMs = nowMs
-    this.#spread.look(this.counts.admitted, this.counts.shed)
+    this.#jitter.look(this.counts.admitted, this.counts.shed)
   }
 
-  #lookAtDisk(nowMs: number): void {
+  #sampleDisk(nowMs: number): void {
     const { backlogWrites, queuedReads } = this.#stats
     if (backlogWrites === 0 && queuedReads <= limits.storageLookupRows) this.#behindSinceMs = undefined
     else this.#behindSinceMs ??= nowMs
@@ -113,7 +113,7 @@ export interface LimiterOptions {
 }
 
 /** An interval ends with no fewer looks than this. */
-const LEAST_LOOKS = 4
+const MIN_SAMPLES = 4
 /** Targets that one look may count for. */
 const CAP = 4
 const LARGEST_STEP = 0.95
@@ -125,7 +125,7 @@ export class Limiter {
   #limit: number
   /** Of the interval under way. */
   #beganMs: number
-  #looks = 0
+  #samples = 0
   #waitedMs = 0
   #peak = 0
   #lowest = 0
@@ -157,13 +157,13 @@ export class Limiter {
 
   /** A look: input that is taken now has waited so long. Call it often. True when the limit has changed. */
   look(waitedMs: number, nowMs: number): boolean {
-    this.#looks++
+    this.#samples++
     this.#waitedMs += Math.min(waitedMs, CAP * this.#options.targetMs)
-    if (this.#looks < LEAST_LOOKS || nowMs - this.#beganMs < this.#options.intervalMs) return false
+    if (this.#samples < MIN_SAMPLES || nowMs - this.#beganMs < this.#options.intervalMs) return false
     const before = this.#limit
-    this.#judge()
+    this.#adjust()
     this.#beganMs = nowMs
-    this.#looks = 0
+    this.#samples = 0
     this.#waitedMs = 0
     this.#peak = this.#inProgress
     this.#lowest = this.#inProgress
@@ -171,8 +171,8 @@ export class Limiter {
     return this.#limit !== before
   }
 
-  #judge(): void {
-    const meanMs = this.#waitedMs / this.#looks
+  #adjust(): void {
+    const meanMs = this.#waitedMs / this.#samples
     const stands = meanMs > this.#options.targetMs
     if (stands && this.#lowest > this.#limit) return
     if (stands) this.#set(Math.floor(Math.min(this.#limit, this.#peak + 1) * this.#step(meanMs)))
@@ -203,7 +203,7 @@ const LONGEST_SECONDS = 30
 const TOO_MANY = 0.1
 const FEW = 0.02
 
-export class RetrySpread {
+export class RetryJitter {
   #spanSeconds = SHORTEST_SECONDS
   #place = 0
   #admitted = 0

@@ -114,12 +114,12 @@ export class Conversations {
   }
 
   /** Ends those whose deadline has passed, and tells those that are late, but for as long as this node has stood still itself. */
-  expire(nowMs: number, stoodStillMs = 0): void {
+  expire(nowMs: number, pausedMs = 0): void {
     for (const id of this.#entries.ids()) {
       const machine = this.#entries.get(id)?.machine
       if (machine === undefined) continue
       if (nowMs >= machine.deadlineMs) this.#expire(machine, nowMs)
-      else if (nowMs - stoodStillMs >= (machine.lateMs ?? Number.POSITIVE_INFINITY)) {
+      else if (nowMs - pausedMs >= (machine.lateMs ?? Number.POSITIVE_INFINITY)) {
         this.late++
         this.step(id, LATE, nowMs)
       }
@@ -155,14 +155,14 @@ export class Conversations {
     if (this.#performing) return
     this.#performing = true
     try {
-      for (let i = 0; i < this.#effects.length; i++) this.#one(this.#effects[i]!)
+      for (let i = 0; i < this.#effects.length; i++) this.#runEffect(this.#effects[i]!)
     } finally {
       empty(this.#effects)
       this.#performing = false
     }
   }
 
-  #one(effect: Effect): void {
+  #runEffect(effect: Effect): void {
     if (effect.kind === 'done') this.#done(effect.conversation, effect.outcome)
     else if (effect.kind === 'close') this.#close(effect.conversation)
     else this.#perform(effect)
@@ -201,7 +201,7 @@ export class Conversations {
  * that comes after stays in memory until the next full collection (measured: a third of all that a put allocates).
  */
 export class ConversationTable<Entry> {
-  #places: (Entry | undefined)[]
+  #slots: (Entry | undefined)[]
   #ids: Uint32Array
   #size = 0
   #lastId: number
@@ -209,8 +209,8 @@ export class ConversationTable<Entry> {
   /** Numbers begin after `firstId`. */
   constructor(firstId: number) {
     this.#lastId = firstId
-    this.#places = new Array(FEWEST_PLACES).fill(undefined)
-    this.#ids = new Uint32Array(FEWEST_PLACES)
+    this.#slots = new Array(MIN_SLOTS).fill(undefined)
+    this.#ids = new Uint32Array(MIN_SLOTS)
   }
 
   get size(): number {
@@ -221,27 +221,27 @@ export class ConversationTable<Entry> {
   nextId(): number {
     do {
       this.#lastId = this.#lastId >= LAST_ID ? 1 : this.#lastId + 1
-    } while (this.#places[this.#place(this.#lastId)] !== undefined)
+    } while (this.#slots[this.#slotOf(this.#lastId)] !== undefined)
     return this.#lastId
   }
 
   get(id: number): Entry | undefined {
-    const place = this.#place(id)
-    return this.#ids[place] === id ? this.#places[place] : undefined
+    const place = this.#slotOf(id)
+    return this.#ids[place] === id ? this.#slots[place] : undefined
   }
 
   /** Throws RangeError for a number that is in use. */
   set(id: number, entry: Entry): void {
     if (this.get(id) !== undefined) throw new RangeError(`${id} is in use`)
-    while (this.#size * 2 >= this.#places.length || this.#places[this.#place(id)] !== undefined) this.#grow()
+    while (this.#size * 2 >= this.#slots.length || this.#slots[this.#slotOf(id)] !== undefined) this.#grow()
     this.#put(id, entry)
     this.#size++
   }
 
   delete(id: number): void {
-    const place = this.#place(id)
-    if (this.#ids[place] !== id || this.#places[place] === undefined) return
-    this.#places[place] = undefined
+    const place = this.#slotOf(id)
+    if (this.#ids[place] !== id || this.#slots[place] === undefined) return
+    this.#slots[place] = undefined
     this.#size--
   }
 
@@ -249,35 +249,35 @@ export class ConversationTable<Entry> {
   ids(): number[] {
     const ids: number[] = []
     if (this.#size === 0) return ids
-    for (let place = 0; place < this.#places.length; place++) {
-      if (this.#places[place] !== undefined) ids.push(this.#ids[place]!)
+    for (let place = 0; place < this.#slots.length; place++) {
+      if (this.#slots[place] !== undefined) ids.push(this.#ids[place]!)
     }
     return ids
   }
 
-  #place(id: number): number {
-    return id & (this.#places.length - 1)
+  #slotOf(id: number): number {
+    return id & (this.#slots.length - 1)
   }
 
   #put(id: number, entry: Entry): void {
-    const place = this.#place(id)
-    this.#places[place] = entry
+    const place = this.#slotOf(id)
+    this.#slots[place] = entry
     this.#ids[place] = id
   }
 
   /** Twice the places. Numbers that had different ones before have different ones now. */
   #grow(): void {
-    const places = this.#places
+    const slots = this.#slots
     const ids = this.#ids
-    this.#places = new Array(places.length * 2).fill(undefined)
-    this.#ids = new Uint32Array(places.length * 2)
-    places.forEach((entry, place) => {
+    this.#slots = new Array(slots.length * 2).fill(undefined)
+    this.#ids = new Uint32Array(slots.length * 2)
+    slots.forEach((entry, place) => {
       if (entry !== undefined) this.#put(ids[place]!, entry)
     })
   }
 }
 
 /** A power of two. */
-const FEWEST_PLACES = 1024
+const MIN_SLOTS = 1024
 /** V8 keeps whole numbers up to here as they are; larger ones are objects. */
 const LAST_ID = 0x7fff_fffe

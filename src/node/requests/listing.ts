@@ -10,16 +10,16 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import type { ListBuckets, Message } from '../../wire/messages.js'
 import { WIRE_OF_BUCKET_NAMES, WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
 import type { BucketNamesRequest, BucketsFound, Failure, Listed, ListRequest } from '../requests.js'
-import type { Away, Service, Takes } from '../service.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import { keyText } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { Conversations } from './conversations.js'
-import type { Coordination } from './coordination.js'
+import type { Coordinator } from './coordinator.js'
 
-export interface ListingParts {
+export interface ListingDeps {
   readonly clock: Clock
   readonly membership: Membership
-  readonly coordination: Coordination
+  readonly coordinator: Coordinator
   readonly conversations: Pick<Conversations, 'nextId'>
   wireInUse(): number
   perform(effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>): void
@@ -39,13 +39,13 @@ export function spareMembers({ owners, n }: Membership['ring']): number {
 }
 
 export class Listing implements Service {
-  readonly #parts: ListingParts
+  readonly #deps: ListingDeps
   readonly #pages = new Map<number, Page>()
   /** Pages that failed because members were under different tables: begun anew at the next look. */
   #again: { readonly request: ListRequest; readonly done: Done }[] = []
 
-  constructor(parts: ListingParts) {
-    this.#parts = parts
+  constructor(deps: ListingDeps) {
+    this.#deps = deps
   }
 
   get size(): number {
@@ -61,10 +61,10 @@ export class Listing implements Service {
   }
 
   begin(request: ListRequest, nowMs: number, done: Done): void {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const { ring, self } = membership
     const { bucket, prefix, after, limit, deadlineMs } = request
-    const id = this.#parts.conversations.nextId()
+    const id = this.#deps.conversations.nextId()
     const placement = { ring: ring.digest, owners: ring.members, beyond: [] }
     const ownersOf = (key: Uint8Array) => ring.ownersOf(makeRowKey(bucket, key))
     const r = quorum(ring.n)
@@ -80,7 +80,7 @@ export class Listing implements Service {
       n: ring.n,
       spare: spareMembers(ring),
       conflicts: request.conflicts
-        ? { areMarked: this.#parts.wireInUse() >= WIRE_OF_CONFLICT_MARKS }
+        ? { areMarked: this.#deps.wireInUse() >= WIRE_OF_CONFLICT_MARKS }
         : undefined,
       placement,
       deadlineMs,
@@ -92,12 +92,12 @@ export class Listing implements Service {
   }
 
   step(id: number, input: Input): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const machine = this.#pages.get(id)?.machine
     if (machine !== undefined) this.#run(id, (out) => machine.step(input, nowMs, out))
   }
 
-  away(input: Away): void {
+  away(input: PeerUnavailable): void {
     for (const id of [...this.#pages.keys()]) this.step(id, input)
   }
 
@@ -122,7 +122,7 @@ export class Listing implements Service {
     if (effect.kind === 'done') this.#ended(page, effect.outcome as Listed | Failure)
     else if (effect.kind === 'close') this.#pages.delete(id)
     else if (effect.kind === 'read-key') this.#readKey(page.machine, id, effect.key, effect.bucket)
-    else this.#parts.perform(effect)
+    else this.#deps.perform(effect)
   }
 
   #ended({ machine, request, done }: Page, outcome: Listed | Failure): void {
@@ -132,7 +132,7 @@ export class Listing implements Service {
   }
 
   #readKey(machine: ListMachine, id: number, key: Uint8Array, bucket: Uint8Array): void {
-    this.#parts.coordination.get({ bucket, key, r: 'quorum', deadlineMs: machine.deadlineMs }, (outcome) => {
+    this.#deps.coordinator.get({ bucket, key, r: 'quorum', deadlineMs: machine.deadlineMs }, (outcome) => {
       this.#run(id, (out) => machine.keyRead(key, outcome, out))
     })
   }
@@ -140,8 +140,8 @@ export class Listing implements Service {
 
 /** Asks all members which buckets they have rows of, and answers that question. The rows may all be tombstones. */
 
-export interface BucketNamesParts
-  extends Pick<ListingParts, 'membership' | 'conversations' | 'perform' | 'wireInUse'> {
+export interface BucketNamesDeps
+  extends Pick<ListingDeps, 'membership' | 'conversations' | 'perform' | 'wireInUse'> {
   readonly guard: Pick<StorageGuard, 'scanBuckets'>
   wireWith(peer: string): number
   reply(to: string, message: Message): void
@@ -164,16 +164,16 @@ const OLD_MEMBERS: Failure = {
 }
 
 export class BucketNames implements Service {
-  readonly takes: Takes = { listBuckets: (from, message) => this.#answer(from, message) }
-  readonly #parts: BucketNamesParts
+  readonly handlers: MessageHandlers = { listBuckets: (from, message) => this.#answer(from, message) }
+  readonly #deps: BucketNamesDeps
   readonly #questions = new Map<number, Question>()
 
-  constructor(parts: BucketNamesParts) {
-    this.#parts = parts
+  constructor(deps: BucketNamesDeps) {
+    this.#deps = deps
   }
 
   ask(request: BucketNamesRequest, done: Question['done']): void {
-    const { membership, conversations, perform, wireInUse, wireWith } = this.#parts
+    const { membership, conversations, perform, wireInUse, wireWith } = this.#deps
     if (wireInUse() < WIRE_OF_BUCKET_NAMES) return done(OLD_MEMBERS)
     const { ring, self } = membership
     const id = conversations.nextId()
@@ -208,7 +208,7 @@ export class BucketNames implements Service {
     else if (input.kind === 'unsent') this.#heard(id, input.to, [], true)
   }
 
-  away({ to }: Away): void {
+  away({ to }: PeerUnavailable): void {
     for (const id of [...this.#questions.keys()]) this.#heard(id, to, [], true)
   }
 
@@ -232,7 +232,7 @@ export class BucketNames implements Service {
 
   #outcome({ spare, names, request }: Question): BucketsFound | Failure {
     if (spare < 0) {
-      const { n } = this.#parts.membership.ring
+      const { n } = this.#deps.membership.ring
       const numbers = { needed: quorum(n), got: Math.max(0, quorum(n) + spare), n }
       return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
     }
@@ -241,7 +241,7 @@ export class BucketNames implements Service {
   }
 
   #answer(asker: string, { id, from, to, limit }: ListBuckets): void {
-    const { guard, membership, reply } = this.#parts
+    const { guard, membership, reply } = this.#deps
     // Copies: the scan outlives the frame.
     const range = {
       from: Buffer.from(from),

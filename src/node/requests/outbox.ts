@@ -15,7 +15,7 @@ import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { PING } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
-import { OVERLOADED } from './coordination.js'
+import { OVERLOADED } from './coordinator.js'
 
 /** Written, sent and written anew: bundles are kept, for each peer and channel, as long as the peer is a member. */
 interface Bundle {
@@ -30,7 +30,7 @@ interface Bundle {
   waiting: boolean
 }
 
-export interface OutboxParts {
+export interface OutboxDeps {
   readonly network: Network
   /** Called, never within `post`, for each conversation whose message was not taken. */
   unsent(conversation: number, peer: string): void
@@ -50,7 +50,7 @@ const KEPT_BYTES = 64 * 1024
 const LARGEST_BYTES = limits.peerDataFrameBytes - BUNDLE_BYTES - 4096
 
 /** A message with no more bytes of values than this is a word. Of requests in flight there are so few that the window has room for one of each. */
-const WORD_BYTES = 256
+const BYPASS_BYTES = 256
 
 export class Outbox {
   /** Messages with values that had to wait for room on a connection. */
@@ -61,19 +61,19 @@ export class Outbox {
   answersWithoutValue = 0
   /** Repairs that were not sent: the peer has more to take already than it can. */
   repairsLeftOut = 0
-  readonly #parts: OutboxParts
+  readonly #deps: OutboxDeps
   /** Not taken, to be told at the end of the turn. */
   readonly #refused: { readonly conversation: number; readonly peer: string }[] = []
   readonly #bundles: Readonly<Record<Channel, Map<string, Bundle>>> = { data: new Map(), control: new Map() }
   /** Those with something in them. */
   #waiting: Bundle[] = []
   /** One for each peer whose data connection is crowded. */
-  readonly #lines = new Map<string, WaitingLine>()
+  readonly #queues = new Map<string, SendQueue>()
   /** From which messages are being taken just now. */
-  #advancing: WaitingLine | undefined
+  #advancing: SendQueue | undefined
 
-  constructor(parts: OutboxParts) {
-    this.#parts = parts
+  constructor(deps: OutboxDeps) {
+    this.#deps = deps
   }
 
   get isEmpty(): boolean {
@@ -83,53 +83,53 @@ export class Outbox {
   /** Messages that wait for room on a connection. */
   get messagesWaiting(): number {
     let sum = 0
-    for (const line of this.#lines.values()) sum += line.length
+    for (const queue of this.#queues.values()) sum += queue.length
     return sum
   }
 
   /** A value for this peer would have to wait. */
   isCongested(peer: string): boolean {
-    return this.#lines.has(peer)
+    return this.#queues.has(peer)
   }
 
   post(peer: string, channel: Channel, message: Message, conversation = 0): void {
     const bytes = valueBytesOf(message)
     if (bytes > LARGEST_BYTES) this.#refuse(peer, message, conversation, 'unavailable')
     else if (
-      this.#lines.size === 0 ||
+      this.#queues.size === 0 ||
       channel === 'control' ||
-      !this.#waits(peer, message, conversation, bytes)
+      !this.#enqueue(peer, message, conversation, bytes)
     )
       this.#bundle(peer, channel, message, conversation)
   }
 
   /** `make` is called when there is room, one for each peer at a time: an answer that is not made yet costs no memory. */
-  answerLater(peer: string, make: Make): void {
-    const line = this.#lines.get(peer)
-    if (line === undefined) make(() => {})
-    else line.pushAnswer(make)
+  answerLater(peer: string, make: LazyAnswer): void {
+    const queue = this.#queues.get(peer)
+    if (queue === undefined) make(() => {})
+    else queue.pushAnswer(make)
   }
 
   /** There is room on this peer's connection. */
   room(peer: string): void {
-    const line = this.#lines.get(peer)
-    if (line !== undefined) this.#advance(peer, line)
+    const queue = this.#queues.get(peer)
+    if (queue !== undefined) this.#advance(peer, queue)
   }
 
   /** Nothing is to be expected of this peer for now: what has not left is told to be unsent. With `isGone` nobody waits for an answer there either. */
   away(peer: string, isGone: boolean): void {
-    const line = this.#lines.get(peer)
-    if (line === undefined) return
-    if (isGone) this.#lines.delete(peer)
-    for (const { conversation } of line.remove((parcel) => isGone || parcel.conversation !== 0))
-      if (conversation !== 0) this.#parts.unsent(conversation, peer)
+    const queue = this.#queues.get(peer)
+    if (queue === undefined) return
+    if (isGone) this.#queues.delete(peer)
+    for (const { conversation } of queue.remove((queued) => isGone || queued.conversation !== 0))
+      if (conversation !== 0) this.#deps.unsent(conversation, peer)
   }
 
   /** Call often: lets go of what nobody waits for any more. */
   tick(): void {
-    for (const [peer, line] of this.#lines) {
-      line.remove(({ conversation }) => conversation !== 0 && !this.#parts.isOpen(conversation))
-      this.#advance(peer, line)
+    for (const [peer, queue] of this.#queues) {
+      queue.remove(({ conversation }) => conversation !== 0 && !this.#deps.isOpen(conversation))
+      this.#advance(peer, queue)
     }
   }
 
@@ -141,28 +141,28 @@ export class Outbox {
   }
 
   flush(): void {
-    this.#tellRefused()
+    this.#reportUnsent()
     const waiting = this.#waiting
     this.#waiting = []
-    for (const bundle of waiting) if (bundle.waiting) this.#leave(bundle)
-    this.#tellRefused()
+    for (const bundle of waiting) if (bundle.waiting) this.#send(bundle)
+    this.#reportUnsent()
   }
 
   /** Whether the message stays in the peer's line, or was answered otherwise. */
-  #waits(peer: string, message: Message, conversation: number, bytes: number): boolean {
-    const line = this.#lines.get(peer)
-    if (line === undefined) return false
-    const parcel = { message, bytes, conversation }
-    if (isFlush(message)) line.pushFlush(parcel)
-    else if (bytes <= WORD_BYTES) return false
+  #enqueue(peer: string, message: Message, conversation: number, bytes: number): boolean {
+    const queue = this.#queues.get(peer)
+    if (queue === undefined) return false
+    const queued = { message, bytes, conversation }
+    if (isFlush(message)) queue.pushFlush(queued)
+    else if (bytes <= BYPASS_BYTES) return false
     else if (
       conversation === 0 &&
-      (message.type === 'replicaWrite' || line.answerBytes + bytes > limits.answerBytesWaiting)
+      (message.type === 'replicaWrite' || queue.answerBytes + bytes > limits.answerBytesWaiting)
     )
       this.#refuse(peer, message, conversation, 'overloaded')
     else {
       this.messagesHeld++
-      line.push(parcel)
+      queue.push(queued)
     }
     return true
   }
@@ -177,25 +177,25 @@ export class Outbox {
     }
   }
 
-  #advance(peer: string, line: WaitingLine): void {
-    this.#advancing = line
-    while (!this.#parts.network.isCongested(peer)) {
-      const next = line.take()
+  #advance(peer: string, queue: SendQueue): void {
+    this.#advancing = queue
+    while (!this.#deps.network.isCongested(peer)) {
+      const next = queue.take()
       if (next === undefined) {
-        if (line.length === 0) this.#lines.delete(peer)
+        if (queue.length === 0) this.#queues.delete(peer)
         break
       }
-      if (typeof next === 'function') next(() => this.#made(peer, line))
-      else if (next.conversation === 0 || this.#parts.isOpen(next.conversation))
+      if (typeof next === 'function') next(() => this.#made(peer, queue))
+      else if (next.conversation === 0 || this.#deps.isOpen(next.conversation))
         this.#bundle(peer, 'data', next.message, next.conversation)
     }
     this.#advancing = undefined
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
-  #made(peer: string, line: WaitingLine): void {
-    line.made()
-    if (this.#advancing !== line && this.#lines.get(peer) === line) this.#advance(peer, line)
+  #made(peer: string, queue: SendQueue): void {
+    queue.made()
+    if (this.#advancing !== queue && this.#queues.get(peer) === queue) this.#advance(peer, queue)
   }
 
   #bundle(peer: string, channel: Channel, message: Message, conversation: number): void {
@@ -207,7 +207,7 @@ export class Outbox {
     encodeMessage(bundle.writer, message)
     if (isFlush(message)) bundle.inOrder = true
     if (conversation !== 0) bundle.conversations.push(conversation)
-    if (bundle.writer.length >= BUNDLE_BYTES) this.#leave(bundle)
+    if (bundle.writer.length >= BUNDLE_BYTES) this.#send(bundle)
   }
 
   #newBundle(peer: string, channel: Channel): Bundle {
@@ -217,29 +217,29 @@ export class Outbox {
     return bundle
   }
 
-  #leave(bundle: Bundle): void {
+  #send(bundle: Bundle): void {
     const { peer, channel, writer, conversations, inOrder } = bundle
-    const { network } = this.#parts
+    const { network } = this.#deps
     const result = network.send(peer, channel, [writer.written()], inOrder)
     writer.clear(KEPT_BYTES)
     bundle.waiting = false
     bundle.inOrder = false
     if (conversations.length > 0) bundle.conversations = []
-    if (result !== 'sent') this.#notTaken(bundle, result, conversations)
-    else if (channel === 'data' && !this.#lines.has(peer) && network.isCongested(peer))
-      this.#lines.set(peer, new WaitingLine())
+    if (result !== 'sent') this.#sendFailed(bundle, result, conversations)
+    else if (channel === 'data' && !this.#queues.has(peer) && network.isCongested(peer))
+      this.#queues.set(peer, new SendQueue())
   }
 
   /** An answer that is lost must not be waited for. */
-  #notTaken({ peer, channel }: Bundle, result: SendResult, conversations: readonly number[]): void {
+  #sendFailed({ peer, channel }: Bundle, result: SendResult, conversations: readonly number[]): void {
     for (const conversation of conversations) this.#refused.push({ conversation, peer })
     if (result === 'full' && channel === 'control') this.controlFramesLeftOut++
-    else if (result === 'full') this.#parts.network.drop(peer, 'it takes nothing, and the window is full')
+    else if (result === 'full') this.#deps.network.drop(peer, 'it takes nothing, and the window is full')
   }
 
-  #tellRefused(): void {
+  #reportUnsent(): void {
     while (this.#refused.length > 0)
-      for (const { conversation, peer } of this.#refused.splice(0)) this.#parts.unsent(conversation, peer)
+      for (const { conversation, peer } of this.#refused.splice(0)) this.#deps.unsent(conversation, peer)
   }
 }
 
@@ -260,7 +260,7 @@ function isFlush(message: Message): boolean {
  * So a line of text does not wait for somebody's films, nor the films for ever.
  */
 
-export interface Parcel {
+export interface QueuedMessage {
   readonly message: Message
   /** Of the values in it. */
   readonly bytes: number
@@ -269,10 +269,10 @@ export interface Parcel {
 }
 
 /** Posts what there is to say, and calls `done`, once. */
-export type Make = (done: () => void) => void
+export type LazyAnswer = (done: () => void) => void
 
-interface Placed {
-  readonly parcel: Parcel
+interface Numbered {
+  readonly queued: QueuedMessage
   readonly number: number
 }
 
@@ -281,11 +281,11 @@ const SMALL_BYTES = 64 * 1024
 /** Bytes of small ones between two large ones. */
 const TURN_BYTES = 256 * 1024
 
-export class WaitingLine {
-  readonly #small = new Fifo<Placed>()
-  readonly #large = new Fifo<Placed>()
-  readonly #flushes = new Fifo<Placed>()
-  readonly #answers = new Fifo<Make>()
+export class SendQueue {
+  readonly #small = new Fifo<Numbered>()
+  readonly #large = new Fifo<Numbered>()
+  readonly #flushes = new Fifo<Numbered>()
+  readonly #answers = new Fifo<LazyAnswer>()
   #number = 0
   /** Bytes of small ones since the last large one, or answer. */
   #smallBytes = 0
@@ -302,35 +302,35 @@ export class WaitingLine {
     return this.#answerBytes
   }
 
-  push(parcel: Parcel): void {
-    const places = parcel.bytes > SMALL_BYTES ? this.#large : this.#small
-    places.push({ parcel, number: this.#number++ })
-    if (parcel.conversation === 0) this.#answerBytes += parcel.bytes
+  push(queued: QueuedMessage): void {
+    const places = queued.bytes > SMALL_BYTES ? this.#large : this.#small
+    places.push({ queued, number: this.#number++ })
+    if (queued.conversation === 0) this.#answerBytes += queued.bytes
   }
 
   /** It says something about all that was sent before it. */
-  pushFlush(parcel: Parcel): void {
-    this.#flushes.push({ parcel, number: this.#number++ })
+  pushFlush(queued: QueuedMessage): void {
+    this.#flushes.push({ queued, number: this.#number++ })
   }
 
-  pushAnswer(make: Make): void {
+  pushAnswer(make: LazyAnswer): void {
     this.#answers.push(make)
   }
 
   /** What leaves next; undefined where nothing can now. An answer is being made from then on until `made`. */
-  take(): Parcel | Make | undefined {
+  take(): QueuedMessage | LazyAnswer | undefined {
     const [small, large] = [this.#small, this.#large]
     if (numberOf(this.#flushes) < Math.min(numberOf(small), numberOf(large)))
-      return this.#flushes.shift()?.parcel
+      return this.#flushes.shift()?.queued
     const next = small.length > 0 && this.#smallBytes < TURN_BYTES ? undefined : this.#takeLarge()
     if (next !== undefined) {
       this.#smallBytes = 0
       return next
     }
-    const parcel = small.shift()?.parcel
-    if (parcel === undefined) return undefined
-    this.#smallBytes += parcel.bytes
-    return this.#left(parcel)
+    const queued = small.shift()?.queued
+    if (queued === undefined) return undefined
+    this.#smallBytes += queued.bytes
+    return this.#dequeued(queued)
   }
 
   made(): void {
@@ -338,13 +338,13 @@ export class WaitingLine {
   }
 
   /** Takes out messages of which this is true. */
-  remove(isOut: (parcel: Parcel) => boolean): readonly Parcel[] {
+  remove(isOut: (queued: QueuedMessage) => boolean): readonly QueuedMessage[] {
     const places = [this.#small, this.#large, this.#flushes]
-    const out = places.flatMap((placed) => placed.remove(({ parcel }) => isOut(parcel)))
-    return out.map(({ parcel }) => this.#left(parcel))
+    const out = places.flatMap((placed) => placed.remove(({ queued }) => isOut(queued)))
+    return out.map(({ queued }) => this.#dequeued(queued))
   }
 
-  #takeLarge(): Parcel | Make | undefined {
+  #takeLarge(): QueuedMessage | LazyAnswer | undefined {
     const mayMake = !this.#isMaking && this.#answers.length > 0
     if (mayMake && (this.#isAnswersTurn || this.#large.length === 0)) {
       this.#isAnswersTurn = false
@@ -352,18 +352,18 @@ export class WaitingLine {
       return this.#answers.shift()
     }
     this.#isAnswersTurn = true
-    const parcel = this.#large.shift()?.parcel
-    return parcel === undefined ? undefined : this.#left(parcel)
+    const queued = this.#large.shift()?.queued
+    return queued === undefined ? undefined : this.#dequeued(queued)
   }
 
-  #left(parcel: Parcel): Parcel {
-    if (parcel.conversation === 0) this.#answerBytes -= parcel.bytes
-    return parcel
+  #dequeued(queued: QueuedMessage): QueuedMessage {
+    if (queued.conversation === 0) this.#answerBytes -= queued.bytes
+    return queued
   }
 }
 
 /** Of the first one; Infinity where there is none. */
-function numberOf(places: Fifo<Placed>): number {
+function numberOf(places: Fifo<Numbered>): number {
   return places.peek()?.number ?? Number.POSITIVE_INFINITY
 }
 

@@ -28,14 +28,14 @@ import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
 import { Admission } from './admission.js'
-import { Answering, Drain } from './answering.js'
 import { Conversations } from './conversations.js'
-import { Coordination } from './coordination.js'
+import { Coordinator } from './coordinator.js'
 import { Outbox } from './outbox.js'
-import type { SettledOperations } from './settled.js'
+import type { PrunableFingerprints } from './prunable-fingerprints.js'
+import { InFlightTracker, ReplicaHandler } from './replica-handler.js'
 
 /** The rest of the running node. `services` and the members below it are created after the request path, so the constructor must not read them. */
-export interface Neighbours {
+export interface NodeServices {
   readonly membership: Membership
   readonly peers: Peers
   readonly counts: Counts
@@ -43,7 +43,7 @@ export interface Neighbours {
   readonly startupMembers: StartupMembers
   readonly services: Services
   readonly membershipService: MembershipService
-  readonly settled: SettledOperations
+  readonly settled: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly transfers: Rebalancer
   readonly tombstoneGc: TombstoneGc
@@ -55,7 +55,7 @@ const FIRST_IDS = 3 * 2 ** 28
 const NOTHING = new Uint8Array(0)
 
 /** Before a request is tried again under a table that its peer may still be writing down. */
-const LEARN_AGAIN_MS = 20
+const RETRY_MS = 20
 
 const DURABLE: Input = { kind: 'settled', fault: undefined }
 const BUFFERED: Input = { kind: 'settled', fault: undefined, buffered: true }
@@ -70,23 +70,23 @@ function settled(fault: (KeyEffect & { kind: 'settled' })['fault'], buffered: bo
   return { kind: 'settled', fault: fault === 'refused' ? 'unavailable' : fault }
 }
 
-type Performed = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
+type IoEffect = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
 
 export class RequestPath {
   readonly admission: Admission
   readonly outbox: Outbox
   readonly replica: Replica
   readonly conversations: Conversations
-  readonly coordination: Coordination
+  readonly coordinator: Coordinator
   /** Rows that were read and not yet sent. */
-  readonly reads = new Drain()
+  readonly reads = new InFlightTracker()
   readonly throttle: StreamThrottle
   readonly #ports: NodePorts
-  readonly #node: Neighbours
-  readonly #answering: Answering
+  readonly #node: NodeServices
+  readonly #replicaHandler: ReplicaHandler
   /** Conversations that peers count otherwise: they go on in a moment, or as soon as the news of the membership that is on its way to the disk is adopted. */
-  readonly #lookingAgain = new Map<number, () => void>()
-  readonly #learners = new Set<number>()
+  readonly #retryTimers = new Map<number, () => void>()
+  readonly #awaitingMembership = new Set<number>()
   /** The frame being read holds an answer. */
   #answered = false
   #woken = false
@@ -95,7 +95,7 @@ export class RequestPath {
   constructor(
     ports: NodePorts,
     guard: StorageGuard,
-    node: Neighbours,
+    node: NodeServices,
     started: Started,
     options: RunningOptions,
   ) {
@@ -113,13 +113,13 @@ export class RequestPath {
     })
     this.replica = this.#newReplica(guard, started, options)
     const touched = (rowKey: Uint8Array) => this.replica.gcWatchList.touched(rowKey)
-    const bug = (error: unknown) => this.#bug(error)
+    const bug = (error: unknown) => this.#reportBug(error)
     this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
     const { outbox, replica, conversations } = this
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
     const { admission, reads, throttle } = this
-    const { shownWholeBytes = limits.shownWholeBytes, steadyMs = limits.steadyMs } = options
-    this.#answering = new Answering({
+    const { inlineObjectBytes = limits.inlineObjectBytes, steadyMs = limits.steadyMs } = options
+    this.#replicaHandler = new ReplicaHandler({
       clock,
       scheduler,
       guard,
@@ -131,9 +131,9 @@ export class RequestPath {
       admission,
       outbox,
       reply,
-      shownWholeBytes,
+      inlineObjectBytes,
     })
-    this.coordination = new Coordination({
+    this.coordinator = new Coordinator({
       clock,
       random,
       guard,
@@ -182,12 +182,12 @@ export class RequestPath {
 
   stop(): void {
     this.#stopped = true
-    this.#answering.stop()
+    this.#replicaHandler.stop()
   }
 
   /** Nobody here waits for an answer to this. */
   readonly reply = (to: string, message: Message): void => {
-    if (to === this.#node.membership.self) this.#take(to, message, 'data')
+    if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
     else this.post(to, message, 0)
   }
 
@@ -209,7 +209,7 @@ export class RequestPath {
   }
 
   /** Requests under way, in their place among the services. */
-  get underWay(): Service {
+  get inFlight(): Service {
     const { conversations, outbox } = this
     const { clock } = this.#ports
     const { membership } = this.#node
@@ -226,31 +226,31 @@ export class RequestPath {
         conversations.place(membership.ring, clock.monotonicMs())
         this.#adopted()
       },
-      tick: (nowMs, stoodStillMs) => {
+      tick: (nowMs, pausedMs) => {
         outbox.tick()
         if (!outbox.isEmpty) this.wake()
-        conversations.expire(nowMs, stoodStillMs)
+        conversations.expire(nowMs, pausedMs)
       },
     }
   }
 
   /** Requests that wait for other owners, or for their turn: they go on when all others have had theirs. */
-  get heldBack(): Service {
-    const { coordination } = this
+  get deferred(): Service {
+    const { coordinator } = this
     return {
       adopted: () => {
-        this.#answering.adopted()
-        coordination.releaseHeld(this.#ports.clock.monotonicMs())
+        this.#replicaHandler.adopted()
+        coordinator.resumeDeferred(this.#ports.clock.monotonicMs())
       },
-      tick: (nowMs) => coordination.releaseHeld(nowMs),
+      tick: (nowMs) => coordinator.resumeDeferred(nowMs),
     }
   }
 
   /** All messages of a peer's frame; whether one of them is an answer. A malformed frame ends its connection. */
-  takeFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
+  receiveFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
     try {
       this.#answered = false
-      decodeBatch(bytes, (message) => this.#take(peer, message, channel))
+      decodeBatch(bytes, (message) => this.#dispatch(peer, message, channel))
       return this.#answered
     } catch (error) {
       this.#badFrame(peer, error)
@@ -259,45 +259,45 @@ export class RequestPath {
   }
 
   /** Throws WireError for what this peer may not send. */
-  #take(from: string, message: Message, channel: Channel): void {
-    const { coordination } = this
-    const answering = this.#answering
+  #dispatch(from: string, message: Message, channel: Channel): void {
+    const { coordinator } = this
+    const replicaHandler = this.#replicaHandler
     // Meant for the node without a cluster that this one was until just now.
     if (message.type === 'birth') return
     if (this.#node.peers.isStranger(from) && message.type !== 'joinRequest')
       throw new WireError('a node that has no cluster may only ask to join')
     switch (message.type) {
       case 'replicaWrite':
-        answering.write(from, message)
+        replicaHandler.write(from, message)
         return
       case 'replicaRead':
-        answering.read(from, message)
+        replicaHandler.read(from, message)
         return
       case 'replicaWritten':
       case 'replicaRow':
-        this.#answer(from, message)
+        this.#routeAnswer(from, message)
         return
       case 'forwardRead':
-        coordination.forwardedRead(from, message)
+        coordinator.forwardedRead(from, message)
         return
       case 'forwardWrite':
-        coordination.forwardedWrite(from, message)
+        coordinator.forwardedWrite(from, message)
         return
       case 'forwardWriteDone':
-        coordination.forwardedWriteDone(from, message)
-        this.#answer(from, message)
+        coordinator.forwardedWriteDone(from, message)
+        this.#routeAnswer(from, message)
         return
       case 'hintedWrite':
-        answering.hint(from, message)
+        replicaHandler.hint(from, message)
         return
       case 'rangeRead':
-        answering.range(from, message)
+        replicaHandler.range(from, message)
         return
       case 'listKeys':
-        answering.list(from, message)
+        replicaHandler.list(from, message)
         return
       default:
-        if (!this.#acknowledged(from, message, channel)) this.#other(from, message)
+        if (!this.#acknowledged(from, message, channel)) this.#dispatchToService(from, message)
     }
   }
 
@@ -313,19 +313,19 @@ export class RequestPath {
     return true
   }
 
-  #other(from: string, message: Message): void {
-    const taker = this.#node.services.takerOf(message.type)
-    if (taker === undefined) return this.#answer(from, message)
-    if (taker.isAnswer) this.#answered = true
-    taker.take(from, message)
+  #dispatchToService(from: string, message: Message): void {
+    const route = this.#node.services.routeOf(message.type)
+    if (route === undefined) return this.#routeAnswer(from, message)
+    if (route.isAnswer) this.#answered = true
+    route.handle(from, message)
   }
 
-  #answer(from: string, message: Message): void {
+  #routeAnswer(from: string, message: Message): void {
     this.#answered = true
     this.#route(message.id, { kind: 'answer', from, message })
   }
 
-  readonly perform = (effect: Performed): void => {
+  readonly perform = (effect: IoEffect): void => {
     switch (effect.kind) {
       case 'send':
         this.#send(effect)
@@ -336,7 +336,7 @@ export class RequestPath {
       case 'write':
       case 'merge':
         if (effect.hintFor === undefined) this.#submit(effect)
-        else this.#keep(effect, effect.hintFor)
+        else this.#storeHint(effect, effect.hintFor)
         return
       case 'read-hint':
         this.#readHint(effect)
@@ -359,19 +359,19 @@ export class RequestPath {
 
   /** News was adopted: those who waited for it go on. */
   #adopted(): void {
-    const learners = [...this.#learners]
-    this.#learners.clear()
+    const learners = [...this.#awaitingMembership]
+    this.#awaitingMembership.clear()
     for (const conversation of learners) {
-      this.#lookingAgain.get(conversation)?.()
-      this.#lookingAgain.delete(conversation)
-      this.#replace(conversation)
+      this.#retryTimers.get(conversation)?.()
+      this.#retryTimers.delete(conversation)
+      this.#updatePlacement(conversation)
     }
   }
 
   #send({ conversation, to, message }: Effect & { kind: 'send' }): void {
     if (message.type === 'replicaWrite' && conversation === 0) this.#node.counts.repairsSent++
     if (message.type === 'forwardRead' || message.type === 'forwardWrite') this.#node.counts.forwarded++
-    if (to === this.#node.membership.self) this.#take(to, message, 'data')
+    if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
     else if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
     else this.post(to, message, conversation)
   }
@@ -410,7 +410,7 @@ export class RequestPath {
   }
 
   /** Into what is kept for others. A hint that nobody waits for counts for nothing, and is not kept where room is short. */
-  #keep(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
+  #storeHint(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
     const { conversation, rowKey } = effect
     const object = effect.kind === 'merge' ? effect.object : effect.write.value
     const isSpare = conversation === 0
@@ -454,7 +454,7 @@ export class RequestPath {
       const { code, object, actor } = effect
       this.#route(operation.conversation, { kind: 'applied', code, object, actor })
     } else if (operation.kind === 'keep' && operation.peer !== '')
-      this.#answering.stored(operation.peer, operation.messageId, effect.fault, false)
+      this.#replicaHandler.stored(operation.peer, operation.messageId, effect.fault, false)
     else this.#route(operation.conversation, settled(effect.fault, false))
   }
 
@@ -470,7 +470,7 @@ export class RequestPath {
         const buffered = this.replica.isBuffered && !needsDisk(operation)
         if (operation.kind === 'drop') this.#dropped(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.peer !== '')
-          this.#answering.stored(operation.peer, operation.messageId, fault, buffered)
+          this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered)
         else this.#route(operation.conversation, settled(fault, buffered))
         return
       }
@@ -485,19 +485,19 @@ export class RequestPath {
   /** Take over what the peer knows and tell it what it lacks; then the conversation goes on under the table in force. */
   #learn({ conversation, from, state }: Effect & { kind: 'learn' }): void {
     this.#node.counts.learned++
-    if (this.#mergeMembership(from, state)) this.#learners.add(conversation)
-    this.#lookAgain(conversation)
+    if (this.#mergeMembership(from, state)) this.#awaitingMembership.add(conversation)
+    this.#scheduleRetry(conversation)
   }
 
   /** Once, however many peers are under another table: each look asks all of them again. */
-  #lookAgain(conversation: number): void {
-    if (this.#lookingAgain.has(conversation)) return
-    const cancel = this.#ports.scheduler.after(LEARN_AGAIN_MS, () => {
-      this.#lookingAgain.delete(conversation)
-      this.#learners.delete(conversation)
-      this.#replace(conversation)
+  #scheduleRetry(conversation: number): void {
+    if (this.#retryTimers.has(conversation)) return
+    const cancel = this.#ports.scheduler.after(RETRY_MS, () => {
+      this.#retryTimers.delete(conversation)
+      this.#awaitingMembership.delete(conversation)
+      this.#updatePlacement(conversation)
     })
-    this.#lookingAgain.set(conversation, cancel)
+    this.#retryTimers.set(conversation, cancel)
   }
 
   /** A row that was to be dropped is gone, or stays because it has changed. */
@@ -513,11 +513,11 @@ export class RequestPath {
     if (!isTaken) this.#node.services.step(id, input)
   }
 
-  #replace(conversation: number): void {
+  #updatePlacement(conversation: number): void {
     if (this.#stopped) return
     const rowKey = this.conversations.rowKeyOf(conversation)
     if (rowKey === undefined) return
-    this.#route(conversation, { kind: 'placement', placement: this.coordination.placement(rowKey) })
+    this.#route(conversation, { kind: 'placement', placement: this.coordinator.placement(rowKey) })
   }
 
   #mergeMembership(from: string, state: Uint8Array): boolean {
@@ -530,14 +530,14 @@ export class RequestPath {
   }
 
   #badFrame(peer: string, error: unknown): void {
-    if (!(error instanceof WireError) && !(error instanceof KernelError)) return this.#bug(error)
+    if (!(error instanceof WireError) && !(error instanceof KernelError)) return this.#reportBug(error)
     const { log, network } = this.#ports
     this.#node.counts.badFrames++
     log.warn('bad-frame', { peer, reason: error.message })
     network.drop(peer, `it sent a malformed message: ${error.message}`)
   }
 
-  #bug(error: unknown): void {
+  #reportBug(error: unknown): void {
     const { log } = this.#ports
     this.#node.counts.bugs++
     log.error('bug', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })

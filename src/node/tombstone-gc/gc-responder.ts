@@ -15,8 +15,8 @@ import {
 } from '../../wire/messages.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
-import type { Drain } from '../requests/answering.js'
 import type { Conversations } from '../requests/conversations.js'
+import type { InFlightTracker } from '../requests/replica-handler.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)
@@ -27,7 +27,7 @@ export interface GcResponderDeps {
   readonly conversations: Conversations
   readonly replica: Replica
   /** Rows that were read and not yet sent. */
-  readonly reads: Drain
+  readonly reads: InFlightTracker
   /** Where it is written down for which keys this node has vouched; undefined: nowhere. */
   history(): GcHistory | undefined
   now(): number

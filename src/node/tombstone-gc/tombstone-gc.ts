@@ -24,7 +24,7 @@ import {
 import { ExpiredRows } from '../expiry/expired-rows.js'
 import type { RunningOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
-import type { Away, Service, Takes } from '../service.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ReopenReport } from '../storage/index.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 import type { Tombstone } from './tombstones.js'
@@ -70,7 +70,7 @@ export interface StoppedBy {
 export class TombstoneGc implements Service {
   readonly task = 'reaping'
   /** What those ask who conduct a round, this node among them. */
-  readonly takes: Takes = {
+  readonly handlers: MessageHandlers = {
     gcAsk: (from, message) => this.#responder.ask(from, message),
     expiryAsk: (from, message) => this.#responder.ask(from, message),
     gcAgree: (from, message) => this.#responder.agree(from, message),
@@ -149,7 +149,7 @@ export class TombstoneGc implements Service {
     if (flush?.id === id) this.#runFlush((out) => flush.step(input, out))
   }
 
-  away(input: Away): void {
+  away(input: PeerUnavailable): void {
     const [round, flush] = [this.#round, this.#flush]
     if (round !== undefined) this.#run((out) => round.step(input, out))
     if (flush !== undefined) this.#runFlush((out) => flush.step(input, out))

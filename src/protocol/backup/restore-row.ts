@@ -36,7 +36,7 @@ export class RestoreRowMachine implements Machine {
     this.deadlineMs = deadlineMs
     this.#task = task
     this.#tally = new QuorumTally(placement.owners, quorum(placement.owners.length))
-    if (placement.others !== undefined) this.#tally.alsoIn(placement.others, 'quorum')
+    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, 'quorum')
   }
 
   start(nowMs: number, out: Effect[]): void {
@@ -72,7 +72,7 @@ export class RestoreRowMachine implements Machine {
         return
     }
     // All are waited for: so no more is begun than all can take.
-    if (this.#tally.settled) this.#conclude(out)
+    if (this.#tally.allAnswered) this.#conclude(out)
   }
 
   expire(_nowMs: number, out: Effect[]): void {

@@ -80,16 +80,16 @@ export class ForwardMachine implements Machine {
         if (this.#asked.has(input.from)) this.#answer(input.from, input.message, nowMs, out)
         return
       case 'unsent':
-        if (this.#asked.has(input.to)) this.#instead(input.to, nowMs, out)
+        if (this.#asked.has(input.to)) this.#tryNext(input.to, nowMs, out)
         return
       case 'suspected':
         // A write that it has been given it may still carry out: then only the deadline ends the waiting.
-        if (this.#asked.has(input.to) && !this.#isHandedOver) this.#instead(input.to, nowMs, out)
+        if (this.#asked.has(input.to) && !this.#isWriteSent) this.#tryNext(input.to, nowMs, out)
         return
       case 'lost':
         if (!this.#asked.has(input.to)) return
-        if (this.#isHandedOver) this.#finish(out, { ...indeterminate(), message: OWNER_LOST })
-        else this.#instead(input.to, nowMs, out)
+        if (this.#isWriteSent) this.#finish(out, { ...indeterminate(), message: OWNER_LOST })
+        else this.#tryNext(input.to, nowMs, out)
         return
       case 'late':
         this.#lateMs = Number.POSITIVE_INFINITY
@@ -101,11 +101,11 @@ export class ForwardMachine implements Machine {
 
   /** Somebody else can be asked while an answer is awaited. */
   get #mayHedge(): boolean {
-    return this.#targets.length > 0 && !this.#isHandedOver
+    return this.#targets.length > 0 && !this.#isWriteSent
   }
 
   /** A write that an owner has, and may carry out. */
-  get #isHandedOver(): boolean {
+  get #isWriteSent(): boolean {
     return this.#sent && this.#body.type === 'forwardWrite'
   }
 
@@ -119,7 +119,7 @@ export class ForwardMachine implements Machine {
   }
 
   /** This one will not answer: where nobody else is asked already, the next one is. */
-  #instead(failed: string, nowMs: number, out: Effect[]): void {
+  #tryNext(failed: string, nowMs: number, out: Effect[]): void {
     this.#asked.delete(failed)
     if (this.#asked.size === 0) this.#next(nowMs, out)
   }
@@ -160,7 +160,7 @@ export class ForwardMachine implements Machine {
   }
 
   #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effect[]): void {
-    if (!failure.begun && (this.#asked.size > 1 || this.#targets.length > 0)) this.#instead(from, nowMs, out)
+    if (!failure.begun && (this.#asked.size > 1 || this.#targets.length > 0)) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
       this.#finish(out, { status: 'unreached', failure: localFailure(failure) })
     else this.#finish(out, localFailure(failure))

@@ -49,7 +49,7 @@ export class QuorumTally {
   readonly #counted: string[] = []
   readonly #failed: string[] = []
   readonly #sloppy: boolean
-  #standIns: StandIns | undefined
+  #fallbacks: Fallbacks | undefined
   /** Owners that count, and owners that still may: asked for at every step, changed by few. */
   #got = 0
   #open: number
@@ -62,43 +62,43 @@ export class QuorumTally {
   }
 
   /** Every one of these lists counts as well, each for itself. */
-  alsoIn(lists: readonly (readonly string[])[], choice: QuorumChoice | undefined): void {
+  requireAlsoIn(lists: readonly (readonly string[])[], choice: QuorumChoice | undefined): void {
     this.#others = lists.map((owners) => ({ owners, needed: quorumOf(choice, owners.length) }))
   }
 
   /** The next node that may be asked in place of an owner, from the preference list of `placement`; undefined when there is nobody left. */
-  standIn(owner: string, placement: Placement, self: string): string | undefined {
-    this.#standIns ??= new StandIns(placement, self)
-    return this.#standIns.next(owner)
+  nextFallback(owner: string, placement: Placement, self: string): string | undefined {
+    this.#fallbacks ??= new Fallbacks(placement, self)
+    return this.#fallbacks.next(owner)
   }
 
   /** This node, which is no owner, does its part itself, in place of the first one. */
-  standInMyself(self: string, placement: Placement): void {
-    this.#standIns = new StandIns(placement, self)
-    this.#standIns.ask(self, placement.owners[0]!)
+  useSelfAsFallback(self: string, placement: Placement): void {
+    this.#fallbacks = new Fallbacks(placement, self)
+    this.#fallbacks.ask(self, placement.owners[0]!)
   }
 
-  countStandIn(node: string): void {
-    this.#standIns?.count(node)
+  countFallback(node: string): void {
+    this.#fallbacks?.count(node)
   }
 
-  failStandIn(node: string): void {
-    this.#standIns?.fail(node)
+  failFallback(node: string): void {
+    this.#fallbacks?.fail(node)
   }
 
   /** The owner for which this node was asked. */
-  standsInFor(node: string): string | undefined {
-    return this.#standIns?.ownerOf(node)
+  fallbackTarget(node: string): string | undefined {
+    return this.#fallbacks?.ownerOf(node)
   }
 
-  hasStandIn(owner: string): boolean {
-    return this.#standIns?.cover(owner) === true
+  hasFallback(owner: string): boolean {
+    return this.#fallbacks?.cover(owner) === true
   }
 
   count(node: string): void {
     if (this.#counted.includes(node)) return
     this.#counted.push(node)
-    this.#standIns?.relieve(node)
+    this.#fallbacks?.relieve(node)
     const failed = this.#failed.indexOf(node)
     if (failed >= 0) this.#failed.splice(failed, 1)
     this.#sum()
@@ -124,7 +124,7 @@ export class QuorumTally {
     this.#owners = owners
     this.#needed = needed
     this.#others = NONE
-    this.#standIns = undefined
+    this.#fallbacks = undefined
     this.#sum()
   }
 
@@ -155,13 +155,13 @@ export class QuorumTally {
   get enough(): boolean {
     const { got } = this
     if (this.#others.length > 0) return this.#lists.every((list) => this.#isEnough(list))
-    if (got >= this.#needed || this.#standIns === undefined || !this.#sloppy) return got >= this.#needed
-    return got + this.open < this.#needed && got + this.#standIns.counted >= this.#needed
+    if (got >= this.#needed || this.#fallbacks === undefined || !this.#sloppy) return got >= this.#needed
+    return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
   }
 
   /** All that count now. */
-  get gotInAll(): number {
-    return this.got + (this.#sloppy ? (this.#standIns?.counted ?? 0) : 0)
+  get gotWithFallbacks(): number {
+    return this.got + (this.#sloppy ? (this.#fallbacks?.counted ?? 0) : 0)
   }
 
   /** Those that count and those that still may: with too few of them it is hopeless, and they are what could be reached. */
@@ -171,7 +171,7 @@ export class QuorumTally {
         (least, list) => Math.min(least, this.#reachableOf(list) - list.needed + this.#needed),
         Number.POSITIVE_INFINITY,
       )
-    const { counted, open } = (this.#sloppy ? this.#standIns : undefined) ?? NOBODY
+    const { counted, open } = (this.#sloppy ? this.#fallbacks : undefined) ?? NOBODY
     return this.got + this.open + counted + open
   }
 
@@ -181,9 +181,9 @@ export class QuorumTally {
   }
 
   /** Nobody who was asked may still answer. */
-  get settled(): boolean {
+  get allAnswered(): boolean {
     if (this.#others.some(({ owners }) => this.#openOf(owners) > 0)) return false
-    return this.open === 0 && (this.#standIns?.open ?? 0) === 0
+    return this.open === 0 && (this.#fallbacks?.open ?? 0) === 0
   }
 
   get #lists(): readonly Asked[] {
@@ -204,13 +204,13 @@ export class QuorumTally {
 
   #isEnough({ owners, needed }: Asked): boolean {
     const got = this.#gotOf(owners)
-    if (got >= needed || this.#standIns === undefined || !this.#sloppy) return got >= needed
-    return got + this.#openOf(owners) < needed && got + this.#standIns.countedFor(owners) >= needed
+    if (got >= needed || this.#fallbacks === undefined || !this.#sloppy) return got >= needed
+    return got + this.#openOf(owners) < needed && got + this.#fallbacks.countedFor(owners) >= needed
   }
 
   #reachableOf({ owners }: Asked): number {
-    const standIns = this.#sloppy ? this.#standIns : undefined
-    return this.#gotOf(owners) + this.#openOf(owners) + (standIns?.hopefulFor(owners) ?? 0)
+    const fallbacks = this.#sloppy ? this.#fallbacks : undefined
+    return this.#gotOf(owners) + this.#openOf(owners) + (fallbacks?.reachableFor(owners) ?? 0)
   }
 }
 
@@ -218,7 +218,7 @@ export class QuorumTally {
  * Those who stand in for owners that are away, in one request (sloppy quorum, paper 4.6): the next nodes of the preference list beyond the
  * owners. Each is asked for one owner, and counts once, for as long as that owner does not count itself.
  */
-export class StandIns {
+export class Fallbacks {
   readonly #beyond: readonly string[]
   readonly #self: string
   #walked = 0
@@ -281,7 +281,7 @@ export class StandIns {
   }
 
   /** Those that count or still may. */
-  hopefulFor(owners: readonly string[]): number {
+  reachableFor(owners: readonly string[]): number {
     let hopeful = 0
     for (const node of this.#asked.keys())
       if (!this.#failed.has(node) && !this.#relieved.has(node) && this.#isFor(node, owners)) hopeful++

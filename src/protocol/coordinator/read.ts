@@ -51,7 +51,7 @@ export interface ReadRequest {
   readonly placement: Placement
   readonly deadlineMs: number
   /** Owners other than this node that are asked only if the rest does not do. */
-  readonly spared?: readonly string[]
+  readonly skipped?: readonly string[]
   /** So long the rest may take. */
   readonly lateAfterMs?: number
 }
@@ -68,7 +68,7 @@ const ABSENT = new Uint8Array(16)
 /** No object has this digest: "show me what you have, and of a large object its skeleton first". */
 const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
-const NOBODY: readonly never[] = []
+const NO_NODES: readonly never[] = []
 
 export class ReadMachine implements Machine {
   readonly id: number
@@ -78,7 +78,7 @@ export class ReadMachine implements Machine {
   readonly #tally: QuorumTally
   readonly #choice: QuorumChoice
   readonly #answers: Answer[] = []
-  readonly #unseen = new UnseenObjects()
+  readonly #pending = new PendingObjects()
   #placement: Placement
   /** Digest of the local object, once it is read. */
   #digest: Uint8Array = UNLIKE_ANY
@@ -88,7 +88,7 @@ export class ReadMachine implements Machine {
   /** The others have been asked. */
   #asked = false
   #lateMs = Number.POSITIVE_INFINITY
-  #spared: readonly string[]
+  #skipped: readonly string[]
   readonly #lateAfterMs: number
 
   constructor(request: ReadRequest) {
@@ -99,10 +99,10 @@ export class ReadMachine implements Machine {
     this.deadlineMs = request.deadlineMs
     this.#placement = placement
     this.#choice = request.choice ?? request.needed
-    this.#spared = request.spared ?? NOBODY
+    this.#skipped = request.skipped ?? NO_NODES
     this.#lateAfterMs = request.lateAfterMs ?? 0
     this.#tally = new QuorumTally(placement.owners, request.needed, request.sloppy)
-    if (!placement.owners.includes(self)) this.#tally.standInMyself(self, placement)
+    if (!placement.owners.includes(self)) this.#tally.useSelfAsFallback(self, placement)
   }
 
   get lateMs(): number {
@@ -130,32 +130,32 @@ export class ReadMachine implements Machine {
       case 'unsent':
       case 'lost':
       case 'suspected':
-        this.#away(input.to, nowMs, out)
+        this.#unavailable(input.to, nowMs, out)
         break
       case 'placement':
-        this.#place(input.placement, nowMs, out)
+        this.#updatePlacement(input.placement, nowMs, out)
         break
       case 'late':
         this.#lateMs = Number.POSITIVE_INFINITY
-        if (this.#asked) this.#askSpared(nowMs, out)
+        if (this.#asked) this.#askSkipped(nowMs, out)
         else {
           this.#asked = true
-          this.#spared = NOBODY
+          this.#skipped = NO_NODES
           this.#askOthers(nowMs, out)
         }
         break
       default:
         return
     }
-    this.#lookAtUnseen(nowMs, out)
-    if (this.#spared.length > 0 && this.#asked && !this.#doesWithout) this.#askSpared(nowMs, out)
+    this.#resolvePending(nowMs, out)
+    if (this.#skipped.length > 0 && this.#asked && !this.#canSkip) this.#askSkipped(nowMs, out)
     this.#conclude(out)
   }
 
   /** Those who were asked agree so far, and are enough if the rest of them does as well. */
-  get #doesWithout(): boolean {
+  get #canSkip(): boolean {
     const { got, open, needed } = this.#tally
-    return this.#agreed && got + open - this.#spared.length >= needed
+    return this.#agreed && got + open - this.#skipped.length >= needed
   }
 
   expire(_nowMs: number, out: Effect[]): void {
@@ -173,27 +173,27 @@ export class ReadMachine implements Machine {
     this.#take(this.#self, row.object, row.counts && row.known)
     const first = !this.#asked
     this.#asked = true
-    if (!row.known) this.#away(this.#self, nowMs, out)
+    if (!row.known) this.#unavailable(this.#self, nowMs, out)
     if (first) this.#askOthers(nowMs, out)
   }
 
   /** Every owner but this node, and those that are spared. */
   #askOthers(nowMs: number, out: Effect[]): void {
-    if (this.#spared.length > 0) this.#lateMs = nowMs + this.#lateAfterMs
+    if (this.#skipped.length > 0) this.#lateMs = nowMs + this.#lateAfterMs
     for (const owner of this.#placement.owners)
-      if (owner !== this.#self && !this.#spared.includes(owner)) this.#askOwner(owner, nowMs, out)
+      if (owner !== this.#self && !this.#skipped.includes(owner)) this.#askOwner(owner, nowMs, out)
   }
 
-  #askSpared(nowMs: number, out: Effect[]): void {
-    const spared = this.#spared
-    this.#spared = NOBODY
+  #askSkipped(nowMs: number, out: Effect[]): void {
+    const skipped = this.#skipped
+    this.#skipped = NO_NODES
     this.#lateMs = Number.POSITIVE_INFINITY
-    for (const owner of spared) this.#askOwner(owner, nowMs, out)
+    for (const owner of skipped) this.#askOwner(owner, nowMs, out)
   }
 
   #askOwner(owner: string, nowMs: number, out: Effect[]): void {
     if (this.#tally.isOpen(owner)) this.#ask(owner, this.#digest, nowMs, out)
-    else this.#standIn(owner, nowMs, out)
+    else this.#askFallback(owner, nowMs, out)
   }
 
   /** With no digest at all: for the object itself, whatever it is. */
@@ -210,39 +210,39 @@ export class ReadMachine implements Machine {
   }
 
   /** An owner, or one who stands in for one, is not to be expected to show anything. */
-  #away(node: string, nowMs: number, out: Effect[]): void {
-    const owner = this.#tally.standsInFor(node) ?? node
-    this.#unseen.forget(node)
+  #unavailable(node: string, nowMs: number, out: Effect[]): void {
+    const owner = this.#tally.fallbackTarget(node) ?? node
+    this.#pending.forget(node)
     if (owner === node) this.#tally.fail(node)
-    else this.#tally.failStandIn(node)
-    if (this.#asked && this.#placement.owners.includes(owner)) this.#standIn(owner, nowMs, out)
+    else this.#tally.failFallback(node)
+    if (this.#asked && this.#placement.owners.includes(owner)) this.#askFallback(owner, nowMs, out)
   }
 
-  #standIn(owner: string, nowMs: number, out: Effect[]): void {
-    if (this.#tally.hasCounted(owner) || this.#tally.hasStandIn(owner)) return
-    const node = this.#tally.standIn(owner, this.#placement, this.#self)
+  #askFallback(owner: string, nowMs: number, out: Effect[]): void {
+    if (this.#tally.hasCounted(owner) || this.#tally.hasFallback(owner)) return
+    const node = this.#tally.nextFallback(owner, this.#placement, this.#self)
     if (node !== undefined) this.#ask(node, this.#digest, nowMs, out)
   }
 
   #answer(from: string, row: ReplicaRow, nowMs: number, out: Effect[]): void {
-    const standsIn = this.#tally.standsInFor(from) !== undefined
+    const isFallback = this.#tally.fallbackTarget(from) !== undefined
     if (!this.#tally.isOpen(from) && this.#hasAnswered(from)) return
     if (row.status === ReplicaStatus.metadata) {
       this.#agreed = false
-      this.#unseen.add(from, row.object, !row.incomplete)
+      this.#pending.add(from, row.object, !row.incomplete)
       return
     }
-    this.#unseen.forget(from)
+    this.#pending.forget(from)
     switch (row.status) {
       case ReplicaStatus.same:
         this.#take(from, this.#answers[0]?.object, !row.incomplete)
         return
       case ReplicaStatus.ok:
         if (this.#merge(row.object)) this.#take(from, row.object, !row.incomplete)
-        else this.#away(from, nowMs, out)
+        else this.#unavailable(from, nowMs, out)
         return
       case ReplicaStatus.missing:
-        if (this.#merged !== undefined && !standsIn) this.#agreed = false
+        if (this.#merged !== undefined && !isFallback) this.#agreed = false
         this.#take(from, undefined, !row.incomplete)
         return
       case ReplicaStatus.stale:
@@ -251,20 +251,20 @@ export class ReadMachine implements Machine {
       case ReplicaStatus.unknown:
         this.#agreed = false
         this.#take(from, undefined, false)
-        this.#away(from, nowMs, out)
+        this.#unavailable(from, nowMs, out)
         return
       default:
-        this.#away(from, nowMs, out)
+        this.#unavailable(from, nowMs, out)
     }
   }
 
   /** Who told its versions without their values counts once all of them are here: from this node, from others, or from itself, asked once more. */
-  #lookAtUnseen(nowMs: number, out: Effect[]): void {
-    for (const { from, counts, standing } of this.#unseen.settle(this.#merged)) {
-      if (standing === 'malformed') this.#away(from, nowMs, out)
+  #resolvePending(nowMs: number, out: Effect[]): void {
+    for (const { from, counts, standing } of this.#pending.takeResolved(this.#merged)) {
+      if (standing === 'malformed') this.#unavailable(from, nowMs, out)
       else this.#take(from, standing === 'alike' ? this.#merged : undefined, counts)
     }
-    for (const from of this.#unseen.toAsk()) this.#ask(from, NOTHING, nowMs, out)
+    for (const from of this.#pending.toAsk()) this.#ask(from, NOTHING, nowMs, out)
   }
 
   /** One that failed (it was suspected) may answer all the same. */
@@ -274,10 +274,10 @@ export class ReadMachine implements Machine {
 
   #take(from: string, object: Uint8Array | undefined, counts: boolean): void {
     this.#answers.push({ from, object })
-    const standsIn = this.#tally.standsInFor(from) !== undefined
-    if (counts && standsIn) this.#tally.countStandIn(from)
+    const isFallback = this.#tally.fallbackTarget(from) !== undefined
+    if (counts && isFallback) this.#tally.countFallback(from)
     else if (counts) this.#tally.count(from)
-    else if (standsIn) this.#tally.failStandIn(from)
+    else if (isFallback) this.#tally.failFallback(from)
     else this.#tally.fail(from)
   }
 
@@ -296,12 +296,12 @@ export class ReadMachine implements Machine {
   }
 
   /** The table changed under way: only its owners count from now on; ask those not asked under it and not yet heard. */
-  #place(placement: Placement, nowMs: number, out: Effect[]): void {
+  #updatePlacement(placement: Placement, nowMs: number, out: Effect[]): void {
     this.#placement = placement
-    this.#spared = NOBODY
-    this.#unseen.clear()
+    this.#skipped = NO_NODES
+    this.#pending.clear()
     this.#tally.place(placement.owners, quorumOf(this.#choice, placement.owners.length))
-    if (!placement.owners.includes(this.#self)) this.#tally.standInMyself(this.#self, placement)
+    if (!placement.owners.includes(this.#self)) this.#tally.useSelfAsFallback(this.#self, placement)
     for (const owner of placement.owners) {
       if (!this.#tally.isOpen(owner)) continue
       if (owner !== this.#self) this.#ask(owner, this.#digest, nowMs, out)
@@ -321,8 +321,8 @@ export class ReadMachine implements Machine {
 
   /** Nobody who was asked may still answer. */
   get #isOver(): boolean {
-    const { settled, open } = this.#tally
-    return settled || (this.#spared.length > 0 && open === this.#spared.length)
+    const { allAnswered, open } = this.#tally
+    return allAnswered || (this.#skipped.length > 0 && open === this.#skipped.length)
   }
 
   #reply(out: Effect[], outcome: Found | Failure): void {
@@ -367,7 +367,11 @@ function unmetRead(tally: QuorumTally, n: number): Failure {
 }
 
 export function timedOut(tally: QuorumTally, n: number): Failure {
-  return { status: 'error', code: 'TIMEOUT', numbers: { needed: tally.needed, got: tally.gotInAll, n } }
+  return {
+    status: 'error',
+    code: 'TIMEOUT',
+    numbers: { needed: tally.needed, got: tally.gotWithFallbacks, n },
+  }
 }
 
 /**
@@ -379,7 +383,7 @@ export function timedOut(tally: QuorumTally, n: number): Failure {
  * Nothing counts for the read before all that the skeleton names is in what is merged: an answer shows everything of everybody who counts.
  */
 
-interface Unseen {
+interface PendingObject {
   readonly from: string
   readonly metadata: Uint8Array
   /** The replica counts towards R. */
@@ -394,30 +398,30 @@ export interface Seen {
   readonly standing: 'alike' | 'behind' | 'malformed'
 }
 
-export class UnseenObjects {
-  #unseen: Unseen[] = []
+export class PendingObjects {
+  #pending: PendingObject[] = []
 
   /** A replica that says the same twice is asked once. */
   add(from: string, metadata: Uint8Array, counts: boolean): void {
-    const asked = this.#unseen.some((other) => other.from === from && other.asked)
+    const asked = this.#pending.some((other) => other.from === from && other.asked)
     this.forget(from)
-    this.#unseen.push({ from, metadata, counts, asked })
+    this.#pending.push({ from, metadata, counts, asked })
   }
 
   /** The replica has shown its object, or will not. */
   forget(from: string): void {
-    if (this.#unseen.length > 0) this.#unseen = this.#unseen.filter((other) => other.from !== from)
+    if (this.#pending.length > 0) this.#pending = this.#pending.filter((other) => other.from !== from)
   }
 
   clear(): void {
-    this.#unseen = []
+    this.#pending = []
   }
 
   /** Takes out those of which nothing is missing in `merged` (undefined: no object), and those that are none. */
-  settle(merged: Uint8Array | undefined): readonly Seen[] {
-    if (this.#unseen.length === 0 || merged === undefined) return NOBODY
+  takeResolved(merged: Uint8Array | undefined): readonly Seen[] {
+    if (this.#pending.length === 0 || merged === undefined) return NO_NODES
     const seen: Seen[] = []
-    this.#unseen = this.#unseen.filter(({ from, metadata, counts }) => {
+    this.#pending = this.#pending.filter(({ from, metadata, counts }) => {
       const relation = compareMetadata(merged, metadata)
       if (relation === RELATION.SECOND_NEWER || relation === RELATION.CONCURRENT) return true
       const standing =
@@ -430,15 +434,15 @@ export class UnseenObjects {
 
   /** Who is to be asked for its object now; each is named once. */
   toAsk(): readonly string[] {
-    if (this.#unseen.length === 0) return NOBODY
+    if (this.#pending.length === 0) return NO_NODES
     const names: string[] = []
-    for (const unseen of this.#unseen) {
-      const isAsked = this.#unseen.some(
-        ({ asked, metadata }) => asked && Buffer.compare(metadata, unseen.metadata) === 0,
+    for (const pending of this.#pending) {
+      const isAsked = this.#pending.some(
+        ({ asked, metadata }) => asked && Buffer.compare(metadata, pending.metadata) === 0,
       )
       if (isAsked) continue
-      unseen.asked = true
-      names.push(unseen.from)
+      pending.asked = true
+      names.push(pending.from)
     }
     return names
   }

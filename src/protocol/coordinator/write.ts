@@ -103,7 +103,7 @@ export class WriteMachine implements Machine {
   readonly #choice: QuorumChoice
   /** What this node writes goes into its own row, and not into what it keeps for others. */
   #ownRow: boolean
-  #settling = 1
+  #pendingCommits = 1
   #writtenHere = false
   readonly #durable: DurableCopy
   readonly #sloppy: boolean
@@ -125,12 +125,12 @@ export class WriteMachine implements Machine {
     this.#sloppy = sloppy
     this.#choice = write.w
     this.#tally = new QuorumTally(placement.owners, needed, sloppy)
-    if (placement.others !== undefined) this.#tally.alsoIn(placement.others, this.#choice)
+    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
     this.#isOwner = this.#holders.includes(self)
     this.#ownRow = this.#isOwner
     // What a node that is no owner keeps is a hint. Those are never acknowledged from memory, and count for no strict write.
     this.#durable = new DurableCopy(self, this.#isOwner || !sloppy ? durableBy : 'self')
-    if (!this.#isOwner) this.#tally.standInMyself(self, placement)
+    if (!this.#isOwner) this.#tally.useSelfAsFallback(self, placement)
   }
 
   get heldBytes(): number {
@@ -161,7 +161,7 @@ export class WriteMachine implements Machine {
         this.#applied(input, nowMs, out)
         break
       case 'settled':
-        this.#settled(input, nowMs, out)
+        this.#committed(input, nowMs, out)
         break
       case 'answer':
         if (input.message.type !== 'replicaWritten') return
@@ -170,10 +170,10 @@ export class WriteMachine implements Machine {
       case 'unsent':
       case 'lost':
       case 'suspected':
-        this.#away(input.to, nowMs, out)
+        this.#unavailable(input.to, nowMs, out)
         break
       case 'placement':
-        this.#place(input.placement, out)
+        this.#updatePlacement(input.placement, out)
         if (this.#object !== undefined) this.#replicate(nowMs, out)
         break
       default:
@@ -191,13 +191,13 @@ export class WriteMachine implements Machine {
     return this.#placement.holders ?? this.#placement.owners
   }
 
-  #place(placement: Placement, out: Effect[]): void {
+  #updatePlacement(placement: Placement, out: Effect[]): void {
     this.#placement = placement
     this.#tally.place(placement.owners, quorumOf(this.#choice, placement.owners.length))
-    if (placement.others !== undefined) this.#tally.alsoIn(placement.others, this.#choice)
+    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
     this.#durable.place()
     this.#isOwner = this.#holders.includes(this.#self)
-    if (!this.#isOwner) this.#tally.standInMyself(this.#self, placement)
+    if (!this.#isOwner) this.#tally.useSelfAsFallback(this.#self, placement)
     this.#moveToOwnRow(out)
     if (this.#writtenHere) this.#count(this.#self)
   }
@@ -206,7 +206,7 @@ export class WriteMachine implements Machine {
   #moveToOwnRow(out: Effect[]): void {
     if (!this.#isOwner || this.#ownRow || this.#object === undefined) return
     this.#ownRow = true
-    this.#settling++
+    this.#pendingCommits++
     this.#writtenHere = false
     out.push({ kind: 'merge', conversation: this.id, rowKey: this.rowKey, object: this.#object })
   }
@@ -229,7 +229,7 @@ export class WriteMachine implements Machine {
     const asked = this.#durable.isOpen ? this.#durable.ask(this.#placement.owners.filter(isOpen)) : undefined
     for (const owner of this.#holders) {
       if (owner === this.#self) continue
-      if (!this.#tally.isOpen(owner)) this.#standIn(owner, nowMs, out)
+      if (!this.#tally.isOpen(owner)) this.#askFallback(owner, nowMs, out)
       else if (owner !== asked) out.push({ kind: 'send', conversation: this.id, to: owner, message })
       else out.push({ kind: 'send', conversation: this.id, to: owner, message: this.#replica(nowMs, true) })
     }
@@ -285,17 +285,17 @@ export class WriteMachine implements Machine {
   }
 
   /** An owner, or one who stands in for one, cannot be expected to store this. */
-  #away(node: string, nowMs: number, out: Effect[]): void {
+  #unavailable(node: string, nowMs: number, out: Effect[]): void {
     this.#durable.fail(node)
-    const owner = this.#tally.standsInFor(node) ?? node
+    const owner = this.#tally.fallbackTarget(node) ?? node
     if (owner === node) this.#tally.fail(node)
-    else this.#tally.failStandIn(node)
-    if (this.#object !== undefined && this.#holders.includes(owner)) this.#standIn(owner, nowMs, out)
+    else this.#tally.failFallback(node)
+    if (this.#object !== undefined && this.#holders.includes(owner)) this.#askFallback(owner, nowMs, out)
   }
 
-  #standIn(owner: string, nowMs: number, out: Effect[]): void {
-    if (this.#tally.hasCounted(owner) || this.#tally.hasStandIn(owner)) return
-    const to = this.#tally.standIn(owner, this.#placement, this.#self)
+  #askFallback(owner: string, nowMs: number, out: Effect[]): void {
+    if (this.#tally.hasCounted(owner) || this.#tally.hasFallback(owner)) return
+    const to = this.#tally.nextFallback(owner, this.#placement, this.#self)
     if (to !== undefined) {
       out.push({ kind: 'send', conversation: this.id, to, message: this.#hinted(nowMs, owner) })
     } else if (this.#isOwner && owner !== this.#self) {
@@ -304,18 +304,18 @@ export class WriteMachine implements Machine {
     }
   }
 
-  #settled(input: Input & { kind: 'settled' }, nowMs: number, out: Effect[]): void {
+  #committed(input: Input & { kind: 'settled' }, nowMs: number, out: Effect[]): void {
     const { fault, buffered } = input
-    if (this.#settling > 0) this.#settling--
+    if (this.#pendingCommits > 0) this.#pendingCommits--
     if (this.#object === undefined) this.#refuse(notBegun(fault ?? 'unavailable'), out)
     else if (fault === undefined) {
-      if (this.#settling > 0) return
+      if (this.#pendingCommits > 0) return
       this.#writtenHere = true
       if (buffered !== true && (this.#ownRow || this.#sloppy)) this.#durable.found()
       this.#count(this.#self)
     } else {
       if (fault === 'full') this.#full++
-      this.#away(this.#self, nowMs, out)
+      this.#unavailable(this.#self, nowMs, out)
     }
   }
 
@@ -323,7 +323,7 @@ export class WriteMachine implements Machine {
     switch (written.status) {
       case ReplicaStatus.ok:
         // Of a strict write what counts is on owners' disks.
-        if (this.#sloppy || this.#tally.standsInFor(from) === undefined) this.#durable.found()
+        if (this.#sloppy || this.#tally.fallbackTarget(from) === undefined) this.#durable.found()
         this.#count(from)
         return
       case ReplicaStatus.buffered:
@@ -334,38 +334,38 @@ export class WriteMachine implements Machine {
         return
       case ReplicaStatus.full:
         this.#full++
-        this.#away(from, nowMs, out)
+        this.#unavailable(from, nowMs, out)
         return
       case ReplicaStatus.unavailable:
-        this.#away(from, nowMs, out)
+        this.#unavailable(from, nowMs, out)
         return
       default:
         this.#durable.fail(from)
-        if (this.#tally.standsInFor(from) === undefined) this.#tally.fail(from)
-        else this.#away(from, nowMs, out)
+        if (this.#tally.fallbackTarget(from) === undefined) this.#tally.fail(from)
+        else this.#unavailable(from, nowMs, out)
     }
   }
 
   #count(node: string): void {
-    if (this.#tally.standsInFor(node) === undefined) this.#tally.count(node)
-    else this.#tally.countStandIn(node)
+    if (this.#tally.fallbackTarget(node) === undefined) this.#tally.count(node)
+    else this.#tally.countFallback(node)
   }
 
   #conclude(nowMs: number, out: Effect[]): void {
     if (this.#closed) return
     if (!this.#answered && this.#object !== undefined) {
       this.#askAgain(nowMs, out)
-      if (this.#tally.enough && this.#durable.isThere) this.#reply(this.#written(this.#object), out)
-      else if (this.#tally.hopeless || (this.#tally.settled && this.#durable.isOpen))
+      if (this.#tally.enough && this.#durable.exists) this.#reply(this.#written(this.#object), out)
+      else if (this.#tally.hopeless || (this.#tally.allAnswered && this.#durable.isOpen))
         this.#reply(this.#unmet(), out)
     }
-    if (this.#answered && this.#tally.settled) {
-      this.#tellOfAll(out)
+    if (this.#answered && this.#tally.allAnswered) {
+      this.#reportFullyReplicated(out)
       this.#close(out)
     }
   }
 
-  #tellOfAll(out: Effect[]): void {
+  #reportFullyReplicated(out: Effect[]): void {
     const object = this.#object
     if (object === undefined || !isExtended(object)) return
     if (this.#holders.every((owner) => this.#tally.hasCounted(owner)))
@@ -469,7 +469,7 @@ function notBegun(fault: LocalFault): Failure {
 
 export class DurableCopy {
   readonly #self: string
-  #isThere: boolean
+  #exists: boolean
   /** Whose answer is waited for. */
   #waitsFor: string | undefined
   #asked: string[] = []
@@ -477,17 +477,17 @@ export class DurableCopy {
   /** `self`: this node's own write is one, and is under way. */
   constructor(self: string, by: DurableBy) {
     this.#self = self
-    this.#isThere = by === 'nobody'
+    this.#exists = by === 'nobody'
     if (by === 'self') this.#wait(self)
   }
 
-  get isThere(): boolean {
-    return this.#isThere
+  get exists(): boolean {
+    return this.#exists
   }
 
   /** There is none, and nobody is being waited for. */
   get isOpen(): boolean {
-    return !this.#isThere && this.#waitsFor === undefined
+    return !this.#exists && this.#waitsFor === undefined
   }
 
   /** The first of these that was not asked yet, if one is to be asked now; it is waited for from now on. */
@@ -500,7 +500,7 @@ export class DurableCopy {
 
   /** This node answered that its disk has the write. */
   found(): void {
-    this.#isThere = true
+    this.#exists = true
   }
 
   /** This node cannot be expected to. */

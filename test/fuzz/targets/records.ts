@@ -1,5 +1,10 @@
 /** What a node keeps on its disk beside rows. */
-import { decodeApart, decodeIdentity, encodeApart, encodeIdentity } from '../../../src/node/records.js'
+import {
+  decodeIdentity,
+  decodeStandalone,
+  encodeIdentity,
+  encodeStandalone,
+} from '../../../src/node/records.js'
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
 import { decodeView } from '../../../src/node/views.js'
@@ -30,14 +35,14 @@ const notes: Target = {
   seeds: () => [
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 1 }),
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 2 }),
-    encodeApart('why'),
+    encodeStandalone('why'),
     Buffer.from('01010001006100000100620300000063656c', 'hex'),
     Buffer.from('{"members":[{"id":"a","address":"127.0.0.1:7400/"}]}'),
   ],
   words: ['"members":', '[{}]', '"tls":', 'null', '{', '}', '"address":"a/"', '__proto__'],
   run(bytes) {
     roundTrip(bytes, decodeIdentity, encodeIdentity, WireError)
-    decodeApart(bytes)
+    decodeStandalone(bytes)
     decoded(() => decodeProgress(bytes), WireError)
     decoded(() => decodeView(bytes), WireError)
   },

@@ -25,8 +25,8 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/coordinator/write.js',
-        find: "this.#isThere = by === 'nobody';",
-        replace: 'this.#isThere = true;',
+        find: "this.#exists = by === 'nobody';",
+        replace: 'this.#exists = true;',
       },
     ],
   },

@@ -39,7 +39,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'A touch raises what its coordinator holds, without reading a quorum.',
     [
       {
-        file: 'src/node/requests/coordination.js',
+        file: 'src/node/requests/coordinator.js',
         find: 'new TouchMachine(write, plan, read)',
         replace: 'new TouchMachine(write, plan, { ...read, r: 1, readChoice: 1 })',
       },

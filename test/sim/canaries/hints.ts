@@ -72,10 +72,10 @@ export const HINT_CANARIES: readonly Canary[] = [
     focus: { ...AWAY, only: ['kill', 'partition-halves', 'slow-disk'] },
     patches: [
       {
-        file: 'src/node/requests/answering.js',
+        file: 'src/node/requests/replica-handler.js',
         find: '        else\n            hints.submit(rowKey, {',
         replace:
-          '        else\n            this.#written(from, id, 0, NOTHING);\n        if (fault === undefined)\n            hints.submit(rowKey, {',
+          '        else\n            this.#replyWritten(from, id, 0, NOTHING);\n        if (fault === undefined)\n            hints.submit(rowKey, {',
       },
     ],
   },

@@ -49,10 +49,10 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     breaks: ['A6'],
     patches: [
       {
-        file: 'src/node/requests/answering.js',
-        find: 'this.#parts.replica.submit(rowKey, merge);',
+        file: 'src/node/requests/replica-handler.js',
+        find: 'this.#deps.replica.submit(rowKey, merge);',
         replace:
-          'if (id !== 0)\n            this.#written(from, id, 0, NOTHING);\n        this.#parts.replica.submit(rowKey, merge);',
+          'if (id !== 0)\n            this.#replyWritten(from, id, 0, NOTHING);\n        this.#deps.replica.submit(rowKey, merge);',
       },
     ],
   },
@@ -220,7 +220,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/requests/settled.js',
+        file: 'src/node/requests/prunable-fingerprints.js',
         find: 'return { beforeMs, table: this.#table };',
         replace: 'return undefined;',
       },

@@ -337,7 +337,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/requests/coordination.js',
+        file: 'src/node/requests/coordinator.js',
         find: "if (choice === undefined || choice === 'quorum')\n        return 0;",
         replace:
           "if (choice === undefined || choice === 'quorum')\n        return Math.floor(Math.min(owners.length, ...(others ?? []).map(({ length }) => length)) / 2) + 1;",
@@ -367,12 +367,12 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/requests/answering.js',
-        find: 'return sameDigest(ring, this.#parts.membership.ring.placementOf(rowKey).ring);',
+        file: 'src/node/requests/replica-handler.js',
+        find: 'return sameDigest(ring, this.#deps.membership.ring.placementOf(rowKey).ring);',
         replace: 'return true;',
       },
       {
-        file: 'src/node/requests/answering.js',
+        file: 'src/node/requests/replica-handler.js',
         find: 'if (!sameDigest(ring, placement.ring)) {',
         replace: 'if (sameDigest(ring, NOTHING)) {',
       },

@@ -40,7 +40,7 @@ export function measurements(
   ])
   if (running === undefined) return out
   const { counts, requests } = running
-  const { admission, conversations, coordination, outbox, replica } = requests
+  const { admission, conversations, coordinator, outbox, replica } = requests
   const { wire, storage } = running.membershipService.versions.inUse
   out.set('wire_version', wire)
   out.set('storage_version', storage)
@@ -70,7 +70,7 @@ export function measurements(
   out.set('hints_delivered_total', replayed)
   out.set('hints_refused_total', refused)
   out.set('hints_damaged_total', damaged)
-  out.set('requests_stood_in_total', counts.stoodIn)
+  out.set('requests_stood_in_total', counts.coordinatedAsFallback)
   out.set('requests_hedged_total', conversations.late)
   out.set('members', running.membership.ring.members.length)
   out.set('rebuilding', running.membership.own.incomplete ? 1 : 0)
@@ -84,7 +84,7 @@ export function measurements(
   out.set('read_repairs_sent_total', counts.repairsSent)
   out.set('requests_forwarded_total', counts.forwarded)
   out.set('reads_sparing_total', counts.sparing)
-  out.set('large_writes_waiting', coordination.largeWritesWaiting)
+  out.set('large_writes_waiting', coordinator.largeWritesWaiting)
   out.set('peer_messages_waiting', outbox.messagesWaiting)
   out.set('peer_messages_held_total', outbox.messagesHeld)
   out.set('peer_answers_without_value_total', outbox.answersWithoutValue)
@@ -92,7 +92,7 @@ export function measurements(
   out.set('gossip_frames_left_out_total', outbox.controlFramesLeftOut)
   transferMeasurements(running, out)
   entropyMeasurements(running, out)
-  reapingMeasurements(running, out)
+  gcMeasurements(running, out)
   return out
 }
 
@@ -105,10 +105,7 @@ function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): 
   }
 }
 
-function reapingMeasurements(
-  { tombstoneGc, requests: { replica } }: RunningNode,
-  out: Map<Series, number>,
-): void {
+function gcMeasurements({ tombstoneGc, requests: { replica } }: RunningNode, out: Map<Series, number>): void {
   const { rounds, stopped, collected, pruned } = tombstoneGc.counts
   out.set('tombstones', replica.tombstones.count)
   out.set('reaping_rounds_total', rounds)

@@ -31,7 +31,7 @@ export interface FirstRead {
   readonly newest?: boolean
 }
 
-export abstract class LookFirstMachine implements Machine {
+export abstract class ReadThenWriteMachine implements Machine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -139,7 +139,7 @@ export abstract class LookFirstMachine implements Machine {
  * would remove is live, it mints nothing; but it still makes sure that W nodes hold the state in which it is gone: answering from one
  * surviving tombstone, which may die with its node, would let an acknowledged delete be undone.
  */
-export class DeleteMachine extends LookFirstMachine {
+export class DeleteMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
     const { write } = this
     const { context } = write
@@ -162,7 +162,7 @@ export class DeleteMachine extends LookFirstMachine {
  * Where the read finds that the operation has been carried out already, nothing is minted: what was written beside it since is not for this attempt to
  * replace. What it found is still made durable on W nodes.
  */
-export class ReplaceMachine extends LookFirstMachine {
+export class ReplaceMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask {
     const write =
       this.firstRead.newest && object !== undefined ? stampedAbove(object, this.write) : this.write
@@ -202,7 +202,7 @@ function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefin
  * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may lack the
  * version that the client means. Ends that are late enough already are replicated too: only one node may have them.
  */
-export class TouchMachine extends LookFirstMachine {
+export class TouchMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
     const { newest = false } = this.firstRead
     const { wallMs, expiryMs = 0 } = this.write

@@ -14,14 +14,14 @@ import {
   remoteFailure,
   type Unreached,
 } from '../../protocol/coordinator/forward.js'
+import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
+import { ReadMachine } from '../../protocol/coordinator/read.js'
 import {
   contextToReplace,
   DeleteMachine,
   ReplaceMachine,
   TouchMachine,
-} from '../../protocol/coordinator/look-first.js'
-import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
-import { ReadMachine } from '../../protocol/coordinator/read.js'
+} from '../../protocol/coordinator/read-then-write.js'
 import { type CoordinatedWrite, WriteMachine, type WritePlan } from '../../protocol/coordinator/write.js'
 import type { DurableBy, Machine, Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
@@ -40,16 +40,16 @@ import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } 
 import type { Durability, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
 import type { Conversations } from './conversations.js'
-import { LargeWrites } from './large-writes.js'
-import type { SettledOperations } from './settled.js'
+import { LargeWriteQueue } from './large-write-queue.js'
+import type { PrunableFingerprints } from './prunable-fingerprints.js'
 
-export interface CoordinationParts {
+export interface CoordinatorDeps {
   readonly clock: Clock
   readonly random: Random
   readonly membership: Membership
   readonly peers: Peers
   readonly conversations: Conversations
-  readonly counts: { stoodIn: number; sparing: number }
+  readonly counts: { coordinatedAsFallback: number; sparing: number }
   /** See Sparing. */
   readonly steadyMs: number
   readonly guard: StorageGuard
@@ -60,7 +60,7 @@ export interface CoordinationParts {
   readonly node: {
     readonly membershipService: MembershipService
     readonly startupMembers: StartupMembers
-    readonly settled: SettledOperations
+    readonly settled: PrunableFingerprints
   }
   reply(to: string, message: Message): void
 }
@@ -70,7 +70,7 @@ const QUIET_MS = 100
 const LONGEST_QUIET_MS = 500
 
 /** A read, whoever asked for it. */
-export interface ReadOrder {
+export interface CoordinatedRead {
   readonly rowKey: Uint8Array
   readonly r: QuorumChoice | undefined
   readonly sloppy: boolean
@@ -94,44 +94,50 @@ const OPERATION_BYTES = 8
 /** What this node's own names of operations begin with: no client's name does, so nobody takes such a write for one that its client has named. */
 const UNNAMED = Uint8Array.of(0)
 
-export class Coordination {
-  readonly #parts: CoordinationParts
+export class Coordinator {
+  readonly #deps: CoordinatorDeps
   /** Writes that wait until a member has been let in. */
-  #held: { write: CoordinatedWrite; done: WriteDone }[] = []
+  #deferred: { write: CoordinatedWrite; done: WriteDone }[] = []
   /** Writes that were forwarded here last, by peer and message. */
-  readonly #taken = new Set<string>()
+  readonly #seenForwards = new Set<string>()
   /** Forwarded here, and not yet answered. */
   #forwarded = 0
   /** Since when forwarded writes are turned away, and when that happened last; undefined: all are taken. */
-  #turningAway: { readonly sinceMs: number; lastMs: number } | undefined
-  readonly #largeWrites: LargeWrites
-  readonly #sparing: Sparing
+  #refusingForwards: { readonly sinceMs: number; lastMs: number } | undefined
+  readonly #largeWrites: LargeWriteQueue
+  readonly #replicaSelector: ReadReplicaSelector
 
-  constructor(parts: CoordinationParts) {
-    this.#parts = parts
-    const { peers, membership, steadyMs, counts, replica } = parts
+  constructor(deps: CoordinatorDeps) {
+    this.#deps = deps
+    const { peers, membership, steadyMs, counts, replica } = deps
     const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
-    this.#sparing = new Sparing({ peers, self: membership.self, steadyMs, counts, holdsHintsFor })
-    this.#largeWrites = new LargeWrites(() => parts.clock.monotonicMs())
+    this.#replicaSelector = new ReadReplicaSelector({
+      peers,
+      self: membership.self,
+      steadyMs,
+      counts,
+      holdsHintsFor,
+    })
+    this.#largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
   }
 
   /**
    * This node is stopping: what others forward here would be cut off, and nobody could say whether it was written. Other owners get it. All are told before they
    * forward anything: who hears of it by a write that is turned away may send that one when the connection is closed already.
    */
-  turnAway(): void {
-    const { clock, peers, reply } = this.#parts
+  refuseForwards(): void {
+    const { clock, peers, reply } = this.#deps
     const nowMs = clock.monotonicMs()
-    this.#turningAway = { sinceMs: nowMs, lastMs: nowMs }
+    this.#refusingForwards = { sinceMs: nowMs, lastMs: nowMs }
     for (const peer of peers.ids)
       reply(peer, { type: 'forwardWriteDone', id: NO_CONVERSATION, outcome: remoteFailure(STOPPING, false) })
   }
 
   /** Whether the others have heard of it, as far as they forward anything. */
-  get isLeftAlone(): boolean {
-    const { peers, clock } = this.#parts
-    if (this.#turningAway === undefined || peers.ids.length === 0) return true
-    const { sinceMs, lastMs } = this.#turningAway
+  get forwardsHaveStopped(): boolean {
+    const { peers, clock } = this.#deps
+    if (this.#refusingForwards === undefined || peers.ids.length === 0) return true
+    const { sinceMs, lastMs } = this.#refusingForwards
     const nowMs = clock.monotonicMs()
     return nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS
   }
@@ -143,24 +149,24 @@ export class Coordination {
 
   get(request: GetRequest, done: ReadDone): void {
     const { deadlineMs } = request
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
     const r = request.r ?? clampQuorum(set?.r, membership.ring.n)
     const sloppy = request.sloppy ?? set?.sloppy ?? true
     const rowKey = makeRowKey(request.bucket, request.key)
     this.read({ rowKey, r, sloppy, deadlineMs, forwarded: false }, (outcome) =>
-      done(asVisible(outcome, this.#parts.clock.wallMs(), set?.newest === true)),
+      done(asVisible(outcome, this.#deps.clock.wallMs(), set?.newest === true)),
     )
   }
 
   write(request: WriteRequest, done: WriteDone): void {
     const { tombstone, wallMs, touches = false, operation = NOTHING } = request
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
     const newest = set?.newest === true
     const isPut = !tombstone && !touches
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
-    if (expiryMs > 0 && !this.#parts.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    if (expiryMs > 0 && !this.#deps.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.#write(
@@ -192,8 +198,8 @@ export class Coordination {
   forwardedRead(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {
     const deadlineMs = this.#deadline(from, leftMs)
     const order = { rowKey, r: choiceOf(r), sloppy: !strict, deadlineMs, forwarded: true }
-    if (this.#isCrowded) {
-      this.#parts.reply(from, { type: 'forwardReadDone', id, outcome: remoteFailure(OVERLOADED, false) })
+    if (this.#hasTooManyForwards) {
+      this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remoteFailure(OVERLOADED, false) })
       return
     }
     this.#forwarded++
@@ -208,29 +214,29 @@ export class Coordination {
               object: outcome.object ?? NOTHING,
               fastest: outcome.fastest,
             } as const)
-      this.#parts.reply(from, { type: 'forwardReadDone', id, outcome: remote })
+      this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remote })
     })
   }
 
   forwardedWrite(from: string, message: ForwardWrite): void {
     const { id, leftMs, w } = message
     if (!this.#isNew(`${from} ${id}`)) return
-    if (this.#turningAway !== undefined) {
-      this.#turningAway.lastMs = this.#parts.clock.monotonicMs()
-      this.#parts.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(STOPPING, false) })
+    if (this.#refusingForwards !== undefined) {
+      this.#refusingForwards.lastMs = this.#deps.clock.monotonicMs()
+      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(STOPPING, false) })
       return
     }
-    if (this.#parts.peers.owesRoundTrip(from)) {
+    if (this.#deps.peers.owesRoundTrip(from)) {
       const paused: Failure = {
         status: 'error',
         code: 'NOT_READY',
         message: 'The owner was out of reach for a while; nothing was written.',
       }
-      this.#parts.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(paused, false) })
+      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(paused, false) })
       return
     }
-    if (this.#isCrowded) {
-      this.#parts.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(OVERLOADED, false) })
+    if (this.#hasTooManyForwards) {
+      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(OVERLOADED, false) })
       return
     }
     // Same field order as in `write`, so that V8 gives both one shape.
@@ -268,26 +274,27 @@ export class Coordination {
               object: outcome.object ?? NOTHING,
               fastest: outcome.fastest,
             } as const)
-      this.#parts.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
+      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
     })
   }
 
   /** What became of a write that was forwarded from here. */
   forwardedWriteDone(from: string, { outcome }: ForwardWriteDone): void {
     if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
-      this.#parts.peers.turnedAway(from, this.#parts.clock.monotonicMs())
+      this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
   }
 
   /** A frame that arrives twice is answered once: were the second refused while the first is carried out, it would be given to another owner as well. */
   #isNew(forward: string): boolean {
-    if (this.#taken.has(forward)) return false
-    this.#taken.add(forward)
-    if (this.#taken.size > limits.forwardsRemembered) this.#taken.delete(this.#taken.values().next().value!)
+    if (this.#seenForwards.has(forward)) return false
+    this.#seenForwards.add(forward)
+    if (this.#seenForwards.size > limits.forwardsRemembered)
+      this.#seenForwards.delete(this.#seenForwards.values().next().value!)
     return true
   }
 
-  read(order: ReadOrder, done: ReadDone): void {
-    const { membership } = this.#parts
+  read(order: CoordinatedRead, done: ReadDone): void {
+    const { membership } = this.#deps
     if (isOutOfRange(order.r, order, membership.ring.n)) return done(outOfRange('r', membership.ring.n))
     if (this.#isFull) return done(OVERLOADED)
     const placement = this.placement(order.rowKey)
@@ -302,17 +309,17 @@ export class Coordination {
       strict: !sloppy,
       rowKey,
     } as const
-    const instead = sloppy ? () => this.#coordinateRead(order, r, placement, done) : undefined
-    this.#forward(body, placement, '', deadlineMs, done as (outcome: unknown) => void, instead)
+    const fallback = sloppy ? () => this.#coordinateRead(order, r, placement, done) : undefined
+    this.#forward(body, placement, '', deadlineMs, done as (outcome: unknown) => void, fallback)
   }
 
-  #coordinateRead(order: ReadOrder, needed: number, placement: Placement, done: ReadDone): void {
-    const { conversations, membership, clock } = this.#parts
+  #coordinateRead(order: CoordinatedRead, needed: number, placement: Placement, done: ReadDone): void {
+    const { conversations, membership, clock } = this.#deps
     const id = conversations.nextId()
     const nowMs = clock.monotonicMs()
     const { rowKey, sloppy, deadlineMs } = order
-    const sparing = this.#sparing
-    const spared = sparing.of(id, placement, needed, nowMs)
+    const sparing = this.#replicaSelector
+    const skipped = sparing.of(id, placement, needed, nowMs)
     const machine = new ReadMachine({
       id,
       self: membership.self,
@@ -322,18 +329,18 @@ export class Coordination {
       sloppy,
       placement,
       deadlineMs,
-      spared,
+      skipped,
       lateAfterMs: sparing.lateAfterMs,
     })
     const answered = (outcome: unknown) => {
-      if (spared.length > 0) sparing.took(clock.monotonicMs() - nowMs)
+      if (skipped.length > 0) sparing.took(clock.monotonicMs() - nowMs)
       done(outcome as Found | Failure)
     }
     conversations.begin(machine, nowMs, answered)
   }
 
   explain(rowKey: Uint8Array, deadlineMs: number, done: (answers: readonly ReplicaAnswer[]) => void): void {
-    const { conversations, membership, clock } = this.#parts
+    const { conversations, membership, clock } = this.#deps
     const machine = new ExplainMachine(
       conversations.nextId(),
       membership.self,
@@ -345,79 +352,79 @@ export class Coordination {
   }
 
   placement(rowKey: Uint8Array): Placement {
-    return this.#parts.membership.ring.placementOf(rowKey)
+    return this.#deps.membership.ring.placementOf(rowKey)
   }
 
   /** Writes held back while a member was let in go on, or run out of time; so do those of large values that wait for their turn. */
-  releaseHeld(nowMs: number): void {
+  resumeDeferred(nowMs: number): void {
     this.#largeWrites.tick()
-    if (this.#held.length === 0) return
-    const held = this.#held
-    this.#held = []
+    if (this.#deferred.length === 0) return
+    const held = this.#deferred
+    this.#deferred = []
     const open = !this.#holdsWrites
     for (const { write, done } of held) {
       if (nowMs >= write.deadlineMs)
         done({ status: 'error', code: 'TIMEOUT', message: 'A node was joining; nothing was written.' })
       else if (open) this.#write(write, done)
-      else this.#held.push({ write, done })
+      else this.#deferred.push({ write, done })
     }
   }
 
   /** Nobody will be let in here any more. */
-  refuseHeld(): void {
-    const held = this.#held
-    this.#held = []
+  refuseDeferred(): void {
+    const held = this.#deferred
+    this.#deferred = []
     const message = 'The node has no cluster any more; nothing was written.'
     for (const { done } of held) done({ status: 'error', code: 'NOT_READY', message })
   }
 
   /** Writes wait while a member joins, or until the expected members have arrived. */
   get #holdsWrites(): boolean {
-    const { membershipService, startupMembers } = this.#parts.node
+    const { membershipService, startupMembers } = this.#deps.node
     return membershipService.holdsWrites || startupMembers.isTooSmall
   }
 
   get #isFull(): boolean {
-    return this.#parts.conversations.unanswered + this.#held.length >= limits.requestsInFlight
+    return this.#deps.conversations.unanswered + this.#deferred.length >= limits.requestsInFlight
   }
 
   /** Requests forwarded here wait for what is in progress, as clients' do: another owner may have time. */
-  get #isCrowded(): boolean {
-    return this.#forwarded >= this.#parts.admission.limit
+  get #hasTooManyForwards(): boolean {
+    return this.#forwarded >= this.#deps.admission.limit
   }
 
   /** What was left of the time when it was sent. A slow link may have used it up: then the client has gone on, and a write would come too late. */
   #deadline(from: string, leftMs: number): number {
-    const { clock, peers } = this.#parts
+    const { clock, peers } = this.#deps
     return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.oneWayMs(from)
   }
 
   #write(write: CoordinatedWrite, done: WriteDone): void {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const n = membership.ring.n
     if (isOutOfRange(write.w, write, n)) return done(outOfRange('w', n))
     if (this.#isFull) return done(OVERLOADED)
     if (this.#holdsWrites) {
-      this.#held.push({ write, done })
+      this.#deferred.push({ write, done })
       return
     }
     const placement = this.placement(write.rowKey)
     const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
       if (write.forwarded) return this.#coordinate(write, w, placement, done)
-      return this.#forwardWrite(this.#named(write), w, placement, done)
+      return this.#forwardWrite(this.#withOperationId(write), w, placement, done)
     }
     const got = this.#reachable(placement.owners)
     if (got < w && !(write.sloppy && this.#reachable(membership.ring.members) >= w))
       return done(unreachable(w, got, placement.owners.length))
-    if (this.#isBetterElsewhere(write)) this.#forwardWrite(this.#named(write), w, placement, done)
+    if (this.#cannotStoreHere(write)) this.#forwardWrite(this.#withOperationId(write), w, placement, done)
     else this.#coordinate(write, w, placement, done)
   }
 
   /** This owner cannot store it, and another may. An overloaded one does not send its load to others. */
-  #isBetterElsewhere(write: CoordinatedWrite): boolean {
+  #cannotStoreHere(write: CoordinatedWrite): boolean {
     if (write.forwarded) return false
-    const refusal = this.#parts.replica.wouldRefuse(write.tombstone)
+    const refusal = this.#deps.replica.wouldRefuse(write.tombstone)
     return refusal !== undefined && refusal !== 'overloaded'
   }
 
@@ -426,16 +433,16 @@ export class Coordination {
     // An owner may have gone back to an older build before gossip has told so.
     if (write.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
     if (write.replaces && !this.#understandReplacing(placement.owners)) return this.#replaceRead(write, done)
-    const isMine = placement.owners.includes(this.#parts.membership.self)
-    const instead = write.sloppy || isMine ? () => this.#coordinate(write, w, placement, done) : undefined
+    const isMine = placement.owners.includes(this.#deps.membership.self)
+    const fallback = write.sloppy || isMine ? () => this.#coordinate(write, w, placement, done) : undefined
     const { preferred, deadlineMs } = write
     const context = write.context && this.#contextFor(placement.owners, write.context)
     const body = forwardBody(write, context, this.#forwardedChoice(write.w, placement))
-    this.#forward(body, placement, preferred, deadlineMs, done as (o: unknown) => void, instead)
+    this.#forward(body, placement, preferred, deadlineMs, done as (o: unknown) => void, fallback)
   }
 
   #forwardedChoice(choice: QuorumChoice | undefined, placement: Placement): number {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const { self } = membership
     return forwardedChoice(choice, placement, (owner) => owner === self || membership.supportsDeltas(owner))
   }
@@ -445,8 +452,8 @@ export class Coordination {
   }
 
   #allSpeak(nodes: readonly string[], wire: number): boolean {
-    const { peers, membership } = this.#parts
-    const { versions } = this.#parts.node.membershipService
+    const { peers, membership } = this.#deps
+    const { versions } = this.#deps.node.membershipService
     return nodes.every(
       (node) => node === membership.self || !peers.isUp(node) || versions.wireWith(node) >= wire,
     )
@@ -469,7 +476,7 @@ export class Coordination {
   }
 
   #reachable(nodes: readonly string[]): number {
-    const { peers, membership } = this.#parts
+    const { peers, membership } = this.#deps
     let reachable = 0
     for (const node of nodes) if (node === membership.self || peers.isUp(node)) reachable++
     return reachable
@@ -495,39 +502,39 @@ export class Coordination {
   }
 
   #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
-    const { conversations, membership, clock } = this.#parts
-    write.settled = this.#parts.node.settled.at(write.wallMs)
+    const { conversations, membership, clock } = this.#deps
+    write.settled = this.#deps.node.settled.at(write.wallMs)
     const id = conversations.nextId()
     const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
     const readsFirst = write.tombstone || write.replaces || write.touches
-    const machine = readsFirst ? this.#lookingFirst(write, plan) : new WriteMachine(write, plan)
-    conversations.begin(machine, clock.monotonicMs(), this.#toDisk(done) as (outcome: unknown) => void)
+    const machine = readsFirst ? this.#readThenWrite(write, plan) : new WriteMachine(write, plan)
+    conversations.begin(machine, clock.monotonicMs(), this.#flushOnAnswer(done) as (outcome: unknown) => void)
   }
 
   /** Where no disk is waited for, this node's copy goes to its disk at once all the same (paper 6.1); the other owners gather rows for some milliseconds. */
-  #toDisk(done: WriteDone): WriteDone {
-    if (this.#parts.durability !== 'memory') return done
+  #flushOnAnswer(done: WriteDone): WriteDone {
+    if (this.#deps.durability !== 'memory') return done
     return (outcome) => {
-      this.#parts.guard.writeOut()
+      this.#deps.guard.writeOut()
       done(outcome)
     }
   }
 
   /** A delete, a touch, or a put that replaces what is there. */
-  #lookingFirst(write: CoordinatedWrite, plan: WritePlan): Machine {
+  #readThenWrite(write: CoordinatedWrite, plan: WritePlan): Machine {
     const { rowKey, context, touches } = write
     const { needed, placement } = plan
     const majority = quorum(placement.owners.length)
     const r = context === undefined ? majority : Math.min(needed, majority)
     const readChoice: QuorumChoice = r === majority ? 'quorum' : r
-    const newest = resolvesNewest(this.#parts.membership, rowKey)
+    const newest = resolvesNewest(this.#deps.membership, rowKey)
     const read = { r, readChoice, newest }
     if (touches) return new TouchMachine(write, plan, read)
     return write.tombstone ? new DeleteMachine(write, plan, read) : new ReplaceMachine(write, plan, read)
   }
 
   get #durableBy(): DurableBy {
-    const { durability, membership } = this.#parts
+    const { durability, membership } = this.#deps
     if (durability === 'memory') return 'nobody'
     if (durability !== 'buffered') return 'self'
     return membership.ring.members.length > 1 ? 'another' : 'nobody'
@@ -537,9 +544,9 @@ export class Coordination {
    * A write that goes over the network carries an operation id, if not the client's then one of ours: should its frame ever arrive
    * twice, it is still one write.
    */
-  #named(write: CoordinatedWrite): CoordinatedWrite {
+  #withOperationId(write: CoordinatedWrite): CoordinatedWrite {
     if (write.operation.length > 0) return write
-    const operation = Buffer.concat([UNNAMED, this.#parts.random.bytes(OPERATION_BYTES)])
+    const operation = Buffer.concat([UNNAMED, this.#deps.random.bytes(OPERATION_BYTES)])
     return { ...write, operation, operationIsClients: true }
   }
 
@@ -549,9 +556,9 @@ export class Coordination {
     preferred: string,
     deadlineMs: number,
     done: (outcome: unknown) => void,
-    instead: (() => void) | undefined,
+    fallback: (() => void) | undefined,
   ): void {
-    const { conversations, peers, clock } = this.#parts
+    const { conversations, peers, clock } = this.#deps
     const nowMs = clock.monotonicMs()
     const id = conversations.nextId()
     const up = placement.owners.filter((owner) => peers.isUp(owner))
@@ -568,10 +575,10 @@ export class Coordination {
     conversations.begin(machine, nowMs, (outcome) => {
       const { status, failure } = outcome as Unreached
       if (status !== 'unreached') done(outcome)
-      else if (instead === undefined) done(failure)
+      else if (fallback === undefined) done(failure)
       else {
-        this.#parts.counts.stoodIn++
-        instead()
+        this.#deps.counts.coordinatedAsFallback++
+        fallback()
       }
     })
   }
@@ -690,11 +697,11 @@ export const NO_EXPIRY: Failure = {
  */
 
 const ASKS_ALL_MASK = 15
-const NOBODY: readonly string[] = []
+const NO_NODES: readonly string[] = []
 /** Conversations are told that they are late no more often. */
 const LEAST_LATE_MS = 25
 
-export interface SparingParts {
+export interface ReadReplicaSelectorDeps {
   readonly peers: Pick<Peers, 'upForMs' | 'near'>
   readonly self: string
   /** An owner that has been there for so long is no more likely to be behind than others. */
@@ -705,12 +712,12 @@ export interface SparingParts {
   holdsHintsFor(owner: string): boolean
 }
 
-export class Sparing {
-  readonly #parts: SparingParts
+export class ReadReplicaSelector {
+  readonly #deps: ReadReplicaSelectorDeps
   readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
 
-  constructor(parts: SparingParts) {
-    this.#parts = parts
+  constructor(deps: ReadReplicaSelectorDeps) {
+    this.#deps = deps
   }
 
   /** How long a read may take before those who were spared are asked. */
@@ -726,29 +733,29 @@ export class Sparing {
   /** Of read number `id`, which needs `needed` owners. */
   of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
     const spare = owners.length - needed
-    if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NOBODY
-    const { self, peers, steadyMs, counts } = this.#parts
+    if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
+    const { self, peers, steadyMs, counts } = this.#deps
     const steady: string[] = []
     const behind: string[] = []
     for (const owner of owners) {
       if (owner === self) continue
       const upMs = peers.upForMs(owner, nowMs)
-      if (upMs === 0) return NOBODY
-      const isSteady = upMs >= steadyMs && !this.#parts.holdsHintsFor(owner)
+      if (upMs === 0) return NO_NODES
+      const isSteady = upMs >= steadyMs && !this.#deps.holdsHintsFor(owner)
       if (isSteady) steady.push(owner)
       else behind.push(owner)
     }
     const isOwner = steady.length + behind.length < owners.length
-    if (!isOwner || steady.length === 0 || behind.length > spare) return NOBODY
+    if (!isOwner || steady.length === 0 || behind.length > spare) return NO_NODES
     counts.sparing++
     const near = peers.near(steady)
-    const far = near.length === steady.length ? NOBODY : steady.filter((owner) => !near.includes(owner))
-    return [...behind, ...far, ...turned(near, id)].slice(0, spare)
+    const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
+    return [...behind, ...far, ...rotated(near, id)].slice(0, spare)
   }
 }
 
 /** Each read spares others, once those that are far have been. */
-function turned(nodes: readonly string[], by: number): string[] {
+function rotated(nodes: readonly string[], by: number): string[] {
   const from = by % nodes.length
   return [...nodes.slice(from), ...nodes.slice(0, from)]
 }

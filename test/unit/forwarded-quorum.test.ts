@@ -1,5 +1,5 @@
 import test from 'ava'
-import { choiceOf, forwardedChoice, isOutOfRange } from '../../src/node/requests/coordination.js'
+import { choiceOf, forwardedChoice, isOutOfRange } from '../../src/node/requests/coordinator.js'
 import type { Placement } from '../../src/protocol/effects.js'
 
 const RING = { high: 0, low: 1 }

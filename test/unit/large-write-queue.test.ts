@@ -1,12 +1,12 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { LargeWrites } from '../../src/node/requests/large-writes.js'
+import { LargeWriteQueue } from '../../src/node/requests/large-write-queue.js'
 
 const MiB = 1024 * 1024
 
 function scene() {
   const world = { nowMs: 0, log: [] as string[], ends: new Map<string, () => void>() }
-  const writes = new LargeWrites(() => world.nowMs)
+  const writes = new LargeWriteQueue(() => world.nowMs)
   const take = (name: string, bytes: number, leftMs = 5_000) =>
     writes.take({
       bytes,

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { EarlyRequests } from '../../src/node/requests/answering.js'
+import { DeferredRequests } from '../../src/node/requests/replica-handler.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import type { Digest64 } from '../../src/wire/messages.js'
 
@@ -13,7 +13,7 @@ function world() {
   let nowMs = 1_000
   const timers: { atMs: number; run: () => void }[] = []
   const membership = { ring: ring(1), isAdopting: true }
-  const early = new EarlyRequests({
+  const early = new DeferredRequests({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     scheduler: {
       after: (delayMs: number, run: () => void) => {
@@ -100,14 +100,14 @@ test('states that change no list do not make a peer that is behind look early', 
 test('where nothing comes of it each request is answered when its own time is up', (t) => {
   const { hold, looked, pass, timers } = world()
   t.true(hold(2))
-  pass(limits.earlyMs / 2)
+  pass(limits.deferredMs / 2)
   t.true(hold(2))
-  pass(limits.earlyMs / 2)
+  pass(limits.deferredMs / 2)
   t.is(looked.length, 3, 'the first for good')
-  pass(limits.earlyMs / 2)
+  pass(limits.deferredMs / 2)
   t.is(looked.length, 4, 'the second, after as long')
   t.is(timers.length, 0)
-  pass(limits.earlyMs)
+  pass(limits.deferredMs)
   t.is(looked.length, 4)
 })
 
@@ -115,7 +115,7 @@ test('a timer that is a little early makes nobody wait twice as long', (t) => {
   const { hold, looked, pass, timers } = world()
   t.true(hold(2))
   timers[0]!.atMs -= 0.4
-  pass(limits.earlyMs - 0.4)
+  pass(limits.deferredMs - 0.4)
   t.is(looked.length, 2, 'not yet')
   pass(0.5)
   t.is(looked.length, 3)
@@ -127,13 +127,13 @@ test('a node that stops looks at nothing any more', (t) => {
   t.true(hold(2))
   early.stop()
   adopt(2)
-  pass(limits.earlyMs)
+  pass(limits.deferredMs)
   t.is(looked.length, 1)
 })
 
 test('there is room for so many bytes, and for as many again when they have gone', (t) => {
   const { hold, adopt, membership } = world()
-  const half = limits.earlyBytes / 2 - KEY.length
+  const half = limits.deferredBytes / 2 - KEY.length
   t.true(hold(2, half) && hold(2, half))
   t.false(hold(2))
   membership.isAdopting = false
@@ -144,6 +144,6 @@ test('there is room for so many bytes, and for as many again when they have gone
 
 test('there is room for so many', (t) => {
   const { hold } = world()
-  for (let i = 0; i < limits.earlyRequests; i++) t.true(hold(2))
+  for (let i = 0; i < limits.deferredRequests; i++) t.true(hold(2))
   t.false(hold(2))
 })

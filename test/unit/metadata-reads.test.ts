@@ -2,7 +2,11 @@
 import test from 'ava'
 import { metadataOf, objectClock, rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
-import { Answering, type AnsweringParts, Drain } from '../../src/node/requests/answering.js'
+import {
+  InFlightTracker,
+  ReplicaHandler,
+  type ReplicaHandlerDeps,
+} from '../../src/node/requests/replica-handler.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'
@@ -14,7 +18,7 @@ import {
   ReplicaStatus,
 } from '../../src/wire/messages.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
-import { begin, closes, KEY, NOTHING, outcome, sent, step } from './machines.js'
+import { begin, closes, KEY, NOTHING, outcome, sent, step } from './state-machines.js'
 
 const RING = { high: 1, low: 2 }
 const PLACEMENT = { ring: RING, owners: ['a', 'b', 'c'], beyond: [] as string[] }
@@ -153,7 +157,7 @@ function carried(own: Uint8Array, rows: ReadonlyMap<string, Uint8Array>) {
     return messages
   }
   const answeringOf = (node: string) =>
-    new Answering({
+    new ReplicaHandler({
       clock: { monotonicMs: () => 0 },
       governor: { served: () => {} },
       replica: {
@@ -162,12 +166,12 @@ function carried(own: Uint8Array, rows: ReadonlyMap<string, Uint8Array>) {
       },
       membership: { ring: { placementOf: () => ({ ring: RING }) }, own: { incomplete: false } },
       admission: { isFlooded: () => false },
-      reads: new Drain(),
+      reads: new InFlightTracker(),
       outbox: { isCongested: () => false },
-      shownWholeBytes: limits.shownWholeBytes,
+      inlineObjectBytes: limits.inlineObjectBytes,
       reply: (_: string, message: Message) =>
         inbox.push(...through(message).map((decoded) => ({ from: node, message: decoded }))),
-    } as unknown as AnsweringParts)
+    } as unknown as ReplicaHandlerDeps)
   const perform = (effects: readonly Effect[]) => {
     world.object = found(effects) ?? world.object
     for (const effect of effects)

@@ -24,15 +24,15 @@ import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest }
 import { WIRE_OF_MEMBER_PROXY } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
-import type { Away, Service, Takes } from '../service.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
-import { isBegun, OVERLOADED } from './coordination.js'
+import { isBegun, OVERLOADED } from './coordinator.js'
 
-const LOOK_AGAIN_MS = 25
+const RETRY_MS = 25
 /** Room for the head of an answer, and for what else stands in its frame. */
 const LARGEST_BYTES = limits.peerDataFrameBytes - 512 * 1024
 
-export interface PassingParts {
+export interface MemberProxyDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly membership: Pick<Membership, 'state'>
@@ -56,12 +56,12 @@ export interface Answered {
 type Done = (outcome: Answered | Failure) => void
 
 /** Passed on from here. */
-interface Asked {
+interface PendingRequest {
   readonly to: string
   readonly request: MemberRequest
   readonly deadlineMs: number
   readonly done: Done
-  hasLeft: boolean
+  isSent: boolean
 }
 
 /** On its way back to whoever passed the request on. */
@@ -70,22 +70,22 @@ interface Answer {
   readonly deadlineMs: number
   /** Undefined: it is too late to send it again. */
   message: ProxyAnswer | undefined
-  hasLeft: boolean
+  isSent: boolean
 }
 
-export class Passing implements Service {
-  readonly takes: Takes = { proxyRequest: (from, message) => this.#take(from, message) }
-  readonly hears: Takes = {
+export class MemberProxy implements Service {
+  readonly handlers: MessageHandlers = { proxyRequest: (from, message) => this.#handle(from, message) }
+  readonly replyHandlers: MessageHandlers = {
     proxyAnswer: (from, message) => this.#answered(from, message),
     proxyAck: (from, message) => this.#arrived(from, message),
   }
-  readonly #parts: PassingParts
-  readonly #asked = new Map<number, Asked>()
+  readonly #deps: MemberProxyDeps
+  readonly #asked = new Map<number, PendingRequest>()
   readonly #answers = new Map<number, Answer>()
-  readonly #sendWindow = new SendWindow(limits.passedBytes)
+  readonly #sendWindow = new SendWindow(limits.proxiedBytes)
 
-  constructor(parts: PassingParts) {
-    this.#parts = parts
+  constructor(deps: MemberProxyDeps) {
+    this.#deps = deps
   }
 
   /** `done` once. A failure says whether something may have been done: NOT_PASSED_ON and OVERLOADED mean that nothing was. */
@@ -93,9 +93,9 @@ export class Passing implements Service {
     const isTooLarge = request.kind === 'restore' && request.rows.length > LARGEST_BYTES
     const refusal = isTooLarge ? TOO_LARGE : this.#refusal(to)
     if (refusal !== undefined) return done(refusal)
-    const id = this.#parts.conversations.nextId()
-    this.#asked.set(id, { to, request, deadlineMs, done, hasLeft: false })
-    this.#whenGranted(id)
+    const id = this.#deps.conversations.nextId()
+    this.#asked.set(id, { to, request, deadlineMs, done, isSent: false })
+    this.#sendWhenAllowed(id)
   }
 
   owns(id: number): boolean {
@@ -107,31 +107,31 @@ export class Passing implements Service {
     if (input.kind !== 'unsent') return
     const asked = this.#asked.get(id)
     if (asked === undefined) this.#sendAgain(id)
-    else if (this.#parts.peers.isConnected(asked.to)) this.#end(id, this.#busy(asked.to))
+    else if (this.#deps.peers.isConnected(asked.to)) this.#end(id, this.#busy(asked.to))
     else this.#end(id, this.#away(asked.to))
   }
 
   /** With the connection to a peer everything on it has gone. */
-  away({ kind, to: peer }: Away): void {
+  away({ kind, to: peer }: PeerUnavailable): void {
     if (kind !== 'lost') return
     this.#sendWindow.lost(peer)
     for (const [id, { to }] of this.#answers) if (to === peer) this.#answers.delete(id)
-    for (const [id, { to, request, hasLeft }] of this.#asked)
-      if (to === peer) this.#end(id, hasLeft && request.kind === 'restore' ? MEMBER_LOST : this.#away(to))
+    for (const [id, { to, request, isSent }] of this.#asked)
+      if (to === peer) this.#end(id, isSent && request.kind === 'restore' ? MEMBER_LOST : this.#away(to))
   }
 
   tick(nowMs: number): void {
-    for (const [id, { deadlineMs, hasLeft }] of this.#asked)
-      if (nowMs >= deadlineMs) this.#end(id, hasLeft ? TIMEOUT : OVERLOADED)
+    for (const [id, { deadlineMs, isSent }] of this.#asked)
+      if (nowMs >= deadlineMs) this.#end(id, isSent ? TIMEOUT : OVERLOADED)
     for (const [id, answer] of this.#answers) {
       if (nowMs < answer.deadlineMs) continue
-      if (answer.hasLeft) answer.message = undefined
-      else this.#settled(id)
+      if (answer.isSent) answer.message = undefined
+      else this.#forgetAnswer(id)
     }
   }
 
   #refusal(to: string): Failure | undefined {
-    const { membership, peers, wireWith } = this.#parts
+    const { membership, peers, wireWith } = this.#deps
     if (!peers.isConnected(to)) {
       const isMember = presentMembers(membership.state).some(({ id }) => id === to)
       return isMember ? this.#away(to) : notPassedOn('This node knows no member with that id')
@@ -140,24 +140,24 @@ export class Passing implements Service {
       return notPassedOn(`${this.#nameOf(to)} runs a build that has to be asked at its own address`)
     let underWay = 0
     for (const asked of this.#asked.values()) if (asked.to === to) underWay++
-    return underWay >= limits.passedAtOnce ? OVERLOADED : undefined
+    return underWay >= limits.proxiedAtOnce ? OVERLOADED : undefined
   }
 
-  #whenGranted(id: number): void {
+  #sendWhenAllowed(id: number): void {
     const asked = this.#asked.get(id)
     if (asked === undefined) return
-    const { governor, scheduler } = this.#parts
+    const { governor, scheduler } = this.#deps
     const task = taskOf(asked.request)
     if (task === undefined || governor.may(task)) this.#send(id, asked)
-    else scheduler.after(LOOK_AGAIN_MS, () => this.#whenGranted(id))
+    else scheduler.after(RETRY_MS, () => this.#sendWhenAllowed(id))
   }
 
-  #send(id: number, asked: Asked): void {
+  #send(id: number, asked: PendingRequest): void {
     const { to, request, deadlineMs } = asked
     const leave = () => {
-      asked.hasLeft = true
-      const leftMs = Math.max(0, Math.ceil(deadlineMs - this.#parts.clock.monotonicMs()))
-      this.#parts.perform({
+      asked.isSent = true
+      const leftMs = Math.max(0, Math.ceil(deadlineMs - this.#deps.clock.monotonicMs()))
+      this.#deps.perform({
         kind: 'send',
         conversation: id,
         to,
@@ -170,7 +170,7 @@ export class Passing implements Service {
   }
 
   #answered(from: string, { id, number, outcome }: ProxyAnswer): void {
-    this.#parts.post(from, { type: 'proxyAck', id: number }, 0)
+    this.#deps.post(from, { type: 'proxyAck', id: number }, 0)
     const asked = this.#asked.get(id)
     if (asked?.to !== from) return
     const { request } = asked
@@ -189,11 +189,11 @@ export class Passing implements Service {
   /** A piece that passes costs about as much as a client's request. */
   #spend(request: MemberRequest, bytes: number): void {
     const task = taskOf(request)
-    if (task !== undefined) this.#parts.governor.spend(task, bytes / limits.peerPieceBytes)
+    if (task !== undefined) this.#deps.governor.spend(task, bytes / limits.peerPieceBytes)
   }
 
-  #take(from: string, { id, leftMs, request }: ProxyRequest): void {
-    const { clock, answer, conversations } = this.#parts
+  #handle(from: string, { id, leftMs, request }: ProxyRequest): void {
+    const { clock, answer, conversations } = this.#deps
     const deadlineMs = clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs)
     answer(request, deadlineMs, (outcome) => {
       const number = conversations.nextId()
@@ -202,33 +202,33 @@ export class Passing implements Service {
       const remote = told.status === 'error' ? remoteFailure(told, isBegun(told)) : told
       const bytes = told.status === 'error' ? 0 : told.body.length
       const message: ProxyAnswer = { type: 'proxyAnswer', id, number, outcome: remote }
-      this.#answers.set(number, { to: from, deadlineMs, message, hasLeft: false })
-      this.#sendWindow.send(from, { number, bytes, leave: () => this.#leave(number) })
+      this.#answers.set(number, { to: from, deadlineMs, message, isSent: false })
+      this.#sendWindow.send(from, { number, bytes, leave: () => this.#sendAnswer(number) })
     })
   }
 
-  #leave(number: number): void {
+  #sendAnswer(number: number): void {
     const answer = this.#answers.get(number)
     if (answer?.message === undefined) return
-    answer.hasLeft = true
-    this.#parts.post(answer.to, answer.message, number)
+    answer.isSent = true
+    this.#deps.post(answer.to, answer.message, number)
   }
 
   /** The window was full. */
   #sendAgain(number: number): void {
     const answer = this.#answers.get(number)
     if (answer === undefined) return
-    answer.hasLeft = false
-    const isWanted = answer.message !== undefined && this.#parts.peers.isConnected(answer.to)
-    if (!isWanted) this.#settled(number)
-    else this.#parts.scheduler.after(LOOK_AGAIN_MS, () => this.#leave(number))
+    answer.isSent = false
+    const isWanted = answer.message !== undefined && this.#deps.peers.isConnected(answer.to)
+    if (!isWanted) this.#forgetAnswer(number)
+    else this.#deps.scheduler.after(RETRY_MS, () => this.#sendAnswer(number))
   }
 
   #arrived(from: string, { id: number }: ProxyAck): void {
-    if (this.#answers.get(number)?.to === from) this.#settled(number)
+    if (this.#answers.get(number)?.to === from) this.#forgetAnswer(number)
   }
 
-  #settled(number: number): void {
+  #forgetAnswer(number: number): void {
     const { to } = this.#answers.get(number)!
     this.#answers.delete(number)
     this.#sendWindow.release(to, number)
@@ -244,7 +244,7 @@ export class Passing implements Service {
   }
 
   #nameOf(member: string): string {
-    return factsOf(this.#parts.membership.state, member)?.name ?? member
+    return factsOf(this.#deps.membership.state, member)?.name ?? member
   }
 }
 

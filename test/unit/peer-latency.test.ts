@@ -1,11 +1,11 @@
 /** What peers ask here for their clients is timed, now and then: the governor of a node that serves no client itself knows of nothing else. */
 import test from 'ava'
-import { PeerService } from '../../src/node/requests/answering.js'
+import { PeerLatencySampler } from '../../src/node/requests/replica-handler.js'
 
 class World {
   nowMs = 1_000
   readonly took: number[] = []
-  readonly service = new PeerService({ monotonicMs: () => this.nowMs, wallMs: () => 0 }, (tookMs) =>
+  readonly service = new PeerLatencySampler({ monotonicMs: () => this.nowMs, wallMs: () => 0 }, (tookMs) =>
     this.took.push(tookMs),
   )
 }

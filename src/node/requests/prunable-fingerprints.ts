@@ -12,7 +12,7 @@ import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Service } from '../service.js'
 
-export interface SettledParts {
+export interface PrunableFingerprintsDeps {
   readonly membership: Membership
   readonly peers: Peers
   /** The wire version that all members speak. */
@@ -21,44 +21,44 @@ export interface SettledParts {
   readonly afterMs: number
 }
 
-const LOOK_EVERY_MS = 1_000
+const CHECK_EVERY_MS = 1_000
 
-export class SettledOperations implements Service {
-  readonly #parts: SettledParts
-  readonly #table = Buffer.alloc(limits.settledBytes)
-  #lookMs = 0
-  #wholeSinceMs = Number.POSITIVE_INFINITY
-  #isWhole = false
+export class PrunableFingerprints implements Service {
+  readonly #deps: PrunableFingerprintsDeps
+  readonly #table = Buffer.alloc(limits.prunableBytes)
+  #nextCheckMs = 0
+  #allUpSinceMs = Number.POSITIVE_INFINITY
+  #allUp = false
 
-  constructor(parts: SettledParts) {
-    this.#parts = parts
+  constructor(deps: PrunableFingerprintsDeps) {
+    this.#deps = deps
   }
 
   tick(nowMs: number): void {
-    if (nowMs < this.#lookMs) return
-    this.#lookMs = nowMs + Math.min(LOOK_EVERY_MS, this.#parts.afterMs / 4)
-    const { membership, peers, afterMs } = this.#parts
+    if (nowMs < this.#nextCheckMs) return
+    this.#nextCheckMs = nowMs + Math.min(CHECK_EVERY_MS, this.#deps.afterMs / 4)
+    const { membership, peers, afterMs } = this.#deps
     const isThere = (id: string) => id === membership.self || peers.isUp(id)
-    if (!membership.ring.members.every(isThere)) this.#wholeSinceMs = Number.POSITIVE_INFINITY
-    else if (this.#wholeSinceMs === Number.POSITIVE_INFINITY) this.#wholeSinceMs = nowMs
-    this.#isWhole = nowMs >= this.#wholeSinceMs + afterMs
+    if (!membership.ring.members.every(isThere)) this.#allUpSinceMs = Number.POSITIVE_INFINITY
+    else if (this.#allUpSinceMs === Number.POSITIVE_INFINITY) this.#allUpSinceMs = nowMs
+    this.#allUp = nowMs >= this.#allUpSinceMs + afterMs
   }
 
   /** A member is away. */
   away(): void {
-    this.#wholeSinceMs = Number.POSITIVE_INFINITY
-    this.#isWhole = false
+    this.#allUpSinceMs = Number.POSITIVE_INFINITY
+    this.#allUp = false
   }
 
   /** For a write that is accepted now; undefined while some member knows of no fingerprints. */
   at(wallMs: number): Prunable | undefined {
-    if (this.#parts.wireInUse() < WIRE_OF_FINGERPRINTS) return undefined
-    const beforeMs = this.#isWhole ? Math.max(0, wallMs - this.#parts.afterMs) : 0
+    if (this.#deps.wireInUse() < WIRE_OF_FINGERPRINTS) return undefined
+    const beforeMs = this.#allUp ? Math.max(0, wallMs - this.#deps.afterMs) : 0
     return { beforeMs, table: this.#table }
   }
 
   /** All owners have this object. */
   everywhere(object: Uint8Array): void {
-    if (this.#isWhole) notePrunable(object, this.#table)
+    if (this.#allUp) notePrunable(object, this.#table)
   }
 }

@@ -1,7 +1,7 @@
 /** Requests that reached another member than the one that is meant: two nodes and the link between them. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { type Answered, Passing, type PassingParts } from '../../src/node/requests/passing.js'
+import { type Answered, MemberProxy, type MemberProxyDeps } from '../../src/node/requests/member-proxy.js'
 import type { Failure } from '../../src/node/requests.js'
 import { Services } from '../../src/node/service.js'
 import type { Effect } from '../../src/protocol/effects.js'
@@ -42,7 +42,7 @@ function pair() {
   const changes = facts.map(({ id }) => ({ kind: 'join', member: id }))
   const node = (self: 'n1' | 'n2') => {
     const peer = self === 'n1' ? 'n2' : 'n1'
-    const passing: Passing = new Passing({
+    const memberProxy: MemberProxy = new MemberProxy({
       clock: { monotonicMs: () => state.nowMs, wallMs: () => 0 },
       scheduler: { after: (_: number, work: () => void) => void timers.push(work) },
       membership: { state: { facts, changes } },
@@ -60,13 +60,13 @@ function pair() {
       post: (_: string, message: ProxyMessage, id: number) => {
         const bytes =
           message.type === 'proxyAnswer' && message.outcome.status === 'ok' ? message.outcome.body.length : 0
-        if (bytes > state.room) setImmediate(() => passing.step(id, { kind: 'unsent', to: peer }))
+        if (bytes > state.room) setImmediate(() => memberProxy.step(id, { kind: 'unsent', to: peer }))
         else sent.push({ to: peer, message })
       },
       answer: (request: MemberRequest, deadlineMs: number, done: Done) =>
         asked.push({ request, leftMs: deadlineMs - state.nowMs, done }),
-    } as unknown as PassingParts)
-    return passing
+    } as unknown as MemberProxyDeps)
+    return memberProxy
   }
   const nodes = { n1: node('n1'), n2: node('n2') }
   const slices = { run: <T>(_: string, slice: () => T): T => slice() }
@@ -77,7 +77,7 @@ function pair() {
       const writer = new ByteWriter()
       encodeMessage(writer, message)
       decodeBatch(writer.take(), (read: Message) =>
-        services[to].takerOf(read.type)!.take(to === 'n1' ? 'n2' : 'n1', read),
+        services[to].routeOf(read.type)!.handle(to === 'n1' ? 'n2' : 'n1', read),
       )
     }
   }
@@ -224,7 +224,7 @@ test('a window that clients fill: the answer is sent again, until it is too late
 
 test('more than is passed on at a time to one member is refused, and so is what no frame holds', (t) => {
   const { ask, asked, deliver } = pair()
-  const begun = Array.from({ length: limits.passedAtOnce }, () => ask(PAGE))
+  const begun = Array.from({ length: limits.proxiedAtOnce }, () => ask(PAGE))
   t.deepEqual(codes(ask(PAGE)), ['OVERLOADED'])
   t.deepEqual(codes(ask(rows(limits.peerDataFrameBytes))), ['NOT_PASSED_ON'])
   deliver()

@@ -17,7 +17,7 @@ export interface LargeWrite {
 /** What a write says of how long the next one takes. */
 const WEIGHT = 1 / 8
 
-export class LargeWrites {
+export class LargeWriteQueue {
   readonly #now: () => number
   readonly #waiting = new Fifo<LargeWrite>()
   #waitingBytes = 0

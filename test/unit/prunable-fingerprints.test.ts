@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../src/limits.js'
-import { SettledOperations } from '../../src/node/requests/settled.js'
+import { PrunableFingerprints } from '../../src/node/requests/prunable-fingerprints.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../src/wire/versions.js'
 
@@ -12,14 +12,14 @@ function world() {
   const away = new Set<string>()
   const membership = { self: 'a', ring: { members: ['a', 'b', 'c'] } } as unknown as Membership
   const peers = { isUp: (id: string) => !away.has(id) } as ConstructorParameters<
-    typeof SettledOperations
+    typeof PrunableFingerprints
   >[0]['peers']
   const versions = { wire: WIRE_OF_FINGERPRINTS }
   const wireInUse = () => versions.wire
   return {
     away,
     versions,
-    settled: new SettledOperations({ membership, peers, wireInUse, afterMs: AFTER_MS }),
+    settled: new PrunableFingerprints({ membership, peers, wireInUse, afterMs: AFTER_MS }),
   }
 }
 
@@ -28,7 +28,7 @@ test('versions carry nothing before all members know of it', (t) => {
   versions.wire = WIRE_OF_FINGERPRINTS - 1
   t.is(settled.at(WALL_MS), undefined)
   versions.wire = WIRE_OF_FINGERPRINTS
-  t.is(settled.at(WALL_MS)?.table.length, limits.settledBytes)
+  t.is(settled.at(WALL_MS)?.table.length, limits.prunableBytes)
 })
 
 test('only while all members are there, and have been for a while, old versions are taken to have reached all', (t) => {

@@ -41,7 +41,7 @@ const PAGE_BYTES = 1024 * 1024
 /** A larger object is not held for a peer that has no room for it now: its row is read again when there is. */
 const HELD_BYTES = 64 * 1024
 
-export interface AnsweringParts {
+export interface ReplicaHandlerDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly replica: Replica
@@ -50,71 +50,71 @@ export interface AnsweringParts {
   readonly admission: Admission
   readonly governor: Governor
   /** Rows that were read and not yet sent. */
-  readonly reads: Drain
+  readonly reads: InFlightTracker
   readonly throttle: StreamThrottle
   readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater'>
   /** Larger objects are shown without their values, where the asker has one of its own to hold against them. */
-  readonly shownWholeBytes: number
+  readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
 }
 
-export class Answering {
-  readonly #parts: AnsweringParts
+export class ReplicaHandler {
+  readonly #deps: ReplicaHandlerDeps
   readonly #digest = new Uint8Array(16)
   /** A range read or a listing under way for a peer: one of each at a time, so that bulk cannot crowd out requests. */
   readonly #bulk = new Set<string>()
 
-  readonly #service: PeerService
-  readonly #early: EarlyRequests
+  readonly #latency: PeerLatencySampler
+  readonly #deferred: DeferredRequests
 
-  constructor(parts: AnsweringParts) {
-    this.#parts = parts
-    this.#early = new EarlyRequests(parts)
-    this.#service = new PeerService(parts.clock, (tookMs) => parts.governor.served(tookMs))
+  constructor(deps: ReplicaHandlerDeps) {
+    this.#deps = deps
+    this.#deferred = new DeferredRequests(deps)
+    this.#latency = new PeerLatencySampler(deps.clock, (tookMs) => deps.governor.served(tookMs))
   }
 
   /** Other lists of owners may be in force. */
   adopted(): void {
-    this.#early.adopted()
+    this.#deferred.adopted()
   }
 
   stop(): void {
-    this.#early.stop()
+    this.#deferred.stop()
   }
 
   /** Stores the object; the answer leaves when it is durable (see `stored`). `sinceMs`: when it came, if it has waited since. */
   write(from: string, message: ReplicaWrite, sinceMs?: number): void {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const { id, ring, rowKey, object, durable } = message
     const placement = membership.ring.placementOf(rowKey)
     if (!sameDigest(ring, placement.ring)) {
-      if (this.#early.holds(message, sinceMs, (since) => this.write(from, message, since))) return
-      this.#written(from, id, ReplicaStatus.stale, membership.encoded)
+      if (this.#deferred.holds(message, sinceMs, (since) => this.write(from, message, since))) return
+      this.#replyWritten(from, id, ReplicaStatus.stale, membership.encoded)
       return
     }
     const isMine = (placement.holders ?? placement.owners).includes(membership.self)
     const fault =
-      this.#flood() ??
-      this.#parts.replica.refusal(() => liveCount(object) === 0) ??
+      this.#overload() ??
+      this.#deps.replica.refusal(() => liveCount(object) === 0) ??
       (isMine ? undefined : 'refused')
     if (fault !== undefined) {
-      this.#written(from, id, statusOf(fault), NOTHING)
+      this.#replyWritten(from, id, statusOf(fault), NOTHING)
       return
     }
     // What is to be on the disk in any mode comes from work in the background, and for the most part nothing else does.
-    if (!durable) this.#service.began(from, id)
+    if (!durable) this.#latency.began(from, id)
     const merge = { kind: 'merge', conversation: 0, peer: from, messageId: id, object, durable } as const
-    this.#parts.replica.submit(rowKey, merge)
+    this.#deps.replica.submit(rowKey, merge)
   }
 
   /** Keeps the object for an owner that is away; the answer leaves when it is durable here. */
   hint(from: string, message: HintedWrite, sinceMs?: number): void {
-    const { membership } = this.#parts
-    const { hints } = this.#parts.replica
+    const { membership } = this.#deps
+    const { hints } = this.#deps.replica
     const { id, ring, target, rowKey, object } = message
     if (!this.#isCurrent(ring, rowKey)) {
-      if (this.#early.holds(message, sinceMs, (since) => this.hint(from, message, since))) return
-      this.#written(from, id, ReplicaStatus.stale, membership.encoded)
+      if (this.#deferred.holds(message, sinceMs, (since) => this.hint(from, message, since))) return
+      this.#replyWritten(from, id, ReplicaStatus.stale, membership.encoded)
       return
     }
     const owners = membership.ring.holdersOf(rowKey)
@@ -122,8 +122,8 @@ export class Answering {
     const fault =
       isMine || object.length === 0
         ? 'refused'
-        : (this.#flood() ?? hints.refusal(rowKey.length + object.length, false))
-    if (fault !== undefined) this.#written(from, id, statusOf(fault), NOTHING)
+        : (this.#overload() ?? hints.refusal(rowKey.length + object.length, false))
+    if (fault !== undefined) this.#replyWritten(from, id, statusOf(fault), NOTHING)
     else
       hints.submit(rowKey, {
         kind: 'keep',
@@ -138,66 +138,66 @@ export class Answering {
   /** What `write` or `hint` asked the lane for has come to its end. */
   stored(to: string, id: number, fault: LocalFault | 'refused' | undefined, buffered: boolean): void {
     if (id === 0) return
-    this.#service.ended(to, id)
+    this.#latency.ended(to, id)
     const held = buffered ? ReplicaStatus.buffered : ReplicaStatus.ok
-    this.#written(to, id, fault === undefined ? held : statusOf(fault), NOTHING)
+    this.#replyWritten(to, id, fault === undefined ? held : statusOf(fault), NOTHING)
   }
 
   read(from: string, message: ReplicaRead, sinceMs?: number): void {
     const { id, ring, rowKey, leftMs } = message
     if (!this.#isCurrent(ring, rowKey)) {
-      if (this.#early.holds(message, sinceMs, (since) => this.read(from, message, since))) return
-      this.#notRead(from, id, ReplicaStatus.stale, this.#parts.membership.encoded)
+      if (this.#deferred.holds(message, sinceMs, (since) => this.read(from, message, since))) return
+      this.#refuseRead(from, id, ReplicaStatus.stale, this.#deps.membership.encoded)
       return
     }
-    const flood = this.#flood()
+    const flood = this.#overload()
     if (flood !== undefined) {
-      this.#notRead(from, id, statusOf(flood), NOTHING)
+      this.#refuseRead(from, id, statusOf(flood), NOTHING)
       return
     }
-    const { clock, outbox } = this.#parts
-    this.#service.began(from, id)
-    this.#look(message, (answer) => {
-      this.#service.ended(from, id)
-      if (answer.object.length <= HELD_BYTES || !outbox.isCongested(from)) this.#parts.reply(from, answer)
-      else this.#showLater(from, message, clock.monotonicMs() + leftMs)
+    const { clock, outbox } = this.#deps
+    this.#latency.began(from, id)
+    this.#process(message, (answer) => {
+      this.#latency.ended(from, id)
+      if (answer.object.length <= HELD_BYTES || !outbox.isCongested(from)) this.#deps.reply(from, answer)
+      else this.#replyLater(from, message, clock.monotonicMs() + leftMs)
     })
   }
 
   /** When there is room on the way to the peer, if it still waits then. */
-  #showLater(from: string, message: ReplicaRead, untilMs: number): void {
-    const { clock, outbox, reply } = this.#parts
+  #replyLater(from: string, message: ReplicaRead, untilMs: number): void {
+    const { clock, outbox, reply } = this.#deps
     outbox.answerLater(from, (done) => {
       if (clock.monotonicMs() >= untilMs) return done()
       if (this.#isCurrent(message.ring, message.rowKey))
-        return this.#look(message, (answer) => {
+        return this.#process(message, (answer) => {
           reply(from, answer)
           done()
         })
-      this.#notRead(from, message.id, ReplicaStatus.stale, this.#parts.membership.encoded)
+      this.#refuseRead(from, message.id, ReplicaStatus.stale, this.#deps.membership.encoded)
       done()
     })
   }
 
   /** What this node has to say to a read now. */
-  #look({ id, rowKey, digest }: ReplicaRead, say: (answer: ReplicaRow) => void): void {
-    const { reads, replica } = this.#parts
+  #process({ id, rowKey, digest }: ReplicaRead, reply: (answer: ReplicaRow) => void): void {
+    const { reads, replica } = this.#deps
     const begun = reads.enter()
     replica.read(rowKey, (row) => {
-      say(this.#shown(id, row, digest))
+      reply(this.#readReply(id, row, digest))
       reads.leave(begun)
     })
   }
 
   range(from: string, { id, ring, from: start, maxRows, maxBytes }: RangeRead): void {
-    const { guard, membership, reads, governor, throttle } = this.#parts
+    const { guard, membership, reads, governor, throttle } = this.#deps
     // Under another table other rows would be the asker's.
     if (!sameDigest(ring, membership.ring.digest)) {
-      this.#rows(from, id, ReplicaStatus.stale)
+      this.#refuseRange(from, id, ReplicaStatus.stale)
       return
     }
     if (this.#bulk.has(from) || !governor.take('rebuild', REFILL_PAGE_UNITS)) {
-      this.#rows(from, id, ReplicaStatus.overloaded)
+      this.#refuseRange(from, id, ReplicaStatus.overloaded)
       return
     }
     this.#bulk.add(from)
@@ -212,14 +212,14 @@ export class Answering {
         reads.leave(begun)
       }
       if (page.failed) {
-        this.#rows(from, id, ReplicaStatus.unavailable)
+        this.#refuseRange(from, id, ReplicaStatus.unavailable)
         over()
       } else guard.slices.run('rebuild', () => this.#page(from, id, page, over))
     })
   }
 
   #page(to: string, id: number, page: ScanPage, sent: () => void): void {
-    const { membership } = this.#parts
+    const { membership } = this.#deps
     const mine = page.rows.filter(
       ({ rowKey, row }) => row !== 'unreadable' && membership.ring.holdersOf(rowKey).includes(to),
     )
@@ -227,23 +227,23 @@ export class Answering {
     const incomplete = membership.own.incomplete || page.damaged
     const next = page.next ?? NOTHING
     const leave = () => {
-      this.#parts.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, incomplete, next, rows })
+      this.#deps.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, incomplete, next, rows })
       sent()
     }
-    this.#parts.throttle.send('pages', rows, { leave })
+    this.#deps.throttle.send('pages', rows, { leave })
   }
 
   list(from: string, { id, ring, bucket, prefix, after, limit }: ListKeys): void {
-    const { guard, membership } = this.#parts
+    const { guard, membership } = this.#deps
     if (!sameDigest(ring, membership.ring.digest)) {
-      this.#keys(from, id, ReplicaStatus.stale, membership.encoded)
+      this.#refuseList(from, id, ReplicaStatus.stale, membership.encoded)
       return
     }
     const start = after.length > 0 ? { after } : {}
     guard.scanIndex(
       { bucket, prefix, ...start, maxRows: Math.max(1, Math.min(limit, PAGE_ROWS * 2)) },
       (page) => {
-        if (page.failed) this.#keys(from, id, ReplicaStatus.unavailable, NOTHING)
+        if (page.failed) this.#refuseList(from, id, ReplicaStatus.unavailable, NOTHING)
         else this.#listed(from, id, bucket, page.keys, page.next === undefined, page.damaged)
       },
     )
@@ -258,12 +258,12 @@ export class Answering {
     damaged: boolean,
   ): void {
     const rowKeys = keys.map((key) => makeRowKey(bucket, key))
-    this.#parts.replica.readMany(rowKeys, (rows) => {
-      const wallMs = this.#parts.clock.wallMs()
-      const newest = propertiesOf(this.#parts.membership, bucket)?.newest === true
+    this.#deps.replica.readMany(rowKeys, (rows) => {
+      const wallMs = this.#deps.clock.wallMs()
+      const newest = propertiesOf(this.#deps.membership, bucket)?.newest === true
       const entries = keys.map((key, i) => ({ key, ...summary(rows[i]!, wallMs, newest) }))
-      const incomplete = this.#parts.membership.own.incomplete || damaged
-      this.#parts.reply(from, {
+      const incomplete = this.#deps.membership.own.incomplete || damaged
+      this.#deps.reply(from, {
         type: 'keyPage',
         id,
         status: ReplicaStatus.ok,
@@ -275,36 +275,36 @@ export class Answering {
     })
   }
 
-  #flood(): LocalFault | undefined {
-    return this.#parts.admission.isFlooded() ? 'overloaded' : undefined
+  #overload(): LocalFault | undefined {
+    return this.#deps.admission.isFlooded() ? 'overloaded' : undefined
   }
 
-  #notRead(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    this.#parts.reply(to, { type: 'replicaRow', id, status, incomplete: false, object: NOTHING, state })
+  #refuseRead(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
+    this.#deps.reply(to, { type: 'replicaRow', id, status, incomplete: false, object: NOTHING, state })
   }
 
   #isCurrent(ring: Digest64, rowKey: Uint8Array): boolean {
-    return sameDigest(ring, this.#parts.membership.ring.placementOf(rowKey).ring)
+    return sameDigest(ring, this.#deps.membership.ring.placementOf(rowKey).ring)
   }
 
-  #written(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    if (id !== 0) this.#parts.reply(to, { type: 'replicaWritten', id, status, state })
+  #replyWritten(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
+    if (id !== 0) this.#deps.reply(to, { type: 'replicaWritten', id, status, state })
   }
 
-  #rows(to: string, id: number, status: ReplicaStatus): void {
-    this.#parts.reply(to, { type: 'rangeRows', id, status, incomplete: true, next: NOTHING, rows: [] })
+  #refuseRange(to: string, id: number, status: ReplicaStatus): void {
+    this.#deps.reply(to, { type: 'rangeRows', id, status, incomplete: true, next: NOTHING, rows: [] })
   }
 
-  #keys(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    this.#parts.reply(to, { type: 'keyPage', id, status, incomplete: true, state, keys: [], done: true })
+  #refuseList(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
+    this.#deps.reply(to, { type: 'keyPage', id, status, incomplete: true, state, keys: [], done: true })
   }
 
-  #shown(id: number, row: LocalRow, asked: Uint8Array): ReplicaRow {
-    const incomplete = row.incomplete || this.#parts.membership.own.incomplete
+  #readReply(id: number, row: LocalRow, asked: Uint8Array): ReplicaRow {
+    const incomplete = row.incomplete || this.#deps.membership.own.incomplete
     const status = this.#compare(row, asked)
     const whole = status === ReplicaStatus.ok ? row.object! : NOTHING
     // Whoever sent no digest has nothing to compare with, or has compared already.
-    const metadata = asked.length === 16 ? this.#outline(whole) : undefined
+    const metadata = asked.length === 16 ? this.#metadataIfLarge(whole) : undefined
     const shown =
       metadata === undefined
         ? { status, object: whole }
@@ -313,8 +313,8 @@ export class Answering {
   }
 
   /** Clock and dots of an object that is too large to be sent on the chance that it is wanted. */
-  #outline(object: Uint8Array): Uint8Array | undefined {
-    if (object.length <= this.#parts.shownWholeBytes) return undefined
+  #metadataIfLarge(object: Uint8Array): Uint8Array | undefined {
+    if (object.length <= this.#deps.inlineObjectBytes) return undefined
     const metadata = metadataOf(object)
     return metadata.length > 0 && metadata.length < object.length ? metadata : undefined
   }
@@ -369,7 +369,7 @@ function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
 
 type Request = ReplicaWrite | ReplicaRead | HintedWrite
 
-interface Early {
+interface Deferred {
   readonly sinceMs: number
   readonly bytes: number
   /** Looks at the request again, which has been there since then. */
@@ -377,69 +377,69 @@ interface Early {
   readonly cancel: () => void
 }
 
-export interface EarlyRequestsParts {
+export interface DeferredRequestsDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly membership: Membership
 }
 
-export class EarlyRequests {
-  readonly #parts: EarlyRequestsParts
-  readonly #waiting = new Set<Early>()
+export class DeferredRequests {
+  readonly #deps: DeferredRequestsDeps
+  readonly #waiting = new Set<Deferred>()
   #bytes = 0
   /** In force, and before that. */
   #now: Ring
   #before: Ring | undefined
 
-  constructor(parts: EarlyRequestsParts) {
-    this.#parts = parts
-    this.#now = parts.membership.ring
+  constructor(deps: DeferredRequestsDeps) {
+    this.#deps = deps
+    this.#now = deps.membership.ring
   }
 
   /**
-   * Whether a request that names other lists than those in force is looked at again, when the next state is adopted, or `limits.earlyMs` after it came. `sinceMs`: when that was, if
+   * Whether a request that names other lists than those in force is looked at again, when the next state is adopted, or `limits.deferredMs` after it came. `sinceMs`: when that was, if
    * it has waited before. False: it has to be answered now.
    */
-  holds(request: Request, sinceMs: number | undefined, again: Early['again']): boolean {
-    const { clock, scheduler, membership } = this.#parts
+  holds(request: Request, sinceMs: number | undefined, again: Deferred['again']): boolean {
+    const { clock, scheduler, membership } = this.#deps
     const { ring, rowKey } = request
     const bytes = rowKey.length + ('object' in request ? request.object.length : 0)
-    const isFull = this.#waiting.size >= limits.earlyRequests || this.#bytes + bytes > limits.earlyBytes
+    const isFull = this.#waiting.size >= limits.deferredRequests || this.#bytes + bytes > limits.deferredBytes
     if (!membership.isAdopting || isFull) return false
     if (this.#before !== undefined && sameDigest(this.#before.placementOf(rowKey).ring, ring)) return false
     const nowMs = clock.monotonicMs()
     const since = sinceMs ?? nowMs
-    const leftMs = since + limits.earlyMs - nowMs
+    const leftMs = since + limits.deferredMs - nowMs
     if (leftMs <= 0) return false
-    const cancel = scheduler.after(leftMs, () => this.#look(early))
-    const early: Early = { sinceMs: since, bytes, again, cancel }
-    this.#waiting.add(early)
+    const cancel = scheduler.after(leftMs, () => this.#process(deferred))
+    const deferred: Deferred = { sinceMs: since, bytes, again, cancel }
+    this.#waiting.add(deferred)
     this.#bytes += bytes
     return true
   }
 
   /** Other lists may be in force. Requests that still name others may wait on. */
   adopted(): void {
-    const { ring } = this.#parts.membership
+    const { ring } = this.#deps.membership
     if (!sameDigest(ring.digest, this.#now.digest)) this.#before = this.#now
     this.#now = ring
-    for (const early of [...this.#waiting]) if (this.#waiting.has(early)) this.#look(early)
+    for (const deferred of [...this.#waiting]) if (this.#waiting.has(deferred)) this.#process(deferred)
   }
 
   /** Nobody answers any more. */
   stop(): void {
-    for (const early of this.#waiting) this.#drop(early)
+    for (const deferred of this.#waiting) this.#drop(deferred)
   }
 
-  #look(early: Early): void {
-    this.#drop(early)
-    early.again(early.sinceMs)
+  #process(deferred: Deferred): void {
+    this.#drop(deferred)
+    deferred.again(deferred.sinceMs)
   }
 
-  #drop(early: Early): void {
-    early.cancel()
-    this.#waiting.delete(early)
-    this.#bytes -= early.bytes
+  #drop(deferred: Deferred): void {
+    deferred.cancel()
+    this.#waiting.delete(deferred)
+    this.#bytes -= deferred.bytes
   }
 }
 
@@ -453,7 +453,7 @@ export class EarlyRequests {
 const TIMED_MASK = 3
 const SLOTS = 64
 
-export class PeerService {
+export class PeerLatencySampler {
   readonly #clock: Clock
   readonly #served: (tookMs: number) => void
   readonly #peers: string[] = Array.from({ length: SLOTS }, () => '')
@@ -486,7 +486,7 @@ export class PeerService {
 }
 
 /** Knows when everything that is under way now has come to its end, whatever begins meanwhile. */
-export class Drain {
+export class InFlightTracker {
   #epoch = 0
   /** Under way, begun in this epoch. */
   #current = 0
@@ -508,7 +508,7 @@ export class Drain {
     const left = (this.#earlier.get(epoch) ?? 1) - 1
     if (left > 0) this.#earlier.set(epoch, left)
     else this.#earlier.delete(epoch)
-    if (left === 0) this.#tell()
+    if (left === 0) this.#notify()
   }
 
   /** `done` when all that began before this call has ended; at once if there is nothing. */
@@ -520,7 +520,7 @@ export class Drain {
     this.#epoch++
   }
 
-  #tell(): void {
+  #notify(): void {
     const oldest = Math.min(...this.#earlier.keys(), this.#epoch)
     const over = this.#waiting.filter((waiting) => waiting.epoch < oldest)
     this.#waiting = this.#waiting.filter((waiting) => waiting.epoch >= oldest)

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Sparing } from '../../src/node/requests/coordination.js'
+import { ReadReplicaSelector } from '../../src/node/requests/coordinator.js'
 import type { Placement } from '../../src/protocol/effects.js'
 
 const RING = { high: 1, low: 2 }
@@ -17,7 +17,10 @@ function sparing({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
   const near = (ids: readonly string[]) => ids.filter((id) => id !== far)
   const peers = { upForMs: (id: string) => up[id] ?? 60_000, near }
   const holdsHintsFor = (id: string) => id === hintsFor
-  return { counts, sparing: new Sparing({ peers, self, steadyMs: 10_000, counts, holdsHintsFor }) }
+  return {
+    counts,
+    sparing: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor }),
+  }
 }
 
 test('as many owners are spared as a read does without, another one each time', (t) => {
