@@ -15,8 +15,7 @@ import {
 } from './options.js'
 import { comparePeers } from './peers/main.js'
 import { peersOptions, peersUsage } from './peers/options.js'
-import { allocationTable, cpuTable } from './profile-report.js'
-import { Profiler } from './profiler.js'
+import { allocationTable, cpuTable, Profiler } from './profiler.js'
 import { jsonOf, linesOf, tableOf, tooDear } from './report.js'
 import { type Round, Subject } from './subject.js'
 

@@ -1,6 +1,6 @@
 /** The bench's arguments, parsed once. */
 import { parseArgs } from 'node:util'
-import { SMALLEST_VALUE_BYTES } from './load/values.js'
+import { SMALLEST_VALUE_BYTES } from './load/workload.js'
 
 export const rowNames = ['put', 'get', 'mixed', 'blind'] as const
 export type RowName = (typeof rowNames)[number]

@@ -1,16 +1,11 @@
 /** One system under load: its cluster, the connections to it, and what the generator knows of its keys. */
 
 import { Cluster } from './clusters.js'
-import { BlindWorkload } from './load/blind-workload.js'
-import { fill } from './load/fill.js'
-import { Generator, type LoadResult } from './load/generator.js'
-import { KeySet } from './load/key-set.js'
-import { KeyedWorkload } from './load/keyed-workload.js'
-import { Values } from './load/values.js'
-import type { Workload } from './load/workload.js'
+import { keyName } from './load/connection.js'
+import { fill, Generator, type LoadResult } from './load/generator.js'
+import { BLIND_BUCKET, BlindWorkload, KeyedWorkload, KeySet, Values, type Workload } from './load/workload.js'
 import { type CpuTime, cpuTime } from './measure/cpu.js'
 import type { BenchOptions, RowName, SystemName } from './options.js'
-import { wrongSiblings } from './sibling-check.js'
 
 const BLIND_KEYS_AT_A_TIME = 16
 
@@ -125,4 +120,26 @@ export class Subject {
     )
     return wrong === undefined ? round : { ...round, faults: 1, firstFault: wrong }
   }
+}
+
+/** After blind puts: does a key show as many versions as were put? Asked of a sample, at different nodes. */
+
+const SAMPLE = 24
+
+/** What is wrong with the first key that is, in words; undefined when all are right. */
+export async function wrongSiblings(
+  ports: readonly number[],
+  keys: readonly number[],
+  siblings: number,
+): Promise<string | undefined> {
+  const step = Math.max(1, Math.floor(keys.length / SAMPLE))
+  for (let i = 0; i < keys.length; i += step) {
+    const url = `http://127.0.0.1:${ports[i % ports.length]}/v1/kv/${BLIND_BUCKET}/${keyName(keys[i]!)}?versions=true`
+    const answer = await fetch(url, { headers: { accept: 'application/json' } })
+    const body = (await answer.json()) as { versions?: { value: string }[] }
+    const found = new Set(body.versions?.map(({ value }) => value)).size
+    if (found !== siblings)
+      return `key ${keys[i]} shows ${found} versions after ${siblings} blind puts (${answer.status})`
+  }
+  return undefined
 }

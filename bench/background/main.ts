@@ -19,14 +19,35 @@
  *   --stages handoff,reaping,refill --rounds 3 --warm 0 --keys 10000 --value-bytes 1024 --clients 16 --gets 0.5 --durability fsync --dir DIR --assert 1.5
  *   --cpu-prof DIR   every node is profiled in each stage, and in the quiet window before it
  */
-import { rmSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Cluster } from '../clusters.js'
 import { freshDirectory } from '../disk.js'
 import { median } from '../measure/statistics.js'
-import { profiled } from './profiled.js'
+import { Profiler } from '../profiler.js'
 import { type StageName, Stages, stageNames } from './stages.js'
+
+/** A window of the bench with V8's sampling profiler on every node that is there when it begins and when it ends. */
+
+/** Leaves DIRECTORY/WHAT-n1.cpuprofile and so on. The nodes' inspectors listen on neighbouring ports. */
+export async function profiled<T>(
+  inspectorPorts: readonly number[],
+  directory: string,
+  what: string,
+  window: () => Promise<T>,
+): Promise<T> {
+  mkdirSync(directory, { recursive: true })
+  const profilers = await Promise.all(inspectorPorts.map((port) => Profiler.attach(port)))
+  await Promise.all(profilers.map((profiler) => profiler.startCpu()))
+  const result = await window()
+  const stops = profilers.map((profiler, number) =>
+    profiler.stopCpu(join(directory, `${what}-n${number + 1}.cpuprofile`)),
+  )
+  await Promise.allSettled(stops)
+  for (const profiler of profilers) profiler.detach()
+  return result
+}
 
 const FIRST_INSPECTOR_PORT = 39_229
 

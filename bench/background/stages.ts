@@ -1,18 +1,16 @@
 /** The stages of the bench of background work, and what clients feel in each. */
 
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { Histogram } from '../../src/cli/bench/histogram.js'
+import { SLICE_KINDS } from '../../src/node/slices.js'
 import type { Cluster } from '../clusters.js'
-import { fillOver } from '../load/fill.js'
-import { Generator } from '../load/generator.js'
-import { KeySet } from '../load/key-set.js'
-import { KeyedWorkload } from '../load/keyed-workload.js'
-import { Values } from '../load/values.js'
-import { collectGarbage } from '../measure/collect.js'
+import { type Answer, keyName, writePut } from '../load/connection.js'
+import { fillOver, Generator } from '../load/generator.js'
+import { KeyedWorkload, KeySet, type Turn, Values, type Workload } from '../load/workload.js'
 import { cpuTime } from '../measure/cpu.js'
 import { Crowd, sleep } from '../overload/crowd.js'
-import { type Metrics, most, sum } from '../overload/watch.js'
-import { DeletingWorkload } from './deleting-workload.js'
-import { metricsOfAny, slicesOf, type WorkDone, workBetween } from './work.js'
+import { type Metrics, metricsOf, most, sum } from '../overload/watch.js'
 
 export const stageNames = [
   'restart',
@@ -370,4 +368,100 @@ export class Stages {
 
 function ms(us: number): string {
   return `${(us / 1000).toFixed(1)} ms`
+}
+
+/** Keys of a bucket of their own, each put once and deleted at once: tombstones to be reaped. */
+
+const BUCKET = 'gone'
+
+export class DeletingWorkload implements Workload {
+  readonly #keys: number
+  readonly #values: Values
+  #next = 0
+  /** Put, and not yet deleted. */
+  readonly #there: number[] = []
+
+  constructor(keys: number, values: Values) {
+    this.#keys = keys
+    this.#values = values
+  }
+
+  next(turn: Turn): number {
+    const key = this.#there.pop()
+    if (key === undefined && this.#next === this.#keys) return 0
+    turn.key = key ?? this.#next++
+    turn.writing = key === undefined
+    if (turn.writing)
+      return writePut(
+        turn.out,
+        turn.host,
+        { bucket: BUCKET, key: turn.key, version: 1, context: '' },
+        this.#values,
+      )
+    const request = `DELETE /v1/kv/${BUCKET}/${keyName(turn.key)} HTTP/1.1\r\nHost: ${turn.host}\r\n\r\n`
+    return turn.out.write(request, 0, 'latin1')
+  }
+
+  check({ key, writing }: Turn, answer: Answer): string | undefined {
+    if (answer.status !== 204) return `${writing ? 'put' : 'delete'}: ${answer.status}`
+    if (writing) this.#there.push(key)
+    return undefined
+  }
+}
+
+/** What each node says that it did, and what it cost. */
+
+export interface WorkDone {
+  readonly cpuUs: number
+  /** Batches, each with one sync. */
+  readonly syncs: number
+  readonly rows: number
+  readonly sent: number
+  readonly dropped: number
+}
+
+/** A node that came meanwhile began with nothing; one that left counts no more. */
+export function workBetween(
+  before: readonly WorkDone[],
+  after: readonly WorkDone[],
+  seconds: number,
+): string {
+  const of = (what: keyof WorkDone) =>
+    after.map((node, number) => Math.max(0, node[what] - (before[number]?.[what] ?? 0)))
+  const rates = (what: keyof WorkDone, unit: number) =>
+    of(what)
+      .map((amount) => (amount / seconds / unit).toFixed(0))
+      .join('/')
+  const [sent, dropped] = [of('sent').join('/'), of('dropped').join('/')]
+  return `${rates('cpuUs', 10_000)} % of a core, ${rates('syncs', 1)} syncs/s, ${rates('rows', 1)} rows written/s, moved rows sent ${sent} dropped ${dropped}`
+}
+
+/** A node that is away holds nothing and asks for nothing. */
+export async function metricsOfAny(port: number): Promise<Metrics> {
+  try {
+    return await metricsOf(port)
+  } catch {
+    return new Map()
+  }
+}
+
+const SLICE = 'rotunda_background_slice'
+
+/** Of any of the nodes, since their start; on this machine's clock, so with whatever else ran meanwhile. */
+export function slicesOf(nodes: readonly Metrics[]): string {
+  const inMs = (name: string) => (most(nodes, name) * 1_000).toFixed(1)
+  return SLICE_KINDS.filter((kind) => sum(nodes, `${SLICE}s_total{kind="${kind}"}`) > 0)
+    .map((kind) => {
+      const p99 = inMs(`${SLICE}_seconds{kind="${kind}",quantile="0.99"}`)
+      return `${kind} ${p99} (${inMs(`${SLICE}_longest_seconds{kind="${kind}"}`)})`
+    })
+    .join(', ')
+}
+
+setFlagsFromString('--expose-gc')
+const gc = runInNewContext('gc') as () => void
+
+/** Collects the garbage of this process now, so that the clients in it do not stand still while something is measured. */
+export function collectGarbage(): void {
+  gc()
 }

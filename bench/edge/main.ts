@@ -5,11 +5,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { type Answer, writeGet, writePut } from '../load/connection.js'
 import { Generator } from '../load/generator.js'
-import { writeGet, writePut } from '../load/requests.js'
-import type { Answer } from '../load/response.js'
-import { Values } from '../load/values.js'
-import type { Turn, Workload } from '../load/workload.js'
+import { type Turn, Values, type Workload } from '../load/workload.js'
 import { cpuTime } from '../measure/cpu.js'
 
 const ROUNDS = 5

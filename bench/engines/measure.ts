@@ -5,8 +5,7 @@ import { toPromise } from '../../src/io/engines/gate.js'
 import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import type { Engine, ScanResult } from '../../src/ports/engine.js'
 import { median } from '../measure/statistics.js'
-import { putAll } from './fill.js'
-import { anonymousBytes, type Data, filesOf, keyOf, Subject } from './subject.js'
+import { anonymousBytes, type Data, filesOf, keyOf, putAll, Subject } from './subject.js'
 
 export interface Figures {
   readonly openMs: number | null

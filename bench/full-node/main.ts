@@ -6,17 +6,56 @@
  *
  * The node is kept below DIR for the next run; with `--starts 0` it is only filled.
  */
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Cluster, type ClusterOptions } from '../clusters.js'
-import { untilFirstPut } from '../measure/first-put.js'
-import { idleCost } from '../measure/idle.js'
+import { idleCost, untilFirstPut } from '../measure/startup.js'
 import { median } from '../measure/statistics.js'
 import { type FilledEngine, fillBelow } from './fill.js'
-import { LISTED_KEYS, listingTimes } from './listing.js'
-import { longestSliceMs, untilTreesReady } from './trees.js'
+
+const PAGES = 20
+/** So many keys these pages are of; with fewer there is nothing to time. */
+export const LISTED_KEYS = (PAGES + 1) * 1_000
+
+/** What pages of a listing take, in words: the first one after a start, and those that follow, of few keys and of many. */
+export async function listingTimes(port: number): Promise<string> {
+  const first = await pageMs(port, 0, 10)
+  const later = async (keys: number) => {
+    const tookMs: number[] = []
+    for (let page = 1; page <= PAGES; page++) tookMs.push(await pageMs(port, page, keys))
+    return `${keys} keys in ${median(tookMs).toFixed(1)} ms`
+  }
+  return `${await later(10)}, ${await later(1_000)}; the first one after the start in ${first.toFixed(0)} ms`
+}
+
+/** Keys that begin alike, a thousand of them for each number (see fill.ts). */
+async function pageMs(port: number, page: number, keys: number): Promise<number> {
+  const prefix = `key-${String(page).padStart(7, '0')}`
+  const beganMs = performance.now()
+  const answer = await fetch(`http://127.0.0.1:${port}/v1/kv/bench?prefix=${prefix}&limit=${keys}`)
+  const { keys: shown } = (await answer.json()) as { keys?: unknown[] }
+  if (shown?.length !== keys) throw new Error(`${shown?.length} keys are listed under ${prefix}, not ${keys}`)
+  return performance.now() - beganMs
+}
+
+const LOOK_MS = 500
+
+/** The node has built all of its hash trees since its last start, as its log says. */
+export async function untilTreesReady(logFile: string): Promise<void> {
+  const ofThisStart = () => readFileSync(logFile, 'utf8').split('"event":"ready"').at(-1)!
+  while (!ofThisStart().includes('trees-ready')) await sleep(LOOK_MS)
+}
+
+/** The longest piece of background work so far that nothing else could interrupt, in ms. */
+export async function longestSliceMs(port: number): Promise<number> {
+  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+  const found = [...metrics.matchAll(/^rotunda_background_slice_longest_seconds\{.*\} (.+)$/gm)]
+  if (found.length === 0) throw new Error('the node does not say how long its background work took')
+  return Math.max(...found.map(([, seconds]) => Number(seconds) * 1_000))
+}
 
 /** A just-started node compiles and settles, and gives back what it does not need (src/cli/idle-memory.ts). */
 const SETTLE_MS = 45_000

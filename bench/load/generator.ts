@@ -4,10 +4,8 @@
  * answered within the window is counted.
  */
 import { Histogram } from '../../src/cli/bench/histogram.js'
-import { Connection } from './connection.js'
-import { HEAD_ROOM_BYTES } from './requests.js'
-import type { Answer } from './response.js'
-import type { Turn, Workload } from './workload.js'
+import { type Answer, Connection, HEAD_ROOM_BYTES } from './connection.js'
+import { FillWorkload, type KeySet, type Turn, type Values, type Workload } from './workload.js'
 import { XorShift } from './xorshift.js'
 
 const WARM_UP_POLL_MS = 100
@@ -161,4 +159,28 @@ export class Generator {
 
 function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
+}
+
+/** Every key put once, before anything is measured. */
+
+/** Throws where a put fails. */
+export async function fill(generator: Generator, keys: KeySet, values: Values): Promise<void> {
+  const { faults, firstFault } = await generator.runToEnd(new FillWorkload(keys, values))
+  if (faults > 0) throw new Error(`${faults} of ${keys.size} first puts failed: ${firstFault}`)
+}
+
+/** The same over connections of its own. `valueBytes`: room for a request's value. */
+export async function fillOver(
+  ports: readonly number[],
+  connections: number,
+  valueBytes: number,
+  keys: KeySet,
+  values: Values,
+): Promise<void> {
+  const generator = await Generator.open(ports, connections, valueBytes)
+  try {
+    await fill(generator, keys, values)
+  } finally {
+    generator.close()
+  }
 }

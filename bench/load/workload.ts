@@ -1,5 +1,5 @@
-import type { Answer } from './response.js'
-import type { XorShift } from './xorshift.js'
+import { type Answer, writeGet, writePut } from './connection.js'
+import { XorShift } from './xorshift.js'
 
 /** What one connection is doing: the request under way. */
 export interface Turn {
@@ -17,4 +17,237 @@ export interface Workload {
   next(turn: Turn): number
   /** What is wrong with the answer, in words; undefined when nothing is. */
   check(turn: Turn, answer: Answer): string | undefined
+}
+
+/** What the generator knows of each key, and which of them a connection has in hand: no key has two requests under way. */
+
+/** `unsure`: a put failed, so ask before the next one. `unread`: the context is known, the value is not. */
+export type Knowledge = 'sure' | 'unsure' | 'unread'
+
+export class KeySet {
+  readonly size: number
+  /** The last version sent, 0 = none. */
+  readonly versions: Uint32Array
+  readonly contexts: string[]
+  readonly knowledge: Knowledge[]
+  readonly #taken: Uint8Array
+
+  constructor(size: number) {
+    this.size = size
+    this.versions = new Uint32Array(size)
+    this.contexts = new Array<string>(size).fill('')
+    this.knowledge = new Array<Knowledge>(size).fill('sure')
+    this.#taken = new Uint8Array(size)
+  }
+
+  /** A random key that nobody has in hand. There must be more keys than connections. */
+  take(random: XorShift): number {
+    let key = random.below(this.size)
+    while (this.#taken[key] === 1) key = (key + 1) % this.size
+    this.#taken[key] = 1
+    return key
+  }
+
+  giveBack(key: number): void {
+    this.#taken[key] = 0
+  }
+}
+
+/**
+ * Values that can be checked without being kept: eight bytes say which key and version they belong to, the rest is a stretch of one
+ * random pool whose place follows from the two. Storage cannot compress them, and a value in the wrong place is found.
+ */
+
+const POOL_BYTES = 1 << 16
+export const SMALLEST_VALUE_BYTES = 16
+
+export class Values {
+  readonly bytes: number
+  readonly #pool: Buffer
+
+  constructor(bytes: number) {
+    this.bytes = bytes
+    this.#pool = Buffer.allocUnsafeSlow(POOL_BYTES + bytes)
+    const random = new XorShift(0x5eed)
+    for (let i = 0; i < this.#pool.length; i++) this.#pool[i] = random.next()
+  }
+
+  /** Writes the value of (key, version) into `out` at `offset`. */
+  write(key: number, version: number, out: Buffer, offset: number): void {
+    out.writeUInt32LE(key, offset)
+    out.writeUInt32LE(version, offset + 4)
+    const from = placeInPool(key, version)
+    this.#pool.copy(out, offset + 8, from, from + this.bytes - 8)
+  }
+
+  /** The version of `key` that these bytes are, or undefined where they are none. */
+  versionOf(key: number, value: Buffer): number | undefined {
+    if (value.length !== this.bytes || value.readUInt32LE(0) !== key) return undefined
+    const version = value.readUInt32LE(4)
+    const from = placeInPool(key, version)
+    const same = this.#pool.compare(value, 8, this.bytes, from, from + this.bytes - 8) === 0
+    return same ? version : undefined
+  }
+}
+
+function placeInPool(key: number, version: number): number {
+  return (Math.imul(key, 0x9e3779b1) ^ Math.imul(version, 0x85ebca6b)) >>> 16
+}
+
+/**
+ * Puts and gets over one set of keys: each put carries the context last received for its key. With R + W > N a get must show
+ * the version last acknowledged, whichever node it asks, so every value is compared (the floor keeps no versions: any of the key's will do there).
+ */
+
+const BUCKET = 'bench'
+
+export interface KeyedOptions {
+  readonly keys: KeySet
+  readonly values: Values
+  /** 0 = only puts … 1 = only gets. */
+  readonly shareOfGets: number
+  readonly exactVersions: boolean
+}
+
+export class KeyedWorkload implements Workload {
+  readonly #options: KeyedOptions
+
+  constructor(options: KeyedOptions) {
+    this.#options = options
+  }
+
+  next(turn: Turn): number {
+    const { keys, shareOfGets } = this.#options
+    turn.key = keys.take(turn.random)
+    const wantsGet = shareOfGets === 1 || turn.random.below(1000) < shareOfGets * 1000
+    turn.writing = !wantsGet && keys.knowledge[turn.key] !== 'unsure'
+    return turn.writing
+      ? writeNextVersion(turn, this.#options)
+      : writeGet(turn.out, turn.host, BUCKET, turn.key)
+  }
+
+  check(turn: Turn, answer: Answer): string | undefined {
+    const { keys } = this.#options
+    const wrong = turn.writing ? learnFromPut(turn, answer, keys) : this.#learnFromGet(turn, answer)
+    keys.giveBack(turn.key)
+    return wrong
+  }
+
+  #learnFromGet(turn: Turn, answer: Answer): string | undefined {
+    const { keys, values, exactVersions } = this.#options
+    const { key } = turn
+    if (answer.status !== 200 && answer.status !== 300) return `get: ${described(answer)}`
+    keys.contexts[key] = answer.context
+    if (keys.knowledge[key] !== 'sure') {
+      keys.knowledge[key] = 'unread'
+      return undefined
+    }
+    if (answer.status === 300) return `get of key ${key}: siblings where every put had its context`
+    const version = values.versionOf(key, answer.body)
+    if (version === undefined) return `get of key ${key}: not the bytes of any of its versions`
+    if (!exactVersions || version === keys.versions[key]) return undefined
+    return `get of key ${key}: version ${version} after ${keys.versions[key]} was acknowledged`
+  }
+}
+
+/** Puts each key once and ends. */
+export class FillWorkload implements Workload {
+  readonly #keys: KeySet
+  readonly #values: Values
+  #next = 0
+
+  constructor(keys: KeySet, values: Values) {
+    this.#keys = keys
+    this.#values = values
+  }
+
+  next(turn: Turn): number {
+    if (this.#next === this.#keys.size) return 0
+    turn.key = this.#next++
+    turn.writing = true
+    return writeNextVersion(turn, { keys: this.#keys, values: this.#values })
+  }
+
+  check(turn: Turn, answer: Answer): string | undefined {
+    return learnFromPut(turn, answer, this.#keys)
+  }
+}
+
+function writeNextVersion(turn: Turn, { keys, values }: Pick<KeyedOptions, 'keys' | 'values'>): number {
+  const { key } = turn
+  turn.version = ++keys.versions[key]!
+  const written = { bucket: BUCKET, key, version: turn.version, context: keys.contexts[key]! }
+  return writePut(turn.out, turn.host, written, values)
+}
+
+function learnFromPut(turn: Turn, answer: Answer, keys: KeySet): string | undefined {
+  if (answer.status === 204) {
+    keys.contexts[turn.key] = answer.context
+    keys.knowledge[turn.key] = 'sure'
+    return undefined
+  }
+  keys.knowledge[turn.key] = 'unsure'
+  return `put: ${described(answer)}`
+}
+
+export function described(answer: Answer): string {
+  return `${answer.status} ${answer.body.toString('latin1', 0, 200)}`
+}
+
+/**
+ * Puts without a context, by all connections, on a few keys at a time: each leaves one more sibling. A key that has had its
+ * share is left for a fresh one, so that no key comes near the cap; the cost is that of a key with half of the share on average.
+ */
+
+export const BLIND_BUCKET = 'blind'
+
+export interface BlindOptions {
+  readonly values: Values
+  /** Keys in use at a time. */
+  readonly keysAtATime: number
+  /** Puts on one key before it is left, below the cap of siblings. */
+  readonly siblings: number
+}
+
+export class BlindWorkload implements Workload {
+  readonly #options: BlindOptions
+  readonly #inUse: { key: number; puts: number }[]
+  #nextKey: number
+  readonly #done: number[] = []
+
+  /** `firstKey`: rounds on one cluster must not share keys. */
+  constructor(options: BlindOptions, firstKey: number) {
+    this.#options = options
+    this.#inUse = Array.from({ length: options.keysAtATime }, (_, i) => ({ key: firstKey + i, puts: 0 }))
+    this.#nextKey = firstKey + options.keysAtATime
+  }
+
+  next(turn: Turn): number {
+    const { values, siblings } = this.#options
+    const place = turn.random.below(this.#inUse.length)
+    const { key } = this.#inUse[place]!
+    const puts = ++this.#inUse[place]!.puts
+    if (puts === siblings) {
+      this.#done.push(key)
+      this.#inUse[place] = { key: this.#nextKey++, puts: 0 }
+    }
+    turn.key = key
+    turn.version = puts
+    turn.writing = true
+    return writePut(turn.out, turn.host, { bucket: BLIND_BUCKET, key, version: puts, context: '' }, values)
+  }
+
+  check(_turn: Turn, answer: Answer): string | undefined {
+    return answer.status === 204 ? undefined : `blind put: ${described(answer)}`
+  }
+
+  /** Keys that have had all of their puts: each must show exactly `siblings` versions. */
+  get finishedKeys(): readonly number[] {
+    return this.#done
+  }
+
+  /** The first key that this workload never touched. */
+  get nextKey(): number {
+    return this.#nextKey
+  }
 }

@@ -4,11 +4,8 @@
  */
 
 import { Histogram } from '../../src/cli/bench/histogram.js'
-import { Connection } from '../load/connection.js'
-import type { KeySet } from '../load/key-set.js'
-import { HEAD_ROOM_BYTES } from '../load/requests.js'
-import type { Answer } from '../load/response.js'
-import type { Turn, Workload } from '../load/workload.js'
+import { type Answer, Connection, HEAD_ROOM_BYTES } from '../load/connection.js'
+import type { KeySet, Turn, Workload } from '../load/workload.js'
 import { XorShift } from '../load/xorshift.js'
 
 /** What happened in a window. */

@@ -4,8 +4,7 @@
  */
 import type { XorShift } from '../load/xorshift.js'
 import { RING } from './figure8.js'
-import { arcsOf, nodeLoads, outOfBalance, type Partitioning } from './partitioning.js'
-import { keyCells } from './popularity.js'
+import { arcsOf, keyCells, nodeLoads, outOfBalance, type Partitioning } from './partitioning.js'
 import { equalTokens, randomTokens, rotunda, seeded } from './strategies.js'
 
 /** Half hours of a day. */

@@ -3,8 +3,7 @@
  * member keeps. Requests load all N owners of their key; which keys are popular is the same for every strategy.
  */
 import type { XorShift } from '../load/xorshift.js'
-import { arcLoads, efficiency, nodeLoads, type Partitioning } from './partitioning.js'
-import { loadBefore, type Skew } from './popularity.js'
+import { arcLoads, efficiency, loadBefore, nodeLoads, type Partitioning, type Skew } from './partitioning.js'
 import { equalTokens, type Ring, randomTokens, rotunda, seeded, tokensOverPartitions } from './strategies.js'
 
 /** The paper's system: 30 nodes, three copies. */

@@ -1,5 +1,7 @@
 /** How a hash ring is cut into arcs, and whose each arc is: what every strategy of section 6.2 comes down to. */
 
+import type { XorShift } from '../load/xorshift.js'
+
 /** The ring's resolution: positions of tokens and keys are whole numbers from 0 to CELLS - 1. */
 export const CELLS = 2 ** 20
 
@@ -55,4 +57,35 @@ export function efficiency(loads: Float64Array): number {
 export function outOfBalance(loads: Float64Array, threshold: number): number {
   const mean = loads.reduce((sum, load) => sum + load, 0) / loads.length
   return loads.filter((load) => Math.abs(load - mean) > threshold * mean).length / loads.length
+}
+
+/** Which keys are asked for how often, and where on the ring they are. */
+
+/** How a key's popularity falls with its rank, the most popular being 1. */
+export type Skew = 'even' | '1/√rank' | '1/rank'
+
+function weight(skew: Skew, rank: number): number {
+  switch (skew) {
+    case 'even':
+      return 1
+    case '1/√rank':
+      return 1 / Math.sqrt(rank)
+    case '1/rank':
+      return 1 / rank
+    default:
+      return skew satisfies never
+  }
+}
+
+/** The load of all cells before each cell, if `keys` keys lie on the ring by chance: CELLS + 1 sums. */
+export function loadBefore(keys: number, skew: Skew, random: XorShift): Float64Array {
+  const before = new Float64Array(CELLS + 1)
+  for (let rank = 1; rank <= keys; rank++) before[random.below(CELLS) + 1]! += weight(skew, rank)
+  for (let cell = 1; cell <= CELLS; cell++) before[cell]! += before[cell - 1]!
+  return before
+}
+
+/** Where so many keys lie. */
+export function keyCells(keys: number, random: XorShift): Uint32Array {
+  return Uint32Array.from({ length: keys }, () => random.below(CELLS))
 }

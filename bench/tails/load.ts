@@ -1,7 +1,7 @@
 /** Puts and gets, half of each, through clients that know all nodes: as fast as they are answered, or at a fixed rate, where a latency counts from when its request was due. */
 import { Histogram } from '../../src/cli/bench/histogram.js'
 import { Pace } from '../../src/cli/bench/pace.js'
-import { Values } from '../load/values.js'
+import { Values } from '../load/workload.js'
 import type { PeerClient } from '../peers/system.js'
 
 export interface Felt {

@@ -1,7 +1,6 @@
 /** What browsers give a client, and workers and other places with a `WebSocket` of their own. */
 import { joined } from './codecs.js'
-import type { Platform, PlatformSocket } from './platform.js'
-import { refusedSocket } from './refused-socket.js'
+import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 
 // Taken now, so that fake timers in a program's tests neither hold calls up nor time them out.
 const { setTimeout, clearTimeout } = globalThis

@@ -1,15 +1,21 @@
 /** Keys of one bucket, with values of one kind. */
 import { isPromise } from '../realms.js'
 import { badArgument, checkFields, checkOption, checkOptions } from './arguments.js'
-import { type ClearOptions, clearKeys, type EntriesOptions, entriesOf, forMany, type Many } from './bulk.js'
+import {
+  type ClearOptions,
+  clearKeys,
+  type EntriesOptions,
+  entriesOf,
+  forMany,
+  listedKeys,
+  type Many,
+} from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
-import { CODECS, type Codec, type CodecName } from './codecs.js'
+import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
 import type { Draft, KeyQueue } from './key-queue.js'
-import { listedKeys } from './keys.js'
 import type { Merge } from './merges.js'
-import { issueText, type Schema } from './schema.js'
 import type { Fields, Reply } from './target.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'

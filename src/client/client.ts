@@ -5,14 +5,25 @@
 import { checkFields, checkOptions } from './arguments.js'
 import { Bucket, type BucketOptions } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
-import { Call, type Outcome } from './call.js'
-import { CallWindow } from './call-window.js'
+import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
 import { RotundaError } from './errors.js'
-import type { ClientEvent } from './events.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
+
+/** What a client tells of itself, to whoever gave it `onEvent`. */
+export type ClientEvent =
+  | { readonly type: 'connected'; readonly address: string; readonly node: string }
+  | { readonly type: 'disconnected'; readonly address: string; readonly reason: string }
+  /** Members whose nodes own keys now. */
+  | { readonly type: 'topology'; readonly members: readonly string[] }
+  /** A call was tried more than once. */
+  | {
+      readonly type: 'retried'
+      readonly op: string
+      readonly attempts: readonly { readonly address: string; readonly reason: string; readonly ms: number }[]
+    }
 
 export interface ClientOptions {
   /** Every call settles within it: waiting, connecting and all attempts included. Default 5,000. */

@@ -16,8 +16,8 @@ export type {
   Written,
 } from './bucket.js'
 export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
-export type { CallOptions, Client, ClientOptions } from './client.js'
-export type { Codec, CodecName } from './codecs.js'
+export type { CallOptions, Client, ClientEvent, ClientOptions } from './client.js'
+export type { Codec, CodecName, Schema } from './codecs.js'
 export {
   type Attempt,
   type ClientErrorCode,
@@ -26,6 +26,4 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
-export type { ClientEvent } from './events.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
-export type { Schema } from './schema.js'

@@ -1,8 +1,8 @@
 /** The same requests by HTTP, one `fetch` each, with nothing kept between them: for places where a WebSocket cannot live (workers, edge functions). */
 import type { ErrorCode } from '../errors.js'
+import { answerTimer } from './deadline.js'
 import type { Platform } from './platform.js'
 import type { Asked, Fields, Lost, Reply, Target, Targets } from './target.js'
-import { answerTimer } from './waiting.js'
 
 const NOT_FOUND = 404
 /** What every build says of a missing key. Its other 404s are about the path, such as one with a gateway's prefix left in it. */

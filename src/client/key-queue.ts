@@ -8,11 +8,10 @@
  * A call whose value was replaced within a shared write resolves with an older context. The context of the shared write
  * would let its caller overwrite changes that it has never seen.
  */
-import type { Deadline } from './deadline.js'
+import { type Deadline, onAbort } from './deadline.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 import type { Fields, Reply } from './target.js'
-import { onAbort } from './waiting.js'
 
 /** The result of an update, not written yet. */
 export interface Draft {

@@ -2,7 +2,7 @@
  * All links of one client: to the URLs that it was given, which are never forgotten, and to the nodes that the cluster tells of. An advertised address is used
  * only when the very member answers there; behind a port mapping or a balancer it may lead elsewhere, or nowhere.
  */
-import type { ClientEvent } from './events.js'
+import type { ClientEvent } from './client.js'
 import { type Hello, Link, type LinkEvents } from './link.js'
 import type { Platform, Timer } from './platform.js'
 import type { Asked, Fields, Reply, Target, Targets } from './target.js'

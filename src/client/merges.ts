@@ -4,8 +4,8 @@
  */
 
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
+import { jsonText } from './codecs.js'
 import type { Version } from './errors.js'
-import { jsonText } from './json-text.js'
 
 /** Given all versions of a key (two or more), what they amount to. `versions` has the same values with time, type and meta. */
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value

@@ -3,8 +3,7 @@
 import { coreIn, coreProtocol } from '../core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
-import type { Platform, PlatformSocket, TracedCall } from './platform.js'
-import { refusedSocket } from './refused-socket.js'
+import { type Platform, type PlatformSocket, refusedSocket, type TracedCall } from './platform.js'
 import { WebSocket } from './ws.js'
 
 /** Nobody stands between it and its node: the connection is encrypted, or does not leave this machine. */

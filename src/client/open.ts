@@ -1,7 +1,6 @@
 /** Opening a client, the same wherever it runs. */
 import { badArgument, checkOption, checkOptions } from './arguments.js'
-import { Client, type ClientOptions, type Connections } from './client.js'
-import type { ClientEvent } from './events.js'
+import { Client, type ClientEvent, type ClientOptions, type Connections } from './client.js'
 import { HttpTargets } from './http-targets.js'
 import { Links } from './links.js'
 import type { Platform } from './platform.js'

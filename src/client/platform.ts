@@ -43,3 +43,18 @@ export interface TracedCall {
   readonly outcome: string
   readonly attempts: number
 }
+
+/** One that never opens, and says why. */
+export function refusedSocket(reason: string): PlatformSocket {
+  const nothing = (): void => {}
+  const socket = {
+    received: nothing,
+    closed: nothing,
+    unsentBytes: 0,
+    send: nothing,
+    close: nothing,
+    cut: nothing,
+  }
+  void Promise.resolve().then(() => (socket as PlatformSocket).closed(1006, reason))
+  return socket
+}

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { AnswerTimes } from '../../src/client/answer-times.js'
+import { AnswerTimes } from '../../src/client/link.js'
 
 function timesOf(...answers: readonly (readonly [ms: number, nowMs: number])[]): AnswerTimes {
   const times = new AnswerTimes()

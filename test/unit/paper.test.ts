@@ -17,6 +17,7 @@ import {
   arcsOf,
   CELLS,
   efficiency,
+  loadBefore,
   nodeLoads,
   outOfBalance,
   type Partitioning,
@@ -32,7 +33,6 @@ import {
   versionsTable,
   withTable,
 } from '../../bench/paper/pictures.js'
-import { loadBefore } from '../../bench/paper/popularity.js'
 import { randomTokens, seeded, tokensOverPartitions } from '../../bench/paper/strategies.js'
 
 const FOLDER = new URL('../../../docs/paper/', import.meta.url)
