@@ -1,6 +1,6 @@
 /**
- * A MySQL or MariaDB server of a test's own: in a directory that is removed, on a socket there, run as an ordinary user. ROTUNDA_TEST_MYSQLD names one that is not where
- * Debian and others put it.
+ * A private MySQL or MariaDB server for a test. It runs as an ordinary user, on a socket in a temporary directory.
+ * ROTUNDA_TEST_MYSQLD names a binary outside the usual places.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -37,7 +37,7 @@ export class MysqlServer {
     this.#program = program
   }
 
-  /** `disk`: where its files are to be, or are already, if not in its own directory. */
+  /** `disk` is another place for the data files, which may exist already. */
   static async start(flags: readonly string[] = [], disk?: string): Promise<MysqlServer> {
     if (MYSQLD === undefined) throw new Error('no MySQL or MariaDB server is installed')
     const directory = mkdtempSync(join(tmpdir(), 'rotunda-my-'))

@@ -1,4 +1,7 @@
-/** Nodes with different engines: whose directory is whose, what a missing package says, and how a node moves from one engine to another. */
+/**
+ * Nodes with different engines: a directory belongs to one engine, a missing package gives a clear error, and a node
+ * can change its engine.
+ */
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
@@ -38,7 +41,7 @@ test.serial(
     await stored('lmdb')
     await refusedFor('lmdb', 'rocksdb')
     await refusedFor('lmdb', 'log')
-    // In memory it looks at nothing there, and changes nothing.
+    // The memory engine neither reads nor changes the directory.
     node.launch('--engine', 'memory')
     await node.untilReady()
     t.is((await http('GET', kv(node.url, 'b', 'k'))).status, 404)

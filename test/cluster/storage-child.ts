@@ -1,3 +1,8 @@
+/**
+ * Runs a storage guard in a child process, so that tests can kill it and see engine crashes. This file is both the
+ * child's main program and the parent's handle on it.
+ */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -5,10 +10,6 @@ import { endProcess } from '../../src/kernel/index.js'
 import type { OpenReport, ReopenReport, RowRead, StorageFaultKind } from '../../src/node/storage/index.js'
 import { StorageNode, type StorageSettings, saying } from './storage-node.js'
 
-/**
- * A storage guard in a process of its own, so that it can be killed, and so that a crash of the engine is seen. This file is both
- * ends: run as a process it does what it is told; imported it is the way to one.
- */
 type Order =
   | { readonly do: 'put'; readonly keys: readonly string[]; readonly valueBytes: number }
   | { readonly do: 'read'; readonly keys: readonly string[] }
@@ -32,7 +33,7 @@ export function writtenValue(key: string, bytes: number): string {
 
 const living = new Set<StorageChild>()
 
-/** For the end of a test file, where a failed test may have left one behind. */
+/** Kills children that failed tests have left behind. */
 export async function killChildren(): Promise<void> {
   await Promise.all([...living].map((child) => child.kill()))
 }
@@ -45,11 +46,11 @@ export class StorageChild {
   readonly reopens: ReopenReport[] = []
   /** One sentence if it could not open. */
   failure: string | undefined
-  /** Why it ended by itself, as a node does, if its engine did not close. */
+  /** The reason for exiting, as a node would, if the engine hung in its close. */
   stuck: string | undefined
   report: OpenReport | undefined
   readonly process: ChildProcess
-  /** Of the storage itself, which a tracer may stand in front of. */
+  /** The pid of the storage process, not of a tracer that wraps it. */
   #pid = 0
   #answers: { resolve(answer: unknown): void; reject(error: Error): void }[] = []
   #watchers: (() => void)[] = []
@@ -86,7 +87,7 @@ export class StorageChild {
     this.#order({ do: 'put', keys, valueBytes })
   }
 
-  /** Written one by one, each when the one before has been answered. */
+  /** Writes the keys one after another. */
   async putAll(keys: readonly string[], valueBytes: number): Promise<void> {
     this.put(keys, valueBytes)
     await this.until(() => keys.every((key) => this.acked.has(key) || this.refused.has(key)))
@@ -118,11 +119,11 @@ export class StorageChild {
     return this.process.signalCode ?? this.process.exitCode
   }
 
-  /** Rejects when the process ends before it is so. */
+  /** Rejects if the process exits first. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       const { exitCode, signalCode, connected } = this.process
-      // What it has said last may come after its end.
+      // The last message may arrive after the exit.
       if ((exitCode !== null || signalCode !== null) && !connected)
         throw new Error(`the storage process ended (${signalCode ?? exitCode})`)
       await new Promise<void>((resolve) => this.#watchers.push(resolve))
@@ -211,7 +212,7 @@ class Worker {
   }
 
   async #close(): Promise<void> {
-    // Called with everything still under way, and again afterwards: RocksDB itself would end the process.
+    // Close with calls in flight, then call again. Unguarded, RocksDB would crash the process.
     const underWay = [this.#node.put('last', 'v'), this.#node.read(['last']), this.#node.scan()]
     await this.#node.close()
     await Promise.all(underWay)

@@ -38,7 +38,7 @@ for (const engine of ['rocksdb', 'lmdb', 'log'])
 
       // Below the floor: no row is taken, nothing fails.
       await until('its health says so', async () => {
-        // Again and again: the node may be trying to write its reserve, and takes that away when it does not fit.
+        // Refill each time: the node may be writing its reserve, which it deletes if it does not fit.
         fill(directory, 8 * MiB)
         const { warnings = [] } = await n3.json<{ warnings?: string[] }>('/health/ready')
         return warnings.some((warning) => /less room .* on the disk/.test(warning))
@@ -48,7 +48,7 @@ for (const engine of ['rocksdb', 'lmdb', 'log'])
       t.true((await n3.metric('storage_refused_total{reason="full"}')) > 0)
       t.is(await n3.metric('storage_open'), 1)
 
-      // Not a byte left: what the node writes of itself fails, and it is fenced.
+      // With no byte left, the node's own records fail and it is fenced.
       fill(directory, 0, 'crumbs')
       await putAll(n3, keysOf('through', 20))
       t.deepEqual(
@@ -99,7 +99,8 @@ test.serial(
     })
     t.is(await n3.metric('rebuilding'), 1)
     await until('n1 and n3 see each other', async () => (await n1.metric('peers_connected')) === 1)
-    // n1 has every row, and one that may lack rows is no second opinion. Nobody calls missing what n3 has lost.
+    // n1 has every row, but an incomplete replica does not count for the quorum. No node reports n3's lost rows as
+    // missing.
     for (const node of [n1, n3]) {
       const statuses = new Set<number>()
       for (const key of keys)
@@ -118,14 +119,14 @@ test.serial(
   },
 )
 
-/** Those that were confirmed by the others, oldest first. */
+/** The incarnations that peers confirmed, oldest first. */
 function incarnations(node: TestNode): string[] {
   return node.lines.flatMap((line) =>
     line.includes('identity-confirmed') ? [(JSON.parse(line) as { incarnation: string }).incarnation] : [],
   )
 }
 
-/** Lengthens a file until the disk has only so many free bytes. */
+/** Grows a file until `leaveBytes` are free. */
 function fill(disk: string, leaveBytes: number, name = 'ballast'): void {
   const { bavail, bsize } = statfsSync(disk)
   const kib = Math.max(0, Math.ceil((bavail * bsize - leaveBytes) / 1024))

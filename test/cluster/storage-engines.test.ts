@@ -110,7 +110,7 @@ for (const settings of ENGINES) {
       await child.putAll(keys('during', 500), VALUE_BYTES)
       t.regex(child.fences[0]!, /^No space left/)
       makeRoom(disk)
-      // Also once it is open again, rows may be refused until the room has been measured.
+      // After the reopen, rows may still be refused until free space is measured.
       for (const key of keys('after', 50))
         while (!child.acked.has(key)) {
           child.refused.delete(key)
@@ -140,7 +140,7 @@ for (const settings of ENGINES) {
       for (const [index, key] of acked.entries()) t.true(rows[index] === writtenValue(key, VALUE_BYTES), key)
       await child.kill()
       const full = /^There is no room on the disk to open the database; it was left as it is \(.*\)\.$/
-      // Pages that are free in its file may do.
+      // Free pages inside the file may be enough.
       const again = await StorageChild.start(disk, settings)
       if (again.report === undefined) t.regex(again.failure!, full)
       else await again.kill()

@@ -1,3 +1,8 @@
+/**
+ * A full or failing disk under the real RocksDB. Each test mounts its own small disk, which needs the privilege to
+ * mount.
+ */
+
 import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +12,6 @@ import { killChildren, StorageChild, writtenValue } from './storage-child.js'
 import { StorageNode, saying } from './storage-node.js'
 import { canTrace } from './tracer.js'
 
-/** A disk that is full, or fails, under the real RocksDB. Each test has a small disk of its own, which takes the right to mount one. */
 const MiB = 1024 * 1024
 const DISK_MIB = 40
 const VALUE_BYTES = 20_000
@@ -81,7 +85,7 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   const first = keys('first', 30)
   await child.putAll(first, VALUE_BYTES)
   await until(() => existsSync(join(disk, 'reserve')) && statSync(join(disk, 'reserve')).size === 8 * MiB)
-  // Somebody else takes all the room between two measurements.
+  // Another program fills the disk between two measurements.
   fill(disk, 0)
   await child.putAll(keys('more', 200), VALUE_BYTES)
   await child.until(() => child.reopens.length > 0)
@@ -162,8 +166,8 @@ function keys(name: string, count: number): string[] {
 }
 
 /**
- * What is acknowledged can be read, and the storage is open again once there is room: the same process, or, where RocksDB did not come to the end of its close (seen once in some hundred
- * times: it waits for a recovery of its own), another one, since that one ends itself.
+ * Checks that acknowledged rows are readable and that storage reopens once there is space. About once in a few hundred
+ * runs RocksDB hangs in its close, waiting for its own recovery. The child then exits, and a new one is started.
  */
 async function recovered(t: ExecutionContext, child: StorageChild, disk: string): Promise<StorageChild> {
   const acked = [...child.acked]
@@ -185,7 +189,7 @@ async function recovered(t: ExecutionContext, child: StorageChild, disk: string)
   }
 }
 
-/** While the disk is full the engine is open for reading only, or just between two attempts at more. */
+/** While the disk is full the engine is read-only, or briefly closed for an attempt to reopen. */
 async function untilReadable(child: StorageChild, acked: readonly string[]): Promise<void> {
   for (;;) {
     const rows = await child.read(acked)

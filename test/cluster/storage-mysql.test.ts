@@ -1,3 +1,5 @@
+/** Faults of the node, the server and their connection, with a real MySQL or MariaDB under the real guard. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,7 +11,6 @@ import { killChildren, StorageChild, writtenValue } from './storage-child.js'
 import { StorageNode, saying } from './storage-node.js'
 import { until } from './until.js'
 
-/** Faults of a node, of its server and of the way between them, provoked on a real MySQL or MariaDB under the real guard. */
 const VALUE_BYTES = 2_000
 
 const onServer = MYSQLD === undefined ? test.skip : test.serial
@@ -191,7 +192,7 @@ onServer(
   },
 )
 
-/** A way to the server's socket that can keep its answers back, and be cut. */
+/** A proxy for the server's socket that can hold back answers and cut connections. */
 class Way {
   readonly path: string
   readonly #server: Server

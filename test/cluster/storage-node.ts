@@ -1,3 +1,5 @@
+/** A storage guard over a real engine and directory, with a promise interface. */
+
 import { basename, join } from 'node:path'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import { LmdbEngine, LmdbSpace } from '../../src/io/engines/lmdb.js'
@@ -21,13 +23,12 @@ import {
 import type { EngineName } from '../../src/ports/engine.js'
 import { makeRow } from '../unit/storage-world.js'
 
-/** Those that keep rows over a stop. */
+/** The engines that keep rows across a restart. */
 type StoredEngine = Exclude<EngineName, 'memory'>
 
-/** A storage guard over a real engine in a real directory, as a node has it, with promises in front. */
 export interface StorageSettings extends Partial<GuardOptions> {
   readonly reserveBytes?: number
-  /** RocksDB's. */
+  /** For RocksDB only. */
   readonly writeBufferBytes?: number
   readonly engine?: StoredEngine
   /** Where the server of the engine mysql listens. */
@@ -128,7 +129,7 @@ export class StorageNode {
     return { rows, damaged }
   }
 
-  /** When the fence that has fallen, or will, has been lifted. */
+  /** Resolves when the current or next fence is lifted. */
   reopened(): Promise<void> {
     return new Promise((resolve) => this.#onReopen.push(resolve))
   }
@@ -163,7 +164,7 @@ export function rowKeyOf(key: string): Uint8Array {
   return makeRowKey(BUCKET, Buffer.from(key))
 }
 
-/** What a row says: its value, `missing` or `unreadable`. */
+/** The row's value, `missing` or `unreadable`. */
 export function saying(row: RowRead): string {
   if (row === undefined) return 'missing'
   if (row === 'unreadable') return 'unreadable'

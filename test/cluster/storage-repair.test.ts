@@ -1,4 +1,4 @@
-/** Real nodes whose files lose something, and what the others give back without anybody asking for it. */
+/** Real nodes lose data in their files, and get it back from their peers automatically. */
 import {
   closeSync,
   openSync,
@@ -82,7 +82,7 @@ async function withTable(cluster: TestCluster, keys: readonly string[]): Promise
   return n3
 }
 
-/** Flips bits all over the middle of a file, in place: whoever has it open sees them. */
+/** Flips bits throughout the middle of a file, in place, so that open handles see them. */
 function damage(path: string): void {
   const bytes = readFileSync(path)
   const file = openSync(path, 'r+')
@@ -106,7 +106,7 @@ test.serial(
       const mended = await n3.metric('storage_tables_mended_total')
       return left === 0 && filling === 0 && recovered + mended > 0
     })
-    // What was written anew is whole: it is shown, where nobody else is asked.
+    // The rewritten rows are complete, so the node serves them without asking a peer.
     for (const key of keys) t.is((await http('GET', kv(n3.url, BUCKET, key, '?r=1'))).status, 200, key)
   },
 )
@@ -187,7 +187,7 @@ test.serial('a start that cannot read who it is names the damage and what to do'
     /^rotunda: The data directory holds data, but not who it belongs to: .*mismatch.*\/rows\/\d+\.sst/,
   )
   t.regex(line, /It is left untouched\. Set it aside, do not delete it, .*--join/)
-  // And that does it.
+  // Following that advice works.
   renameSync(n3.setup.directory, `${n3.setup.directory}.aside`)
   n3.launch()
   await cluster.untilWhole()
@@ -210,7 +210,7 @@ test.serial(
       n3.lines.some((line) => /^rotunda: .*(it was left as it is|It is left untouched)/.test(line)),
       n3.lines.slice(-4).join('\n'),
     )
-    // A person sets the directory aside; the others fill the new one.
+    // The operator sets the directory aside, and the peers fill the new one.
     renameSync(n3.setup.directory, `${n3.setup.directory}.aside`)
     n3.launch()
     await cluster.untilWhole()

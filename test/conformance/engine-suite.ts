@@ -1,13 +1,14 @@
+/**
+ * The contract of every storage engine. Each test makes its own unopened engine. The suite uses no clock: an engine
+ * in virtual time advances it in `pump`.
+ */
+
 import test, { type ExecutionContext } from 'ava'
 import type { BatchOperation, Completion, Engine, ScanRange, ScanRow } from '../../src/ports/engine.js'
 
-/**
- * What every storage engine must do, whatever stands behind it. Each test makes its own engine, not yet opened. The suite knows no
- * clock: an engine that lives in virtual time says how to let time pass in `pump`.
- */
 export interface EngineUnderTest {
   readonly engine: Engine
-  /** Lets all completions come that are due. Real engines need none. */
+  /** Runs all due completions. Real engines do not need it. */
   pump?(): void
   /** Called at the end, with the engine closed or not. */
   dispose?(): Promise<void>
@@ -18,7 +19,7 @@ export interface SuiteOptions {
   readonly valueBytes?: number
   /** Random operations compared with a plain map. */
   readonly modelSteps?: number
-  /** Calls on a closed engine are not to be tried: it ends the process then, as the native one does by itself. */
+  /** Skips calls on a closed engine, because it would crash the process as raw RocksDB does. */
   readonly deadlyWhenClosed?: boolean
 }
 
@@ -30,7 +31,7 @@ const ALL: ScanRange = { from: NOTHING, maxRows: 100_000, maxBytes: 1 << 30 }
 
 type Run = (t: ExecutionContext, bench: Bench) => Promise<void>
 
-/** How the groups below declare their tests: `on` an engine not yet opened, or `opened` and closed for them. */
+/** Declares a test: `on` passes an unopened engine, and `opened` opens and closes it. */
 interface Declare {
   on(title: string, run: Run): void
   opened(title: string, run: Run): void
@@ -296,7 +297,7 @@ function closedTests({ on }: Declare): void {
   })
 }
 
-/** One random operation on both, compared. */
+/** Applies one random operation to the engine and the model, and compares them. */
 async function modelStep(
   t: ExecutionContext,
   bench: Bench,

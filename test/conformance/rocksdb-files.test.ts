@@ -1,3 +1,5 @@
+/** Checks our readers of RocksDB's formats against files that RocksDB wrote. */
+
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +13,6 @@ import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import { verifyTable } from '../../src/io/engines/rocksdb-table.js'
 import type { Completion } from '../../src/ports/engine.js'
 
-/** What we read of RocksDB's own files, held against files that this RocksDB wrote. */
 const MiB = 1024 * 1024
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-files-'))
 const database = join(directory, 'db')
@@ -133,7 +134,7 @@ test('the MANIFEST names the tables in force, however it is read', async (t) => 
   t.true(await follower.isUnchanged())
   await asked((done) => engine.open(done))
   t.false(await follower.isUnchanged(), 'an opening writes a MANIFEST of its own')
-  // When compactions have come to rest, what is there is what is in force.
+  // Once compactions have finished, the directory holds only live tables.
   for (let tries = 0; ; tries++) {
     const inForce = await follower.tables()
     const there = new Set(tableNumbers(busy))
@@ -171,7 +172,7 @@ test('however large the MANIFEST is, a start reads it, in little memory, and min
   const engine = new RocksdbEngine(large, { writeBufferBytes: 64 * 1024 })
   await asked((done) => engine.open(done))
   const manifest = () => join(large, readFileSync(join(large, 'CURRENT'), 'latin1').trim())
-  // It names the first and the last key of every table, and each of these batches becomes one.
+  // The MANIFEST holds the first and last key of every table, and each batch here becomes a table.
   let rows = 0
   for (; statSync(manifest()).size <= 256 * MiB; rows++) {
     const key = Buffer.alloc(MiB, `${rows % 3} ${rows} `)

@@ -1,3 +1,5 @@
+/** Table repair removes damaged tables from real databases and changes nothing else. */
+
 import { randomBytes } from 'node:crypto'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +16,6 @@ import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
 import { rowsOfTable, verifyTable } from '../../src/io/engines/rocksdb-table.js'
 import type { BatchOperation, Completion, RepairReport } from '../../src/ports/engine.js'
 
-/** Damaged tables of real databases are taken out of them, and nothing else changes. */
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-mending-'))
 test.after.always(() => rmSync(directory, { recursive: true, force: true }))
 
@@ -22,7 +23,10 @@ const KEYS = Array.from({ length: 300 }, (_, index) => `key-${String(index).padS
 const isDeleted = (index: number) => index % 3 === 1
 const isNew = (index: number) => index % 3 === 2
 
-/** Two tables, and a log: older versions of all keys in the first; in the second a third is written anew and a third is deleted. */
+/**
+ * Makes two tables and a log. The first table has old versions of all keys. The second overwrites a third and deletes
+ * a third.
+ */
 async function made(name: string): Promise<string> {
   const path = join(directory, name)
   await session(path, KEYS.map(oldRow))
@@ -40,7 +44,7 @@ function change(key: string, index: number): BatchOperation[] {
   return isNew(index) ? [{ type: 'put', key: Buffer.from(key), value: newValue(key) }] : []
 }
 
-/** Not to be compressed: the blocks are to be many. */
+/** Incompressible values, to get many blocks. */
 const newValues = new Map<string, Buffer>()
 function newValue(key: string): Buffer {
   const value = newValues.get(key) ?? Buffer.concat([Buffer.from(`new ${key} `), randomBytes(200)])
@@ -95,7 +99,7 @@ test('wherever a bit of a table flips: what could be read can be, nothing else i
     const damagedBytes = readFileSync(table)
     const report = await asked<RepairReport>((done) => engine.repair(done)).catch((error: Error) => error)
     if (report instanceof Error) {
-      // The index itself: nothing tells what lies where. The database is as it was.
+      // The index is damaged, so no block can be located. The database is unchanged.
       t.regex(report.message, /: (index|block at)/)
       t.true(tables(copy).includes(table))
       seen.refused++

@@ -1,14 +1,18 @@
+/**
+ * Runs random histories of writes, failures, kills and restarts against a model of the acknowledged writes. It
+ * checks:
+ *
+ * - An acknowledged row is present or unreadable, unless the start reported a loss.
+ * - No read returns a value that no batch could have made durable.
+ * - No incarnation is used again after a failure or kill.
+ */
+
 import test from 'ava'
 import fc from 'fast-check'
 import type { RowRead, StorageFault } from '../../src/node/storage/index.js'
 import { Disk } from '../unit/scripted-engine.js'
 import { type Answer, nameOf, rowKeyOf, World } from '../unit/storage-world.js'
 
-/**
- * Random histories of writes, failures, kills and restarts, against a model that knows only what was acknowledged: whatever
- * happens, an acknowledged row is there or unreadable, unless the start said that something was lost; no read shows a value that no
- * batch could have made durable; and an incarnation is used by one unbroken life only.
- */
 type Step =
   | { readonly do: 'put'; readonly key: number }
   | { readonly do: 'read'; readonly key: number }
@@ -64,7 +68,7 @@ class History {
   readonly #disk = new Disk()
   readonly #eager: boolean
   #world: World
-  /** Values by key: acknowledged last, and asked for since. */
+  /** By key: the last acknowledged value, and the values written since. */
   readonly #acked = new Map<number, number>()
   readonly #asked: {
     key: number
@@ -126,7 +130,7 @@ class History {
     this.#look()
   }
 
-  /** All faults over: everything that was acknowledged is there. */
+  /** Ends all faults and checks that every acknowledged write is present. */
   end(): void {
     this.#kill()
     for (const [key, value] of this.#acked) {
@@ -142,7 +146,7 @@ class History {
     this.#asked.push({ key, value, answer, settled: false })
   }
 
-  /** What it is answered, held against what was acknowledged when it was asked and what is durable when the answer comes. */
+  /** Checks the answer against the value acknowledged before the read, and the one durable after it. */
   #read(key: number): void {
     const least = this.#acked.get(key) ?? 0
     const world = this.#world
@@ -163,7 +167,7 @@ class History {
     engine.releaseReads()
   }
 
-  /** A slot that is being written is torn; what is visible and not durable is gone. */
+  /** Tears the slot being written, and loses rows that are not durable. */
   #kill(): void {
     const { slotInFlight } = this.#world
     if (slotInFlight !== undefined) this.#disk.slots[slotInFlight] = Buffer.from('torn')
@@ -180,7 +184,7 @@ class History {
     this.#world = this.#born()
   }
 
-  /** A new process over what the last one left; what it had not answered it never will. */
+  /** Starts a new process on the same disk. Pending calls of the old one are never answered. */
   #born(): World {
     this.#asked.length = 0
     const world = new World(this.#disk, { cacheBytes: 64 * 1024 })
@@ -203,7 +207,7 @@ class History {
   }
 }
 
-/** At the row's end: its checksum and its dots are random bytes, and those may spell `<3>` too. */
+/** Looks only at the row's end, because its checksum and dots are random bytes that may spell `<3>` too. */
 function valueIn(row: RowRead): number | undefined {
   if (row === undefined || row === 'unreadable') return undefined
   const match = /<(\d+)>$/.exec(Buffer.from(row).toString('latin1'))

@@ -3,7 +3,7 @@ import { FreeSpaceTrend } from '../../src/node/storage/free-space.js'
 
 const MINUTE_MS = 60_000
 
-/** One look a minute. */
+/** Takes one sample a minute. */
 function trend(minutes: number, freeBytes: (minute: number) => number): FreeSpaceTrend {
   const room = new FreeSpaceTrend()
   for (let minute = 0; minute < minutes; minute++) room.sample(minute * MINUTE_MS, freeBytes(minute))

@@ -1,10 +1,10 @@
+/** Durability `buffered`: rows are acknowledged from memory and written to disk later. */
+
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import { measurements } from '../../src/node/collect-metrics.js'
 import { rowKeyOf, World } from './storage-world.js'
-
-/** Durability `buffered`: rows are acknowledged from memory and written out behind it. */
 
 function opened(disk?: World['disk']): World {
   const world = new World(disk, { durability: 'buffered' })
@@ -13,7 +13,7 @@ function opened(disk?: World['disk']): World {
   return world
 }
 
-/** What a kill leaves: the disk, and another guard over it. */
+/** Simulates a kill: returns a new guard on the same disk. */
 function killed(world: World, durability: 'buffered' | 'fsync' = 'buffered'): World {
   return new World(world.disk, { durability })
 }

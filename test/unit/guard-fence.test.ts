@@ -154,7 +154,7 @@ test('a loss found while reopening is in the side file before anything hides it'
   world.engine.failOpens.push('io')
   world.failToPut({ kind: 'io', keeps: 'nothing' })
   t.is(world.guard.state, 'fenced')
-  // Killed here: the first opening has removed the hole.
+  // Killed here: the first open has removed the gap in the log.
   t.is(new World(world.disk).open().lost, 'tail')
 })
 

@@ -178,7 +178,7 @@ test('a hole in the log is a loss, told at every start until the node has record
   t.not(report.incarnation, incarnation)
   first.close()
   const second = new World(disk)
-  // The same story as at the clean stop: this start has lost nothing more.
+  // The position matches the clean stop, so this start has lost nothing more.
   t.like(second.open(), { lost: 'tail', clean: true, incarnation: report.incarnation })
   second.guard.lossRecorded()
   second.timeline.advance(300)
@@ -310,7 +310,7 @@ test('a close asked for while opening comes after the start', (t) => {
   t.like(new World(world.disk).open(), { clean: true })
 })
 
-/** Starts a guard on the disk and kills it after so many steps of its timeline. */
+/** Starts a guard on the disk and kills it after `steps` events. */
 function killAfter(disk: Disk, steps: number): void {
   const world = new World(disk)
   world.guard.open(() => {})

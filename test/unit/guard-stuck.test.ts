@@ -1,4 +1,4 @@
-/** A storage guard over an engine that does not come to the end of a close. */
+/** A storage guard over an engine that hangs in its close. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { World } from './storage-world.js'

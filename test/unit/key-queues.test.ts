@@ -60,7 +60,7 @@ function queueOf(out: readonly KeyEffect[]) {
   return effect.queue
 }
 
-/** What the next flush writes; none of these tests lets go of a row but those that look for it. */
+/** The rows of the next flush, for tests that drop none. */
 function rowsOf(queues: KeyQueues) {
   return queues.flush().flatMap((commit) => (commit.type === 'row' ? [commit] : []))
 }
@@ -170,7 +170,7 @@ test('actors are never given twice, and the sequence carries the boot', (t) => {
   source.used(first)
   t.notDeepEqual(source.next, first)
   t.notDeepEqual(new ActorSource('00000000000000aa', 6).next, first)
-  // Whoever would begin anew with the same incarnation and boot would give the first one again.
+  // A new source with the same incarnation and boot would issue the first actor again.
   t.true(new ActorSource('00000000000000aa', 5).repeats(source))
   t.false(new ActorSource('00000000000000aa', 6).repeats(source))
   t.false(new ActorSource('00000000000000ab', 5).repeats(source))
@@ -302,7 +302,7 @@ test('where there is no row, what was dropped is not taken back; anything else i
   t.is(siblingCount(rowObject(rowsOf(queues)[0]!.row)), 2)
 })
 
-/** A row that was replaced through one actor after the other, as by a node that was never stopped cleanly. */
+/** A row overwritten by one actor after another, as on a node that never stops cleanly. */
 function oldRow(restarts: number): Uint8Array {
   let row: Uint8Array = NOTHING
   for (let at = 1; at <= restarts; at++)

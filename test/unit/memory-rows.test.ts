@@ -1,4 +1,4 @@
-/** What the memory engine is made of: rows in segments, and their places in order. */
+/** The parts of the memory engine: the row arena and the sorted offsets. */
 import test from 'ava'
 import fc from 'fast-check'
 import { RowArena, SortedOffsets } from '../../src/io/engines/memory.js'

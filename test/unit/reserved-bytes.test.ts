@@ -1,4 +1,4 @@
-/** Writes that were admitted and have not reached the disk yet count against its room, wherever they are. */
+/** Admitted writes count against free space until they reach the disk, wherever they are queued. */
 import test from 'ava'
 import fc from 'fast-check'
 import { CODES } from '../../src/kernel/index.js'
@@ -82,7 +82,7 @@ test('rows that were acknowledged from memory count beside those admitted since'
   t.is(taken, 10)
 })
 
-/** Whatever ends an operation of a lane takes its bytes back, once. */
+/** Every way in which an operation can end must release its bytes exactly once. */
 type Step =
   | {
       readonly do: 'write' | 'merge' | 'drop' | 'keep' | 'write hint' | 'release'
@@ -133,7 +133,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
     return replica.isIdle && world.guard.reservedBytes === 0
   })
   t.notThrows(() => fc.assert(history, { numRuns: 300 }))
-  // It has met what it is about.
+  // The run has covered the cases that matter.
   const met = ['write undefined', 'write unavailable', 'merge undefined', 'keep undefined', 'drop refused']
   for (const end of [...met, `applied ${CODES.ALREADY}`, `applied ${CODES.BAD_CONTEXT}`])
     t.true(ends.has(end), `${end}: ${[...ends]}`)
@@ -141,7 +141,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
 
 const NOTHING = new Uint8Array(0)
 
-/** Of some the row has the operation already, and some have a context that none can have. */
+/** Some writes repeat an operation that the row has already, and some have an invalid context. */
 function newWrite(nth: number) {
   const operation = Buffer.from(`${nth % 4}`)
   const context = nth % 5 === 0 ? Buffer.from('no context') : NOTHING

@@ -71,7 +71,7 @@ test('a call compacts only so much, and none is made without free space for it',
 test('however many keys go, all their ranges are found, and a close ends it', async (t) => {
   const { made, remove, compacted } = compaction()
   remove(0, 5000)
-  // The first look finds only a few.
+  // The first run finds only a few.
   while (compacted.length < 2) await later()
   t.is(compacted[0]![0], 0)
   t.true(compacted.at(-1)![1] > 4900, `${compacted}`)

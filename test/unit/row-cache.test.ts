@@ -185,7 +185,7 @@ test('a row made for one key is not taken for that of another', (t) => {
   t.is(cache.get(keyOf('a')), undefined)
 })
 
-/** Found by their birthdays: some 77,000 keys have two of one hash. */
+/** By the birthday paradox, about 77,000 keys contain two with the same hash. */
 function collidingKeys(): readonly [Buffer, Buffer] {
   const seen = new Map<number, number>()
   for (let i = 0; ; i++) {

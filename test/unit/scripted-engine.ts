@@ -32,12 +32,12 @@ export class Timeline {
     this.#due.push(run)
   }
 
-  /** Lets everything come that needs no time. */
+  /** Runs all events that are due now. */
   run(): void {
     for (let next = this.#due.shift(); next !== undefined; next = this.#due.shift()) next()
   }
 
-  /** Lets only so many of them come. */
+  /** Runs at most `count` of them. */
   steps(count: number): void {
     for (let i = 0; i < count; i++) this.#due.shift()?.()
   }
@@ -56,13 +56,13 @@ export class Timeline {
   }
 }
 
-/** What stays when a node stops. */
+/** The state that survives a stop. */
 export class Disk {
   readonly rows = new Map<string, Uint8Array>()
   slots: [Uint8Array | undefined, Uint8Array | undefined] = [undefined, undefined]
   /** The rows as of the last batches that ended. */
   readonly durable = new Map<string, Uint8Array>()
-  /** The log has a hole; the next opening removes the evidence. */
+  /** The log has a gap. The next open removes the evidence. */
   hole = false
   freeBytes = 1 << 30
   reserve = false
@@ -74,7 +74,7 @@ export interface BatchFailure {
   readonly keeps: 'nothing' | 'all' | 'half'
 }
 
-/** An engine that does as told and ends the test when it is called while closed, as RocksDB ends the process. */
+/** A scripted engine. A call while it is closed fails the test, as it would crash RocksDB. */
 export class ScriptedEngine implements Engine {
   readonly name = 'scripted'
   /** Every call, in order: `open`, `close`, `batch 3 sync`, `getMany 2`, `scan`. */
@@ -86,9 +86,8 @@ export class ScriptedEngine implements Engine {
   readonly brokenKeys = new Set<string>()
   /** While true, completions of batches wait for `release`. */
   holdBatches = false
-  /** The same for getMany: what it found is from when it was asked. */
+  /** Holds back getMany too. Its result is from the time of the call. */
   holdReads = false
-  /** A close never comes to its end. */
   neverCloses = false
   /** Batches are visible as soon as they are asked for, before they are durable. */
   eager = false
@@ -111,7 +110,7 @@ export class ScriptedEngine implements Engine {
     return this.#mode !== 'closed'
   }
 
-  /** As RocksDB can. */
+  /** Enables `openReadOnly`, which RocksDB has. */
   canOpenReadOnly(): void {
     this.openReadOnly = (done) => {
       this.calls.push('openReadOnly')
@@ -120,7 +119,7 @@ export class ScriptedEngine implements Engine {
     }
   }
 
-  /** As RocksDB can; with a kind of error it fails. */
+  /** Enables `repair`, which fails with `kind` if given. */
   canRepair(kind?: EngineErrorKind): void {
     this.repair = (done) => {
       this.calls.push('mend')
@@ -206,7 +205,7 @@ export class ScriptedEngine implements Engine {
     this.#timeline.soon(() => done(kind && new EngineError(kind, `scan: ${kind}`), result))
   }
 
-  /** Lets the batches end that were held back. */
+  /** Completes the batches that were held back. */
   release(): void {
     const held = this.#held
     this.#held = []

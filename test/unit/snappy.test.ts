@@ -39,7 +39,7 @@ test('a stream that is cut, or says another length, is refused', (t) => {
   t.is(snappyDecompress(Buffer.from([4, 0x0d, 0x09]), 1000), undefined)
 })
 
-/** A copy from before the beginning becomes one from the beginning; one from nothing is left out. */
+/** Clamps copies that reach before the start, and omits copies while there is no output. */
 function compressed(pieces: readonly Piece[]): { stream: Buffer; plain: Buffer } {
   const elements: Buffer[] = []
   let plain = Buffer.alloc(0)
@@ -63,7 +63,7 @@ function literalElement(bytes: Uint8Array): Buffer {
   return Buffer.concat([head, bytes])
 }
 
-/** The shortest of the three kinds that can say it. */
+/** Uses the shortest of the three encodings that fits. */
 function copyElement(back: number, length: number): Buffer {
   if (back < 2048 && length >= 4 && length <= 11)
     return Buffer.of(1 | ((length - 4) << 2) | ((back >> 8) << 5), back & 0xff)

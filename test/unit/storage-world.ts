@@ -1,3 +1,8 @@
+/**
+ * A storage guard over scripted ports, in virtual time. Nothing runs by itself: `run` runs the due events, and
+ * `advance` moves time on. A `Disk` outlives the guards that use it.
+ */
+
 import { applyWrite, applyWriteBound, makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import {
@@ -17,10 +22,6 @@ import type { SideFile, Space } from '../../src/ports/disk.js'
 import { type Completion, EngineError, type EngineErrorKind } from '../../src/ports/engine.js'
 import { type BatchFailure, bytesOf, Disk, ScriptedEngine, Timeline, textOf } from './scripted-engine.js'
 
-/**
- * A storage guard over ports that do exactly what a test says, in virtual time. Nothing runs by itself: `run` lets everything come
- * that is due now, `advance` lets time pass. What a disk would keep is in `Disk` and outlives the guards over it.
- */
 const NOTHING = new Uint8Array(0)
 
 export const ALL_ROWS: RowRange = { from: NOTHING, maxRows: 1000, maxBytes: 1 << 20 }
@@ -28,7 +29,7 @@ export const ALL_ROWS: RowRange = { from: NOTHING, maxRows: 1000, maxBytes: 1 <<
 /** Each world has random numbers of its own. */
 let worlds = 0
 
-/** One guard over a disk, with everything it told. */
+/** One guard over a disk, with all that it has reported. */
 export class World {
   readonly timeline = new Timeline()
   readonly disk: Disk
@@ -37,7 +38,7 @@ export class World {
   /** Events of listener and log, in order. */
   readonly events: string[] = []
   readonly reopens: ReopenReport[] = []
-  /** Rows that were found unreadable, in the order in which they were. */
+  /** Rows reported as unreadable, in order. */
   readonly unreadable: Uint8Array[] = []
   readonly failSlotWrites: EngineErrorKind[] = []
   /** How long the side file takes. */
@@ -77,7 +78,7 @@ export class World {
     })
   }
 
-  /** One with one row, `old`, written and acknowledged. */
+  /** An open world with one acknowledged row, `old`. */
   static opened(): World {
     const world = new World()
     world.open()
@@ -113,12 +114,12 @@ export class World {
     if (!closed) throw new Error('did not close')
   }
 
-  /** The key's row as this guard's node would write it first. */
+  /** A key's first row, as this node would write it. */
   row(value: string): Uint8Array {
     return makeRow(this.guard.incarnation, value)
   }
 
-  /** Asks for a write; the answer is in the result once it has come. */
+  /** Starts a write. The returned `Answer` receives its result. */
   write(...operations: WriteOperation[]): Answer<StorageFault | undefined> {
     const answer = new Answer<StorageFault | undefined>()
     this.guard.write(operations, answer.take)
@@ -131,7 +132,7 @@ export class World {
     return this.write({ type: 'row', rowKey: rowKeyOf(key), row: this.row(value), isNew: true })
   }
 
-  /** Writes a row, and the engine fails at it. */
+  /** Writes a row and makes its batch fail. */
   failToPut(failure: BatchFailure, key = 'k'): Answer<StorageFault | undefined> {
     this.engine.failBatches.push(failure)
     const write = this.put(key, 'doubtful')
@@ -146,14 +147,14 @@ export class World {
     return answer
   }
 
-  /** What a read of one key gives, now. */
+  /** Reads one key and runs until the answer arrives. */
   readNow(key: string): RowRead {
     const answer = this.read(key)
     this.timeline.run()
     return answer.value[0]
   }
 
-  /** A page of rows; asked now, and looked at when it has come. */
+  /** Starts a scan. The returned function gives the page once it has arrived. */
   scan(range: RowRange = ALL_ROWS): () => ScanPage {
     const answer = new Answer<ScanPage>()
     this.guard.scan(range, answer.take)
@@ -236,7 +237,7 @@ export class World {
   }
 }
 
-/** What a completion brought; throws if it came within the call, twice, or has not come when it is asked for. */
+/** Holds the result of a completion. Throws if that runs within the call, runs twice, or has not run when read. */
 export class Answer<T> {
   #values: T[] = []
   #asked = false

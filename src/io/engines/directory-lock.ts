@@ -4,18 +4,18 @@ import { lockFile, unlockFile } from '../../kernel/index.js'
 import { EngineError } from '../../ports/engine.js'
 import { fileError, makeDirectory } from '../files.js'
 
-/** Whose files are in a directory. */
 interface EngineFiles {
   readonly name: string
-  /** Of the names of its files, beside `LOCK`. */
+  /** Matches the names of the engine's files, other than `LOCK`. */
   readonly files: RegExp
 }
 
-/** What every file system and every held directory may have. */
+/** Files that any engine's directory may contain. */
 const COMMON_FILES = /^(LOCK|lost\+found)$/
 
 /**
- * Makes the directory where there is none, and holds it, for engines that let several processes write to one database. Gives what lets go of it. Throws EngineError.
+ * Creates the directory if needed and locks it, for engines that would let several processes write. Returns the unlock
+ * function. Throws EngineError.
  */
 export function lockDirectory(directory: string, { name, files }: EngineFiles): () => void {
   const lock = join(directory, 'LOCK')

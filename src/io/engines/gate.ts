@@ -23,7 +23,7 @@ export class Gate {
     this.#lastCommit = Promise.resolve(undefined)
   }
 
-  /** True: the call may begin and must end with one `leave`. False: closed. */
+  /** Returns false if closed. Otherwise the call must end with one `leave`. */
   enter(): boolean {
     if (this.#open) this.#inFlight++
     return this.#open
@@ -53,7 +53,7 @@ export class Gate {
     })
   }
 
-  /** Lets nothing more in; `whenIdle` runs once, when nothing is under way (at once if nothing is now). */
+  /** Admits no more calls. Runs `whenIdle` once none is in flight, which may be at once. */
   shut(whenIdle: () => void): void {
     this.#open = false
     if (this.#inFlight === 0) whenIdle()
@@ -61,7 +61,7 @@ export class Gate {
   }
 }
 
-/** What a call is told that the gate does not let through. */
+/** Fails a call on a closed engine. */
 export function refuse<T>(done: Completion<T>): void {
   setImmediate(() => done(new EngineError('closed', 'the database is not open'), undefined as T))
 }

@@ -1,3 +1,12 @@
+/**
+ * The LMDB engine, through npm `lmdb`: a B+tree in one memory-mapped file. Reads run on this thread. Commits write
+ * and sync on another. Every commit is synced, even if not asked to, because otherwise a power failure can destroy the
+ * whole file.
+ *
+ * After some failures the package never finishes the next commit, and a close then blocks this thread. `Gate.commit`
+ * prevents such a commit.
+ */
+
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -19,23 +28,15 @@ import { DiskSpace } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
 
-/**
- * LMDB through npm `lmdb`: a B+tree in one file that is mapped into memory. Rows are read on this thread, without a hop to another; a commit writes
- * and syncs on a thread of its own. Every commit is on the disk before it counts, asked for or not: without its syncs LMDB can lose the whole file
- * with the power.
- *
- * After some failures the package never ends the next commit, and holds this thread up when it is closed then: `Gate.commit` lets none come to it.
- */
-
-/** A look-up that took longer had to wait for the disk, and everything else in this process with it. */
+/** A slower lookup has waited for the disk, and blocked the whole process. */
 const SLOW_READ_MS = 1
-/** For so long after that, pages are read on another thread first. That costs a look-up some 25 µs. */
+/** For this long after a slow lookup, pages are prefetched on another thread. That adds about 25 µs per lookup. */
 const COLD_MS = 250
 
-/** A scan lets others have their turn after this long. */
+/** A scan yields to the event loop after this long. */
 const SCAN_SLICE_MS = 1
 
-/** LMDB calls a write that the end of the disk cut short an "Input/output error": with less room than this it was that. */
+/** LMDB reports a short write on a full disk as "Input/output error". Below this much free space we assume that cause. */
 const FULL_BYTES = 1024 * 1024
 
 const MAX_KEY_BYTES = 1978
@@ -60,7 +61,7 @@ export class LmdbEngine implements Engine {
     toCompletion(this.#open(), done)
   }
 
-  /** Nothing is written by an opening but what has its place on the disk already. */
+  /** A normal open will do, because it writes only to space that is already allocated. */
   openReadOnly(done: Completion<void>): void {
     this.open(done)
   }
@@ -96,7 +97,7 @@ export class LmdbEngine implements Engine {
     })
   }
 
-  /** Room in the file for later rows; 0 while closed. */
+  /** The size of the free pages in the file, or 0 while closed. */
   get freeBytesInside(): number {
     if (!this.#gate.isOpen || this.#database === undefined) return 0
     const { pageSize, all, used } = pagesOf(this.#database)
@@ -112,7 +113,7 @@ export class LmdbEngine implements Engine {
         noSubdir: false,
         keyEncoding: 'binary',
         encoding: 'binary',
-        // With it a write would count before the disk has it.
+        // It would acknowledge writes before they are on disk.
         overlappingSync: false,
         eventTurnBatching: false,
         noReadAhead: true,
@@ -123,7 +124,7 @@ export class LmdbEngine implements Engine {
       await this.#close()
       throw lmdbError(cause)
     }
-    // Nothing of the file is in this process yet.
+    // No page is mapped in yet.
     this.#coldUntilMs = performance.now() + COLD_MS
     this.#gate.open()
   }
@@ -176,7 +177,7 @@ export class LmdbEngine implements Engine {
     )
   }
 
-  /** The open database, counted as in use until the gate is left; else refuses. */
+  /** Enters the gate and returns the database, or fails the call. */
   #enter<T>(done: Completion<T>): LmdbDatabase | undefined {
     if (this.#gate.enter()) return this.#database
     refuse(done)
@@ -184,7 +185,7 @@ export class LmdbEngine implements Engine {
   }
 }
 
-/** Takes rows until one of the range's bounds, and one more to see whether anything follows. */
+/** Reads up to the range's limits, plus one row to see whether more follow. */
 async function collect(database: LmdbDatabase, range: ScanRange): Promise<ScanResult> {
   const { from, to, maxRows, maxBytes } = range
   const rows: ScanRow[] = []
@@ -216,7 +217,7 @@ function fullError(cause: EngineError): EngineError {
   return new EngineError('full', 'No space left on device: a write was cut short', { cause })
 }
 
-/** The room on the disk, and in LMDB's file, which never gets smaller: what was deleted there makes room for rows alone. */
+/** Adds LMDB's free pages to the disk's free space. The file never shrinks, so deletes free space only for new rows. */
 export class LmdbSpace implements Space {
   readonly #engine: LmdbEngine
   readonly #disk: Space
@@ -239,13 +240,12 @@ export class LmdbSpace implements Space {
   }
 }
 
-/** Where LMDB finds the newest state of everything else. */
+/** These pages point to the newest state of the database. */
 const META_PAGES = 2
 
 interface Pages {
   readonly pageSize: number
   readonly all: number
-  /** The others are free for later rows. */
   readonly used: number
 }
 
@@ -258,8 +258,9 @@ export function pagesOf(database: LmdbDatabase): Pages {
 }
 
 /**
- * Reading a page that the file has lost would end the process. Where pages of rows must be among them, throws `corrupt`; others are given back as a hole, which
- * reads as damage. (Free pages at the end may never have been written.)
+ * Handles a truncated file, because reading past its end would crash the process. Throws `corrupt` if used pages must
+ * be missing. Otherwise it extends the file with zeros, which read as damage. (Free pages at the end may never have
+ * been written.)
  */
 async function repairFileLength(database: LmdbDatabase, path: string): Promise<void> {
   const { pageSize, all, used } = pagesOf(database)
@@ -269,14 +270,14 @@ async function repairFileLength(database: LmdbDatabase, path: string): Promise<v
   if (size < all * pageSize) await truncate(path, all * pageSize)
 }
 
-/** The rows, and the file by which LMDB's readers and writers know of each other. */
+/** The data file, and the table that coordinates LMDB's readers and writers. */
 const DATA_FILE = 'data.mdb'
 const READERS_FILE = 'lock.mdb'
 /** More than LMDB wants for its 126 readers. */
 const READERS_BYTES = 16 * 1024
 const LMDB = { name: 'LMDB', files: /^(data|lock)\.mdb$/ }
 
-/** Holds the directory: LMDB itself lets several processes write to one database. Gives what lets go of it. Throws EngineError. */
+/** LMDB itself would let several processes write. Returns the unlock function. Throws EngineError. */
 function lockLmdbDirectory(directory: string): () => void {
   const release = lockDirectory(directory, LMDB)
   try {
@@ -288,7 +289,10 @@ function lockLmdbDirectory(directory: string): () => void {
   return release
 }
 
-/** LMDB makes this file as a hole and writes to it through memory, which ends the process where the disk is full. Who holds the directory may begin it anew: no reader is left. */
+/**
+ * Allocates the reader table. LMDB would create it sparse and write through a mapping, which crashes on a full disk.
+ * Overwriting it is safe, because we hold the lock and no reader is left.
+ */
 function fillReaders(path: string): void {
   const file = openSync(path, constants.O_CREAT | constants.O_RDWR, 0o600)
   try {
@@ -302,13 +306,13 @@ function fillReaders(path: string): void {
 const CODES: Readonly<Record<number, EngineErrorKind>> = {
   [-30797]: 'corrupt',
   [-30796]: 'corrupt',
-  /** No file of LMDB's. */
+  /** Not an LMDB file. */
   [-30793]: 'corrupt',
   /** Made by another version of LMDB. */
   [-30794]: 'unavailable',
 }
 
-/** What LMDB has thrown. Never throws. */
+/** Converts an LMDB exception. Never throws. */
 function lmdbError(cause: unknown): EngineError {
   if (cause instanceof EngineError) return cause
   const { code, message = String(cause) } = cause as { code?: unknown; message?: string }
@@ -317,7 +321,7 @@ function lmdbError(cause: unknown): EngineError {
   return fileError(Object.assign(new Error(message), { code: systemName(code) }))
 }
 
-/** What the promise of a commit was rejected with: the reason comes after it, and would end the process if nobody took it. */
+/** Converts a commit's rejection. The reason comes in a second promise, which would crash the process if unhandled. */
 async function commitError(cause: unknown): Promise<EngineError> {
   const { commitError: reason } = cause as { commitError?: Promise<never> }
   return reason === undefined ? lmdbError(cause) : reason.catch(lmdbError)
@@ -330,8 +334,6 @@ function systemName(code: number): string {
     return String(code)
   }
 }
-
-/** The part of npm `lmdb` that we call. Only src/io/engines/lmdb.ts does. */
 
 interface LmdbOptions {
   readonly path: string
@@ -355,26 +357,27 @@ interface PageCounts {
   readonly overflowPages: number
 }
 
-/** Its own counts are those of the rows, `free` those of the list of free pages. */
+/** The top-level counts describe the rows, and `free` describes the free list. */
 interface LmdbStats extends PageCounts {
   readonly pageSize: number
   readonly lastPageNumber: number
   readonly free: PageCounts
 }
 
+/** The part of npm `lmdb` that we call. */
 interface LmdbDatabase {
-  /** A copy. */
+  /** Returns a copy. */
   get(key: Uint8Array): Uint8Array | undefined
   put(key: Uint8Array, value: Uint8Array): unknown
   remove(key: Uint8Array): unknown
-  /** What `write` puts and removes is one transaction. A failure's reason is the rejection of its `commitError`. */
+  /** Runs `write` as one transaction. On failure, the error's `commitError` rejects with the reason. */
   batch(write: () => void): Promise<unknown>
-  /** Reads the pages of these keys, of which there must be one, on another thread. */
+  /** Loads the pages of these keys on another thread. `keys` must not be empty. */
   prefetch(keys: readonly Uint8Array[], done: () => void): void
-  /** Of one snapshot, however long the iteration takes. */
+  /** Iterates over one snapshot, however long that takes. */
   getRange(range: { start?: Uint8Array; end?: Uint8Array }): Iterable<LmdbRow>
   getStats(): LmdbStats
-  /** The next read sees the newest state. After a damaged page, all others would fail with it until then. */
+  /** Makes the next read see the newest state. After a damaged page, all reads fail until this is called. */
   resetReadTxn(): void
   close(): Promise<void>
 }

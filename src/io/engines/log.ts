@@ -1,3 +1,8 @@
+/**
+ * Rotunda's own log-structured engine, made for cheap writes: a batch is one native call, one append and one sync.
+ * All keys are in memory. The implementation is in crates/log.
+ */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { binding } from '../../kernel/binding.js'
@@ -16,10 +21,6 @@ import { toCompletion } from '../files.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
 
-/**
- * Rotunda's own engine, for writes that cost little: a batch is one call into the core, one write to the end of a file and one sync. All keys are in memory
- * (crates/log has the rest).
- */
 const LOG_FILES = { name: 'the log engine', files: /^\d{10}-\d{10}-\d{10}\.(log|keys)(-new)?$/ }
 
 const NOTHING = new Uint8Array(0)
@@ -82,7 +83,7 @@ export class LogEngine implements Engine {
     )
   }
 
-  /** A log that another process writes to would look damaged. */
+  /** Takes the lock, because a log that another process is writing would look damaged. */
   async #examine(): Promise<boolean> {
     const unlock = existsSync(join(this.#directory, 'LOCK'))
       ? lockDirectory(this.#directory, LOG_FILES)
@@ -134,14 +135,14 @@ export class LogEngine implements Engine {
     return undefined
   }
 
-  /** While nothing is written, nothing is lost by a compaction that fails. */
+  /** Checking after commits is enough, because a failing compaction does no harm without writes. */
   #checkCompaction(): void {
     const trouble = logTrouble(this.#log)
     if ((trouble === null) !== (this.#trouble === null)) this.#tellTrouble(trouble)
     this.#trouble = trouble
   }
 
-  /** For a call that has entered the gate. */
+  /** Completes a call that has entered the gate. */
   #await<T>(work: Promise<T>, done: Completion<T>): void {
     toCompletion(native(work), (error, result) => {
       this.#gate.leave()
@@ -156,7 +157,7 @@ function native<T>(work: Promise<T>): Promise<T> {
   })
 }
 
-/** Each with memory of its own: a page would stay as long as one of its rows. */
+/** Copies each row, because a view would keep the whole page alive. */
 function rowsOf(page: Buffer): ScanRow[] {
   const rows: ScanRow[] = []
   for (let at = 0; at < page.length; ) {
@@ -171,7 +172,7 @@ function rowsOf(page: Buffer): ScanRow[] {
   return rows
 }
 
-/** The log of the native core (crates/log). Its calls work on other threads; what they are given may change as soon as they have returned. */
+/** These native calls work on other threads. Their arguments may be changed as soon as they return. */
 const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logScan, logTrouble } = binding
 
 const KINDS: readonly string[] = [
@@ -182,7 +183,7 @@ const KINDS: readonly string[] = [
   'closed',
 ] satisfies EngineErrorKind[]
 
-/** What a call was rejected with: `full: No space left on device (os error 28)`. */
+/** Converts a rejection such as `full: No space left on device (os error 28)`. */
 function logError(cause: unknown): EngineError {
   if (cause instanceof EngineError) return cause
   const text = cause instanceof Error ? cause.message : String(cause)

@@ -1,3 +1,8 @@
+/**
+ * The in-memory engine, with its row arena and sorted index. Rows survive a close and reopen but not the process, so
+ * only replication makes them durable. Beyond `maxBytes` it is `full`, like a disk.
+ */
+
 import type { SideFile, Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -11,10 +16,6 @@ import {
 import { setImmediate } from '../../real-timers.js'
 import { Gate } from './gate.js'
 
-/**
- * Rows in this process's memory: gone with the process, and durable only in so far as other nodes hold them too. It keeps its rows
- * over a close and a reopen within the process. `maxBytes` bounds what it takes; beyond that it is `full`, like a disk.
- */
 export class MemoryEngine implements Engine, Space {
   readonly name = 'memory'
   readonly #maxBytes: number
@@ -83,7 +84,7 @@ export class MemoryEngine implements Engine, Space {
     return offset < 0 ? undefined : new Uint8Array(this.#rows.value(offset))
   }
 
-  /** The new row first: it may move the one that it replaces. */
+  /** Adds the new row first, because that may move the old one. */
   #put(key: Uint8Array, value: Uint8Array): void {
     const before = this.#offsets.set(key, this.#rows.add(key, value))
     if (before < 0) this.#count++
@@ -134,7 +135,7 @@ export class MemoryEngine implements Engine, Space {
     this.#later(() => done(new EngineError('closed', 'the memory engine is not open'), undefined as T))
   }
 
-  /** All calls of one turn run together, in order, after it. */
+  /** Runs the calls of a turn together after it, in order. */
   #later(run: () => void): void {
     if (this.#due.push(run) > 1) return
     setImmediate(() => {
@@ -145,7 +146,7 @@ export class MemoryEngine implements Engine, Space {
   }
 }
 
-/** The side file of a memory engine: it lives and dies with it. */
+/** The side file for the memory engine, which lasts as long as its rows. */
 export class MemorySideFile implements SideFile {
   readonly #slots: [Uint8Array | undefined, Uint8Array | undefined] = [undefined, undefined]
 
@@ -173,39 +174,42 @@ function copyOf(bytes: Uint8Array | undefined): Uint8Array | undefined {
   return bytes === undefined ? undefined : new Uint8Array(bytes)
 }
 
-/**
- * Rows in this process's memory, outside of V8's heap: copied one behind the other into segments, each behind its key. So what they take is known to the byte, their number
- * has no bound of its own, and no garbage collector goes through them.
- *
- * A row that was replaced or removed leaves a gap. With every new segment the two that have the most gaps are emptied, if they are half gaps, by moving what is left of them; near the bound
- * also others. A large row has a segment of its own.
- *
- *     [##..#.][#####][.#....][##    ] ◀─ being filled
- *                       └ moved ──┘
- */
 const SEGMENT_BYTES = 256 * 1024
 const LARGE_BYTES = SEGMENT_BYTES / 8
-/** In front of key and row: the length of the key, that of the row, and whether it is gone. */
+/** An entry's header: key length, row length and a deleted flag. */
 const HEAD_BYTES = 7
-/** Of the room that there is, what rows may take: the rest are gaps. */
+/** The share of memory that live rows may take. The rest is for gaps. */
 const ROWS_SHARE = 3 / 4
-/** Segments emptied with each new one; near the bound. */
+/** Segments compacted per new segment: normally, and near the limit. */
 const EMPTIED = 2
 const EMPTIED_NEAR_BOUND = 8
-/** How full a segment may be that is emptied. Near the bound there is always one: all together are three quarters full at the most. */
+/**
+ * The fullest segment that is compacted: normally, and near the limit. There one always qualifies, because segments
+ * average at most 3/4 full.
+ */
 const HALF = SEGMENT_BYTES / 2
 const NEARLY_ALL = SEGMENT_BYTES * 0.9
 
 interface Segment {
   readonly bytes: Buffer
   used: number
-  /** Of that, what is no gap. */
+  /** Live bytes. */
   held: number
 }
 
+/**
+ * Stores keys and rows in segments outside V8's heap. So their size is known exactly, their number is unlimited, and
+ * the garbage collector never visits them.
+ *
+ * A replaced or removed row leaves a gap. With each new segment, the two emptiest are compacted if they are half
+ * empty. Near the memory limit fuller ones are too. A large row has its own segment.
+ *
+ *     [##..#.][#####][.#....][##    ] ◀─ being filled
+ *                       └ moved ──┘
+ */
 export class RowArena {
   readonly #maxBytes: number
-  /** A row has another place now. */
+  /** Called when compaction moves a row. */
   readonly #moved: (key: Uint8Array, offset: number) => void
   readonly #segments: (Segment | undefined)[] = []
   readonly #emptySlots: number[] = []
@@ -218,17 +222,17 @@ export class RowArena {
     this.#moved = moved
   }
 
-  /** Bytes of rows, keys and heads that may still be put in. */
+  /** The remaining capacity for rows, keys and headers. */
   get freeBytes(): number {
     return Math.max(0, Math.floor(this.#maxBytes * ROWS_SHARE) - this.#held)
   }
 
-  /** Bytes that its segments take from the process. */
+  /** Memory allocated for segments. */
   get takenBytes(): number {
     return this.#taken
   }
 
-  /** Copies the row; where it is. */
+  /** Copies the row and returns its offset. */
   add(key: Uint8Array, value: Uint8Array): number {
     const bytes = HEAD_BYTES + key.length + value.length
     const slot = this.#slotFor(bytes)
@@ -256,7 +260,7 @@ export class RowArena {
     if (segment.held === 0 && slot !== this.#filling) this.#release(slot)
   }
 
-  /** These bytes and those of `value` are the arena's, until the next call that changes it. */
+  /** `key` and `value` return views that are valid until the arena next changes. */
   key(offset: number): Uint8Array {
     const { bytes } = this.#segments[Math.floor(offset / SEGMENT_BYTES)]!
     return keyAt(bytes, offset % SEGMENT_BYTES)
@@ -267,7 +271,7 @@ export class RowArena {
     return valueAt(bytes, offset % SEGMENT_BYTES)
   }
 
-  /** Below 0 where the key there comes before this one. */
+  /** Negative if the key at `offset` sorts before `key`. */
   compare(offset: number, key: Uint8Array): number {
     const { bytes } = this.#segments[Math.floor(offset / SEGMENT_BYTES)]!
     const at = offset % SEGMENT_BYTES
@@ -286,7 +290,7 @@ export class RowArena {
     if (!this.#fits(bytes)) {
       this.#fillAnother()
       this.#emptySome()
-      // What was moved may have taken the room.
+      // The moved rows may have filled the new segment.
       if (!this.#fits(bytes)) this.#fillAnother()
     }
     return this.#filling
@@ -312,7 +316,7 @@ export class RowArena {
     }
   }
 
-  /** The segment that holds the least, if that is less than so much. */
+  /** Returns the emptiest segment with fewer than `least` live bytes. */
   #emptiest(least: number): number | undefined {
     let found: number | undefined
     for (let slot = 0; slot < this.#segments.length; slot++) {
@@ -325,7 +329,7 @@ export class RowArena {
     return found
   }
 
-  /** Moves what is left of it into the one being filled, and on into new ones: those are paid for by what is emptied. */
+  /** Moves the live rows to the current segment. Overflow into a new one is offset by freeing this one. */
   #empty(slot: number): void {
     const { bytes, used } = this.#segments[slot]!
     for (let at = 0; at < used; at += entryBytes(bytes, at)) {
@@ -366,17 +370,11 @@ function valueAt(bytes: Buffer, at: number): Uint8Array {
   return bytes.subarray(from, from + bytes.readUInt32LE(at + 2))
 }
 
-/**
- * Places of rows in order of their keys, as a list of short sorted blocks: a key is found by two binary searches, and put in by moving at most one block's worth of its neighbours.
- *
- * The blocks are flat arrays of numbers outside of V8's heap, so that millions of rows are nothing that a garbage collector has to go through. The keys stay where
- * the rows are: `compare` looks at them.
- */
 const BLOCK_OFFSETS = 512
-/** A block with fewer is joined to the next one where both fit into half of one. */
+/** A smaller block is merged with its neighbour if both fit in half a block. */
 const FEW_OFFSETS = BLOCK_OFFSETS / 8
 
-/** What an entry takes, about: blocks are two thirds full. */
+/** The approximate size of an entry, given that blocks are 2/3 full. */
 const OFFSET_BYTES = 12
 
 interface Block {
@@ -384,8 +382,15 @@ interface Block {
   count: number
 }
 
+/**
+ * Row offsets in key order, as a list of short sorted blocks. A lookup is two binary searches, and an insert shifts
+ * at most one block.
+ *
+ * Blocks are typed arrays outside V8's heap, so millions of rows cost the garbage collector nothing. The keys stay in
+ * the arena, where `compare` reads them.
+ */
 export class SortedOffsets {
-  /** Below 0 where the key at the place comes before this one. */
+  /** Negative if the key at `offset` sorts before `key`. */
   readonly #compare: (offset: number, key: Uint8Array) => number
   readonly #blocks: Block[] = [newBlock()]
 
@@ -393,14 +398,14 @@ export class SortedOffsets {
     this.#compare = compare
   }
 
-  /** Where the row of this key is; -1 where there is none. */
+  /** Returns the key's offset, or -1. */
   get(key: Uint8Array): number {
     const block = this.#blocks[this.#blockOf(key)]!
     const at = this.#position(block, key)
     return this.#isAt(block, at, key) ? block.offsets[at]! : -1
   }
 
-  /** Where it was before; -1 where there was none. */
+  /** Returns the previous offset, or -1. */
   set(key: Uint8Array, offset: number): number {
     const index = this.#blockOf(key)
     const block = this.#blocks[index]!
@@ -418,7 +423,7 @@ export class SortedOffsets {
     return -1
   }
 
-  /** Where it was; -1 where there was none. */
+  /** Returns the removed offset, or -1. */
   delete(key: Uint8Array): number {
     const index = this.#blockOf(key)
     const block = this.#blocks[index]!
@@ -432,7 +437,7 @@ export class SortedOffsets {
     return offset
   }
 
-  /** The places of the keys from `key` (included) on. The set must not change meanwhile. */
+  /** Yields the offsets of all keys at or after `key`. The set must not change meanwhile. */
   *from(key: Uint8Array): Generator<number> {
     let index = this.#blockOf(key)
     let at = this.#position(this.#blocks[index]!, key)
@@ -480,7 +485,10 @@ export class SortedOffsets {
     this.#blocks.splice(index + 1, 0, next)
   }
 
-  /** With a neighbour, where both are small or one is empty. Only a single block may stay empty: others are found by their first key. */
+  /**
+   * Merges with a neighbour if both are small or one is empty. Blocks are found by their first key, so only a sole
+   * block may be empty.
+   */
   #join(index: number): void {
     const first = index + 1 < this.#blocks.length ? index : index - 1
     const [one, other] = [this.#blocks[first], this.#blocks[first + 1]]

@@ -1,22 +1,26 @@
+/**
+ * One connection to a MySQL server, through npm `mysql2`. A broken session reports its failure once, then rejects
+ * every query.
+ */
+
 import { createConnection, isIP, type Socket } from 'node:net'
 import { EngineError, type EngineErrorKind } from '../../ports/engine.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
 
-/** Where the server is, and as whom it is asked. */
+/** The server's address and credentials. */
 export interface MysqlServer {
-  /** One of the two ways to it. */
   readonly address: { readonly host: string; readonly port: number } | { readonly socketPath: string }
   readonly user: string
   readonly password: string
   readonly database: string
-  /** Authorities of the server's certificate, in PEM: TLS, and nothing without it. */
+  /** CA certificates in PEM. If set, TLS is required. */
   readonly authorities?: Buffer | undefined
 }
 
 const CONNECT_MS = 10_000
-/** A server that has not answered by then is not waited for. */
+/** The query timeout. */
 const ANSWER_MS = 30_000
-/** How often a session that has nothing to do shows that it lives, and after how long without that the server ends it, with its locks. */
+/** An idle session pings at this interval. After `IDLE_SECONDS` of silence the server ends it and frees its locks. */
 const KEEPALIVE_MS = 10_000
 const IDLE_SECONDS = 30
 
@@ -37,7 +41,6 @@ function securityOptions(
   return { ssl, stream: Object.assign(socket, { _host: certifiedName ?? address.host }) }
 }
 
-/** One connection. Once anything is wrong with it, it is of no use any more: it says so once, and refuses all that is asked. */
 export class MysqlSession {
   readonly #connection: MysqlConnection
   readonly #broken: (error: EngineError) => void
@@ -52,7 +55,7 @@ export class MysqlSession {
     this.#keepalive = setInterval(() => void this.#ping(), KEEPALIVE_MS).unref()
   }
 
-  /** Rejects with `unavailable` where the server is not to be reached. `broken`: the session has ended without having been asked to. */
+  /** Rejects with `unavailable` if the server is unreachable. Calls `broken` if the session ends unexpectedly. */
   static async open(server: MysqlServer, broken: (error: EngineError) => void): Promise<MysqlSession> {
     try {
       return await MysqlSession.#open(server, broken)
@@ -92,7 +95,7 @@ export class MysqlSession {
     return session
   }
 
-  /** For statements with parameters. Those that differ in their parameters alone are prepared once. */
+  /** Runs a prepared statement. Each SQL text is prepared once. */
   execute(sql: string, parameters: readonly unknown[]): Promise<MysqlRows> {
     return this.#ask((done) => this.#connection.execute(sql, parameters, done))
   }
@@ -101,7 +104,7 @@ export class MysqlSession {
     return this.#ask((done) => this.#connection.query(sql, done))
   }
 
-  /** At once: what is under way is refused, and the server ends what it has begun, or undoes it. */
+  /** Disconnects at once and rejects pending queries. The server finishes them or rolls them back. */
   end(): void {
     this.#fail(new EngineError('closed', 'the session has been ended'))
   }
@@ -154,7 +157,7 @@ const NUMBERS: Readonly<Record<number, EngineErrorKind>> = {
   1034: 'corrupt',
   1712: 'corrupt',
   1812: 'corrupt',
-  /** Access denied, unknown database, no right to do that, too many connections, a server that only reads. */
+  /** Too many connections, access denied, unknown database, missing privilege, read-only server. */
   1040: 'unavailable',
   1044: 'unavailable',
   1045: 'unavailable',
@@ -164,7 +167,7 @@ const NUMBERS: Readonly<Record<number, EngineErrorKind>> = {
   1698: 'unavailable',
 }
 
-/** What the package or the server says. Never throws. What has no number of the server's is about the way to it. */
+/** Converts an error of the package or server. One without a server error number is a connection error. Never throws. */
 export function mysqlError(cause: unknown): EngineError {
   if (cause instanceof EngineError) return cause
   const { errno, code, message } = cause as { errno?: unknown; code?: string; message?: string }
@@ -172,8 +175,6 @@ export function mysqlError(cause: unknown): EngineError {
   const kind = isServers ? (NUMBERS[errno] ?? 'unknown') : 'io'
   return new EngineError(kind, `MySQL: ${message || code || String(cause)}`, { cause })
 }
-
-/** The part of npm `mysql2` that we call. Only src/io/engines/mysql-session.ts does. */
 
 interface MysqlOptions {
   readonly host?: string
@@ -189,6 +190,7 @@ interface MysqlOptions {
   readonly ssl?: { readonly ca: Buffer; readonly verifyIdentity: true }
 }
 
+/** The part of npm `mysql2` that we call. */
 interface MysqlConnection {
   /** Prepares the statement, once for each text, and sends the parameters as bytes. */
   execute(sql: string, parameters: readonly unknown[], done: MysqlAnswer): void

@@ -1,15 +1,15 @@
+/** Creates and locks a node's table, and checks that the server's settings keep acknowledged writes. */
+
 import { createHash } from 'node:crypto'
 import { limits } from '../../limits.js'
 import { EngineError } from '../../ports/engine.js'
 import { type MysqlServer, MysqlSession } from './mysql-session.js'
 
-/** The table of one node: whether the server keeps what it acknowledges, whose the table is, and that it is there. */
-
-/** A row of all siblings that a key may have, twice over: replicas merge what was taken on each. */
+/** Twice the sibling limit, because replicas merge siblings that each accepted separately. */
 const LARGEST_ROW_BYTES = 2 * limits.siblingBytes
 const LONGEST_NAME = 64
 const MAX_KEY_BYTES = 2048
-/** The server ends a session that it has lost after half a minute; one that has just ended lets go of its lock within moments. */
+/** Long enough for a session that has just ended to free its lock. A lost session holds it for half a minute. */
 const LOCK_SECONDS = 2
 
 export interface MysqlTable {
@@ -19,14 +19,14 @@ export interface MysqlTable {
   readonly durable: boolean
 }
 
-/** For SQL. */
+/** Quotes an SQL identifier. */
 export function quoted(name: string): string {
   return `\`${name.replaceAll('`', '``')}\``
 }
 
 /**
- * Takes the table for this session, and makes it if it is not there. The lock lives as long as the session, and only this session writes: so nobody ever writes without it, and when
- * another session has it, whatever this one had under way has ended.
+ * Locks the table, and creates it if needed. The lock lasts as long as the session, and only this session writes. So
+ * no write happens without the lock, and once another session has it, all writes of this one have ended.
  */
 export async function takeTable(session: MysqlSession, table: string, durable: boolean): Promise<void> {
   await checkSettings(session, durable)
@@ -69,7 +69,7 @@ export async function hasTable(server: MysqlServer, table: string): Promise<bool
   }
 }
 
-/** Renames the table: it must not be used any more, and may hold the last copy of something. */
+/** Renames a table that must no longer be used. It is kept because it may hold the last copy of a row. */
 export async function setTableAside({ server, table, durable }: MysqlTable, wallMs: number): Promise<void> {
   const session = await MysqlSession.open(server, () => {})
   try {

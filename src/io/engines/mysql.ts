@@ -1,3 +1,12 @@
+/**
+ * The MySQL engine: one table of a MySQL or MariaDB server. One session writes and holds the table's lock, one does
+ * lookups, and one scans.
+ *
+ * Sessions never reconnect behind the guard's back. If one breaks, the engine reports itself broken. The guard then
+ * reopens it, which succeeds once the server has ended the old sessions, and looks up the outcome of any unanswered
+ * commit.
+ */
+
 import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -14,23 +23,16 @@ import { Gate, refuse } from './gate.js'
 import { type MysqlRows, MysqlSession, mysqlError } from './mysql-session.js'
 import { type MysqlTable, quoted, takeTable } from './mysql-table.js'
 
-/**
- * One table of a MySQL or MariaDB server, through npm `mysql2`. One session writes and holds the table's lock, one looks keys up, one scans.
- *
- * No session is ever opened anew beneath the guard: with the first that breaks the engine is broken, and says so. What the answer to a commit was that never arrived is
- * then looked up by the guard, in the sessions of the next opening, which begin when the server has ended the old ones.
- */
-
-/** A server without room is not tried again before that: nobody can ask it how much it has. */
+/** A full server is retried after this long, because it cannot be asked for its free space. */
 const FULL_MS = 30_000
 const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER
 
-/** Of the first piece of a scan; then as many as fit by what they had on average. */
+/** The size of a scan's first query. Later ones follow the average row size. */
 const FIRST_ROWS = 8
 const GROWTH = 8
 
 interface Sessions {
-  /** Only where the engine writes. */
+  /** Absent when open read-only. */
   readonly writer?: MysqlSession
   readonly reader: MysqlSession
   readonly scanner: MysqlSession
@@ -128,7 +130,7 @@ export class MysqlEngine implements Engine, Space {
     sessions?.scanner.end()
   }
 
-  /** All of them: what one does not hear of, another may not show. */
+  /** Ends all sessions, because the others might not show a write that the broken one lost track of. */
   #broke(error: EngineError): void {
     if (this.#sessions === undefined) return
     this.#end()
@@ -163,7 +165,7 @@ export class MysqlEngine implements Engine, Space {
     }
   }
 
-  /** Piece by piece from one snapshot, since rows may be large. */
+  /** Reads one snapshot in several queries, because rows may be large. */
   async #collect(scanner: MysqlSession, { from, to, maxRows, maxBytes }: ScanRange): Promise<ScanResult> {
     const rows: ScanRow[] = []
     const end = to === undefined ? '' : 'AND k < ?'
@@ -209,13 +211,14 @@ function nameOf(key: Uint8Array): string {
   return bytes(key).toString('latin1')
 }
 
-/** A copy: what the package gives is a part of what came from the network. */
+/** Copies the bytes, because the package returns views of its network buffer. */
 function owned(from: Uint8Array): Uint8Array {
   return new Uint8Array(from)
 }
 
 /**
- * A batch as statements. Lists in them are filled up to a power of two by repeating an entry, which changes nothing: so there are few texts, and each is prepared once.
+ * Parameter lists are padded to a power of two by repeating an entry. That changes no result, and keeps the number of
+ * prepared statements small.
  */
 interface Statement {
   readonly sql: string
@@ -225,10 +228,10 @@ interface Statement {
 type Put = Extract<BatchOperation, { type: 'put' }>
 
 const MAX_ENTRIES = 512
-/** A statement's rows beyond the first have no more bytes than this together; the first may be as large as the server takes. */
+/** The size limit of a statement with several rows. A single row may be as large as the server allows. */
 const MAX_BYTES = 4 * 1024 * 1024
 
-/** The last operation on a key is the one that counts. */
+/** Turns a batch into statements. The last operation on a key wins. */
 function statementsOf(table: string, operations: readonly BatchOperation[]): Statement[] {
   const last = new Map(
     operations.map((operation) => [Buffer.from(operation.key).toString('latin1'), operation]),
@@ -254,7 +257,7 @@ function selectOf(table: string, keys: readonly Uint8Array[]): Statement[] {
   return pieces(keys, () => 0).map((piece) => ofKeys(`SELECT k, v FROM ${table}`, piece))
 }
 
-/** The package takes other arrays of bytes for JSON. */
+/** The package would encode a plain Uint8Array as JSON. */
 export function bytes(of: Uint8Array): Buffer {
   return Buffer.isBuffer(of) ? of : Buffer.from(of.buffer, of.byteOffset, of.byteLength)
 }

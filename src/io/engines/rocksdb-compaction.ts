@@ -1,35 +1,36 @@
-import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
-
 /**
- * Compacts what many deletions leave behind. RocksDB does so by itself only where enough is written anew: until then an iterator
- * passes over every deleted row, also over those behind the end of its range (the binding knows no upper bound for iterators),
- * and their space on the disk stays taken.
+ * Compacts ranges with many deletions. RocksDB does that itself only after enough new writes. Until then deleted
+ * rows keep their disk space, and iterators step over each one, even past the end of their range (the binding has no
+ * iterator upper bound).
  *
- * A part of the deleted keys is remembered. When there were many, they are cut into slices of the key space with equally many
- * deletions each, and a slice that is small on the disk for so many is compacted:
+ * Deleted keys are sampled. After many deletions the sample is cut into slices with equal numbers of deletions, and
+ * the slices that are small on disk are compacted:
  *
  *     keys       a····b·············cdefghijklmnop····q········r
  *     slices     [--- large: left --][-small-][-small-][- large -]
  */
+
+import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
+
 export interface CompactionDeps {
   /** Bytes that a range takes on the disk. */
   size(from: Buffer, to: Buffer): Promise<number>
   compact(from: Buffer, to: Buffer): Promise<void>
-  /** True: there is room on the disk to write so many bytes anew before the old ones go. */
+  /** True if the disk can take a rewrite of `bytes` before the old files are deleted. */
   hasFreeSpace(bytes: number): Promise<boolean>
 }
 
 export interface CompactionBounds {
-  /** So many deletions since the last look are worth another one. */
+  /** The number of deletions that triggers a run. */
   readonly deletions: number
-  /** Keys that are remembered. */
+  /** The most keys in the sample. */
   readonly sample: number
   readonly slices: number
-  /** A range is compacted that has less than so many bytes for each deletion: they are written anew. */
+  /** A range is compacted if that rewrites at most this many bytes per deletion. */
   readonly bytesPerDeletion: number
-  /** In one call, which a close has to wait for. */
+  /** The limit for one call, because a close has to wait for it. */
   readonly bytesAtOnce: number
-  /** It rests so many times as long as it has worked. */
+  /** The pause after a run, as a multiple of its duration. */
   readonly rest: number
 }
 
@@ -44,7 +45,7 @@ const BOUNDS: CompactionBounds = {
   rest: 4,
 }
 
-/** Tables at both ends of a range are written anew with it, on each of some levels. */
+/** An allowance for the tables at both ends of a range, which are rewritten too, on several levels. */
 const BESIDE_BYTES = 256 * MiB
 
 interface Range {
@@ -56,7 +57,7 @@ interface Range {
 export class RocksdbCompaction {
   readonly #deps: CompactionDeps
   readonly #bounds: CompactionBounds
-  /** One of so many deleted keys is remembered. */
+  /** Every nth deleted key is sampled. */
   #oneOf = 1
   #sample: Buffer[] = []
   #sinceRun = 0
@@ -70,7 +71,6 @@ export class RocksdbCompaction {
     this.#bounds = { ...BOUNDS, ...bounds }
   }
 
-  /** This key is deleted now. */
   deleted(key: Buffer): void {
     this.#sinceRun++
     if (++this.#sinceKept >= this.#oneOf) {
@@ -102,7 +102,7 @@ export class RocksdbCompaction {
         await this.#deps.compact(from, to)
       }
     } catch {
-      // The database has closed or failed: whoever writes to it hears why.
+      // The database has closed or failed. The next write reports why.
       this.#stopped = true
     }
     this.#working = false
@@ -118,7 +118,10 @@ export class RocksdbCompaction {
     this.#timer.unref()
   }
 
-  /** Ranges with many deletions for their size, neighbours joined. Their keys are forgotten; others may become many yet. */
+  /**
+   * Returns the ranges with many deletions for their size, with neighbours joined. Keys of other ranges stay in the
+   * sample for a later run.
+   */
   async #crowded(): Promise<Range[]> {
     const { slices, bytesPerDeletion, bytesAtOnce } = this.#bounds
     const keys = this.#sample.sort(Buffer.compare)
@@ -142,7 +145,7 @@ export class RocksdbCompaction {
     return ranges
   }
 
-  /** Beside those that came meanwhile, which may have been thinned out. */
+  /** Returns keys to the sample, at its current rate: it may have been thinned meanwhile. */
   #keep(keys: Buffer[], oneOf: number): void {
     const every = this.#oneOf / oneOf
     this.#sample.push(...keys.filter((_, index) => index % every === 0))
@@ -151,7 +154,7 @@ export class RocksdbCompaction {
   }
 }
 
-/** To the one before it where the two meet and are small enough together. */
+/** Appends a range, or extends the last one if they touch and are small enough together. */
 function add(ranges: Range[], range: Range, most: number): void {
   const before = ranges.at(-1)
   if (before?.to.equals(range.from) && before.bytes + range.bytes <= most)

@@ -1,19 +1,25 @@
+/**
+ * RocksDB's log format, and a check for gaps in write-ahead logs.
+ *
+ * A write-ahead log or MANIFEST is a sequence of 32 KiB blocks. A record is:
+ *
+ *     [masked crc32c of kind and bytes, 4][length, 2][kind, 1][bytes]
+ *
+ * Records never cross a block boundary. Longer contents are split into first, middle and last records.
+ */
+
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../kernel/index.js'
 import { fileError } from '../files.js'
 
-/**
- * What RocksDB's files share. A log (write-ahead or MANIFEST) is a row of blocks of 32 KiB; a record is [masked crc32c of all that follows its length,
- * 4][length, 2][kind, 1][bytes], never across the end of a block; one that is longer is split (first, middle, last).
- */
 export const LOG_BLOCK_BYTES = 32 * 1024
 export const RECORD_HEAD_BYTES = 7
 export const RECORD_KIND = { full: 1, first: 2, middle: 3, last: 4 } as const
 
 const CRC_MASK = 0xa282ead8
 
-/** Is this the checksum of the bytes, as RocksDB stores it: crc32c, turned and shifted, so that the checksum of a checksum is no weak one? */
+/** RocksDB rotates and offsets its crc32c, so that checksums over data that contains checksums stay strong. */
 export function isMaskedCrc(masked: number, bytes: Uint8Array): boolean {
   return maskedCrc(bytes) === masked
 }
@@ -23,7 +29,7 @@ function maskedCrc(bytes: Uint8Array): number {
   return (((crc >>> 15) | (crc << 17)) + CRC_MASK) >>> 0
 }
 
-/** Where the record that begins at `at` ends; undefined where none is there that is whole and sound. */
+/** Returns the end of the record at `at`, or undefined if it is incomplete or damaged. */
 export function endOfRecord(bytes: Buffer, at: number): number | undefined {
   if (at + RECORD_HEAD_BYTES > bytes.length) return undefined
   const end = at + RECORD_HEAD_BYTES + bytes.readUInt16LE(at + 4)
@@ -32,7 +38,7 @@ export function endOfRecord(bytes: Buffer, at: number): number | undefined {
   return isMaskedCrc(bytes.readUInt32LE(at), bytes.subarray(at + 6, end)) ? end : undefined
 }
 
-/** What is to be written at `at` of a log so that it says `contents` there: one record, or as many as the blocks ask for. */
+/** Encodes `contents` for offset `at` of a log, split at block boundaries. */
 export function recordsOf(contents: Buffer, at: number): Buffer {
   const pieces: Buffer[] = []
   const { full, first, middle, last } = RECORD_KIND
@@ -44,7 +50,7 @@ export function recordsOf(contents: Buffer, at: number): Buffer {
       at += left
       continue
     }
-    // Where just a head fits, it is written with nothing behind it.
+    // If only a header fits, the record is empty.
     const part = contents.subarray(from, from + left - RECORD_HEAD_BYTES)
     from += part.length
     at += RECORD_HEAD_BYTES + part.length
@@ -64,18 +70,18 @@ function recordOf(part: Buffer, kind: number): Buffer {
   return record
 }
 
-/**
- * Finds holes in RocksDB's write-ahead logs before they are replayed. RocksDB opens over a damaged log without complaint, leaves out the
- * damaged block and goes on behind it; and what it has replayed it removes, evidence included.
- *
- * A batch is one record, or several where it is longer than a block (rocksdb-log.ts). The end of the newest log may be torn: it was being
- * written. But where a whole batch or the beginning of one follows something damaged, the damaged part had been there before it, and it
- * was acknowledged.
- */
 /** Blocks read at a time. */
 const READ_BLOCKS = 32
 
-/** True where a replay would leave out writes from the middle. Rejects with an EngineError where a log cannot be read. */
+/**
+ * True if a replay would skip writes in the middle of the write-ahead logs. Call it before opening: RocksDB silently
+ * skips a damaged block, and deletes the logs after replaying them.
+ *
+ * A batch is one or more records. The end of the newest log may be torn by a crash. But if a batch begins after the
+ * damage, the damaged part was complete and acknowledged.
+ *
+ * Rejects with an EngineError if a log cannot be read.
+ */
 export async function walHasGap(directory: string): Promise<boolean> {
   try {
     const reader = new LogReader()
@@ -126,7 +132,7 @@ class LogReader {
       const begins = kind === RECORD_KIND.full || kind === RECORD_KIND.first
       if (end !== undefined && this.#damaged && begins) this.hasLogGap = true
       if (end === undefined) this.#damaged = true
-      // The length of a damaged record may be what is wrong: look for the next sound one at every byte.
+      // The length field itself may be damaged, so try every byte for the next valid record.
       at = end ?? at + 1
     }
   }

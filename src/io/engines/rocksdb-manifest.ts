@@ -1,3 +1,12 @@
+/**
+ * Reads the set of live tables from RocksDB's MANIFEST, and removes tables from it. A directory listing would
+ * include partial tables, which are being written or were left by a killed process. RocksDB reads only those in the
+ * MANIFEST.
+ *
+ * The MANIFEST is a log (rocksdb-log.ts) of version edits, each of which changes the set. CURRENT names the active
+ * MANIFEST. That file is append-only and may reach a gigabyte, so it is read incrementally, a few blocks at a time.
+ */
+
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -5,23 +14,16 @@ import { syncFile } from '../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './rocksdb-log.js'
 import { varint } from './snappy.js'
 
-/**
- * Which tables a RocksDB database consists of now, by its MANIFEST. The directory does not say it: a process that is killed while it writes a
- * table leaves a part of it behind, and one that lives is writing the next. Only what the MANIFEST names will be read.
- *
- * The MANIFEST is a log in the format of the write-ahead logs (rocksdb-log.ts): each record is one change of the set (rocksdb-manifest.ts).
- * CURRENT names the MANIFEST in force. It only grows while it is in force, up to a gigabyte, so it is read some blocks at a time, and each look reads what is new.
- */
-/** Blocks read at a time: half a millisecond's or a millisecond's worth. */
+/** Blocks per read, which take 0.5 to 1 ms. */
 const READ_BLOCKS = 8
 
-/** RocksDB may replace the MANIFEST between the look at CURRENT and the one at what it names. */
+/** RocksDB may replace the MANIFEST just after we have read CURRENT. */
 const ATTEMPTS = 3
 
 export class RocksdbManifest {
   readonly #directory: string
   #name = ''
-  /** Where the first record begins that has not been read whole. */
+  /** The offset of the first record that has not been fully read. */
   #at = 0
   #tables = new Map<number, number>()
   /** CURRENT as it was just before it was read. */
@@ -32,8 +34,9 @@ export class RocksdbManifest {
   }
 
   /**
-   * The numbers of the tables, each with its level; undefined where there is no database, or where it is not said in a way that is understood here: the engine
-   * refuses such a database when it opens it. So it does where a damaged record has others behind it, which are not read. Rejects where a file cannot be read.
+   * Maps the live table numbers to their levels. Undefined if there is no database or the format is unknown. Records
+   * after a damaged one are not read. RocksDB refuses to open with such a MANIFEST in either case. Rejects if a file
+   * cannot be read.
    */
   async tables(): Promise<ReadonlyMap<number, number> | undefined> {
     for (let attempt = 1; ; attempt++) {
@@ -49,7 +52,7 @@ export class RocksdbManifest {
     }
   }
 
-  /** The database has the same tables as when `tables` was asked last. Two looks at the disk in the place of eight; false where anything is uncertain. */
+  /** True if the set is certainly unchanged since the last `tables`. It takes two file system calls instead of eight. */
   async isUnchanged(): Promise<boolean> {
     if (this.#name === '' || this.#current === undefined) return false
     const [current, manifest] = await Promise.all([
@@ -60,7 +63,7 @@ export class RocksdbManifest {
     return isSame(current, this.#current) && manifest.size === BigInt(this.#at)
   }
 
-  /** Says in the MANIFEST that the database does without these tables; only while it is closed, after an opening that left no torn record behind. */
+  /** Appends an edit that removes these tables. The database must be closed, after an open that left no torn record. */
   async remove(numbers: readonly number[]): Promise<void> {
     const live = await this.tables()
     const removed = numbers.map((number) => {
@@ -115,7 +118,10 @@ export class RocksdbManifest {
     }
   }
 
-  /** Reads records from `at` of these blocks on, which begin at `from` of the file; where the first one begins that is not whole. `begun`: pieces of one that goes on. */
+  /**
+   * Applies the records in `blocks` starting at `at`, and returns the offset of the first incomplete one. `from` is
+   * the file offset of `blocks`. `begun` collects the pieces of a split record.
+   */
   #records(blocks: Buffer, from: number, at: number, begun: Buffer[]): number {
     for (;;) {
       const left = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES)
@@ -139,7 +145,7 @@ export class RocksdbManifest {
   }
 }
 
-/** Undefined where there is none. */
+/** Undefined if the file does not exist. */
 function statOf(path: string): Promise<BigIntStats | undefined> {
   return new Promise((resolve, reject) => {
     stat(path, { bigint: true }, (error, stats) => {
@@ -150,17 +156,15 @@ function statOf(path: string): Promise<BigIntStats | undefined> {
   })
 }
 
-/** It was not replaced: the engine renames another file to it. */
+/** True if the file was not replaced. RocksDB updates CURRENT by renaming another file over it. */
 function isSame(one: BigIntStats, other: BigIntStats): boolean {
   return one.ino === other.ino && one.mtimeNs === other.mtimeNs && one.size === other.size
 }
 
 /**
- * One record of a MANIFEST: a change of the set of tables, a row of fields (varint tag, contents by tag). All that RocksDB 6.17 writes without blob files and
- * transactions, and whatever it marks as safe to pass over.
+ * A version edit is a sequence of fields: a varint tag, then v = a varint, or s = a varint length and bytes. We handle
+ * all that RocksDB 6.17 writes without blob files and transactions, and all that it marks as safe to ignore.
  */
-
-/** What follows a tag: v = a varint, s = a varint length and so many bytes. */
 const FIELDS: ReadonlyMap<number, string> = new Map([
   [1, 's'], // comparator
   [2, 'v'], // number of the oldest log
@@ -177,23 +181,21 @@ const FIELDS: ReadonlyMap<number, string> = new Map([
 ])
 /** level, number */
 const DELETED = 6
-/** What follows level and number: what else is known of the table. */
+/** Tags that add a table, with the fields that follow its level and number. */
 const ADDED: ReadonlyMap<number, string> = new Map([
   [7, 'vss'],
   [100, 'vssvv'],
   [102, 'vvssvv'],
   [103, 'vssvv'],
 ])
-/** After an addition of this kind follow fields of its own: tag and contents, up to a tag that ends them. */
+/** This kind of addition is followed by custom fields (tag and contents), up to `END_OF_FIELDS`. */
 const WITH_FIELDS = 103
 const END_OF_FIELDS = 1
-/** Tags with this bit hold contents that may be passed over. */
 const MAY_BE_IGNORED = 1 << 13
 
-/** It is not said in a way that is known here. */
 export class ManifestFormatError extends Error {}
 
-/** Makes the change in `tables`: numbers, each with its level. Throws `ManifestFormatError`, and may have made a part of it then. */
+/** Applies an edit to a map from table numbers to levels. May throw `ManifestFormatError` after applying a part. */
 export function applyEdit(edit: Uint8Array, tables: Map<number, number>): void {
   const reader = new Fields(edit)
   while (!reader.atEnd) {
@@ -210,7 +212,7 @@ function ignorable(tag: number): string {
   return 's'
 }
 
-/** That the database does without these tables. */
+/** Encodes an edit that removes these tables. */
 export function editWithout(tables: readonly { readonly level: number; readonly number: number }[]): Buffer {
   return Buffer.from(tables.flatMap(({ level, number }) => [DELETED, ...bytesOf(level), ...bytesOf(number)]))
 }
@@ -250,7 +252,7 @@ class Fields {
     return { level: this.varint(), number: this.varint() }
   }
 
-  /** Sequence numbers have 56 bits: what is only passed over may be longer than what can be read. */
+  /** Skips varints without decoding them, because 56-bit sequence numbers are too long for `varint`. */
   skip(fields: string): void {
     for (let i = 0; i < fields.length; i++) {
       if (fields[i] === 's') {

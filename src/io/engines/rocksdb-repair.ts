@@ -1,3 +1,19 @@
+/**
+ * Removes damaged tables from a database that nothing else has open. RocksDB cannot do it: a compaction reads the
+ * table that it replaces, and always fails on the damaged block.
+ *
+ *     damaged table   [ block ][ block ][#######][ block ]
+ *     other tables     older and newer versions of its keys
+ *
+ * 1. Keys in intact blocks are rewritten with their current values, so nothing depends on the table any more.
+ * 2. A damaged block may shadow older versions in other tables. They must not reappear, because the row may have been
+ *    deleted since. They are saved to a file and deleted.
+ * 3. The table is removed from the MANIFEST. Its file is kept with those versions in a directory beside the database.
+ *
+ * A crash before step 3 leaves all readable rows as they were. Unreadable rows may already be gone, so the caller
+ * records the loss first.
+ */
+
 import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../ports/engine.js'
@@ -6,32 +22,18 @@ import { toPromise } from './gate.js'
 import { type Between, rowsOfTable, type TableRow } from './rocksdb-table.js'
 import type { RocksdbTables } from './rocksdb-tables.js'
 
-/**
- * Takes damaged tables out of a database that is closed to everybody else. RocksDB cannot: a compaction reads what it replaces, and fails on the
- * damaged block, for ever.
- *
- *     damaged table   [ block ][ block ][#######][ block ]          rows of its sound blocks are written anew as they are in force,
- *     other tables        older and newer versions of them          so nothing rests on the table any more
- *                                        ^^^^^^^
- *                      here the table may hide what came before it: where the newest version of a row cannot be read, older
- *                      ones must not come to light, for it may have been deleted since. They are kept aside, and removed.
- *
- * Then the MANIFEST is told to do without the table. Its file stays, in a directory beside the database, with the older versions next to it. Killed at
- * any point before the MANIFEST is told, all that could be read is as it was; what could not may be missing already, and whoever asked for this has recorded
- * before that rows are lost.
- */
 interface RepairDeps {
-  /** Of the database. */
+  /** The database directory. */
   readonly directory: string
-  /** For what is kept. */
+  /** The directory for removed tables and older versions. */
   readonly aside: string
   readonly tables: RocksdbTables
   readonly engine: Engine
-  /** Opens it for this work alone. */
+  /** Opens the engine for the repair only. */
   open(): Promise<void>
 }
 
-/** Rows of one look-up and one batch. */
+/** The limits of one lookup and one batch. */
 const ROWS_AT_ONCE = 512
 const BYTES_AT_ONCE = 1024 * 1024
 
@@ -73,7 +75,7 @@ class Repair {
     }
   }
 
-  /** Writes what is in force of the rows that the table still shows, and gives where it shows nothing. */
+  /** Rewrites the keys of the table's intact blocks. Returns the key ranges of its damaged blocks. */
   async #soundRows(name: string, database: RepairDatabase): Promise<Between[]> {
     const hidden: Between[] = []
     let [last, isHidden]: [Buffer | undefined, boolean] = [undefined, false]
@@ -97,17 +99,20 @@ class Repair {
     return isHidden ? [...hidden, { after: last, before: undefined }] : hidden
   }
 
-  /** Of another table, what lies where a damaged one shows nothing. */
+  /** Handles another table's rows within a damaged key range. */
   async #olderRows(name: string, between: Between, database: RepairDatabase): Promise<void> {
     for await (const block of rowsOfTable(join(this.#deps.directory, name), between)) {
-      // Damaged, too, though it was sound just now: it will be found again.
+      // This table was intact a moment ago. A later check will find the damage.
       if (block === 'damaged') continue
       const rows = block.filter(({ key }) => isBetween(key, between))
       await this.#rewriteRows(rows, false, database)
     }
   }
 
-  /** `anew`: what is in force is written once more. What is in force and cannot be read is removed, and the version at hand kept aside. */
+  /**
+   * Deletes keys whose current value is unreadable, and sets the given version aside. With `anew`, it also rewrites
+   * the readable ones.
+   */
   async #rewriteRows(rows: readonly TableRow[], anew: boolean, database: RepairDatabase): Promise<void> {
     if (rows.length === 0) return
     const found = await database.getMany(rows.map(({ key }) => key))
@@ -148,7 +153,7 @@ function isBetween(key: Buffer, { after, before }: Between): boolean {
   return before === undefined || Buffer.compare(key, before) < 0
 }
 
-/** A second name for the file, or a copy where a file can have only one. */
+/** Makes a hard link, or a copy if the file system cannot. */
 async function keep(path: string, wanted: string): Promise<void> {
   for (let copies = 1; ; copies++) {
     const target = copies === 1 ? wanted : `${wanted}.${copies}`
@@ -177,7 +182,7 @@ async function syncPath(path: string): Promise<void> {
 
 type Calls = Pick<Engine, 'getMany' | 'batch' | 'close'>
 
-/** A database that is open for its mending alone. */
+/** The engine's calls as promises. */
 class RepairDatabase {
   readonly #engine: Calls
 
@@ -185,7 +190,7 @@ class RepairDatabase {
     this.#engine = engine
   }
 
-  /** One slot for each key: `damaged` where what is in force cannot be read. A look-up for many fails as a whole: then each is asked for alone. */
+  /** Returns `damaged` for each unreadable key. One such key fails the whole lookup, so each is then retried alone. */
   async getMany(keys: readonly Buffer[]): Promise<readonly (Uint8Array | undefined | 'damaged')[]> {
     try {
       return await toPromise((done) => this.#engine.getMany(keys, done))

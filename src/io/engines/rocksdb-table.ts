@@ -1,19 +1,21 @@
+/**
+ * Reads and verifies a RocksDB table (SST) file: block-based, format version 4, as 6.17 writes it.
+ *
+ *   data blocks … | filter | index | properties | metaindex | footer
+ *
+ * Each block is followed by its compression type (1 byte) and a masked crc32c over both. The footer (53 bytes) locates
+ * the metaindex and the index, which locate all other blocks. A decompressed block holds its entries, then the restart
+ * points and their count.
+ */
+
 import { type FileHandle, open } from 'node:fs/promises'
 import { EngineError } from '../../ports/engine.js'
 import { isMaskedCrc } from './rocksdb-log.js'
 import { snappyDecompress, varint } from './snappy.js'
 
-/**
- * Verifies a RocksDB table file (block-based, format version 4, as 6.17 writes it) by its own checksums, block by block:
- *
- *   data blocks … | filter | index | properties | metaindex | footer
- *
- * Each block is followed by its kind of compression (1 byte) and a masked crc32c over both. The footer (53 bytes) says where the
- * metaindex and the index are; these say where all others are.
- */
 type TableDamage = string | undefined
 
-/** Keys between two others; `undefined`: no end on that side. */
+/** An exclusive key range. Undefined means unbounded. */
 export interface Between {
   readonly after: Buffer | undefined
   readonly before: Buffer | undefined
@@ -25,14 +27,13 @@ const MAGIC = 0x88e241b785f4cff7n
 const FORMAT_VERSION = 4
 const CHECKSUM_CRC32C = 1
 const SNAPPY = 1
-/** An index beyond this is taken for damage: it would be that of a table of many GiB. */
+/** A larger index counts as damage, because its table would have many GiB. */
 const MAX_INDEX_BYTES = 256 * 1024 * 1024
-/** Blocks read at a time. */
 const READ_BYTES = 1024 * 1024
 
 /**
- * `undefined` if all blocks are sound, else what is wrong. `depth` `ends`: only what RocksDB reads when it opens a table, apart from filter
- * and index. Throws where the file cannot be read.
+ * Describes the damage, or returns undefined if there is none. Depth `ends` checks only what RocksDB reads when it
+ * opens a table, except filter and index. Throws if the file cannot be read.
  */
 export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<TableDamage> {
   const file = await open(path, 'r')
@@ -44,8 +45,8 @@ export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<
 }
 
 /**
- * The rows of a table, a data block after the other in order of the keys; `damaged` in the place of a block that cannot be read. With `between` those blocks
- * that may hold such keys. Throws `corrupt` where the index does not tell which blocks there are.
+ * Yields the rows of each data block in key order, or `damaged` for an unreadable block. Skips blocks that cannot
+ * overlap `between`. Throws `corrupt` if the index is unreadable.
  */
 export async function* rowsOfTable(
   path: string,
@@ -166,8 +167,8 @@ class Table {
 }
 
 /**
- * Whether a block whose keys lie behind one separator and up to the next may hold keys in between. A separator is a key, or one with the 8 bytes of
- * its write behind it.
+ * True if a block with keys in (separator, next] may overlap the range. A separator is a key, with or without its
+ * 8-byte trailer.
  */
 function mayHold(separator: Buffer | undefined, next: Buffer, { after, before }: Between): boolean {
   if (after !== undefined && Buffer.compare(next, after) <= 0) return false
@@ -182,7 +183,7 @@ function checked(bytes: Buffer, block: Block): Buffer {
   return bytes
 }
 
-/** What is in the blocks of a RocksDB table, once they are verified and decompressed: a row of entries, then the restart points and their number. */
+/** A block's position in the file. */
 export interface Block {
   readonly offset: number
   readonly length: number
@@ -193,25 +194,25 @@ export interface Entry {
   readonly value: Buffer
 }
 
-/** A row as a table holds it: one version of it, which need not be the one in force. */
+/** One version of a row, which need not be the current one. */
 export interface TableRow {
   readonly key: Buffer
-  /** `undefined`: here the row was deleted. */
+  /** Undefined for a deletion. */
   readonly value: Buffer | undefined
 }
 
-/** Something is not as it was written. */
+/** The table is corrupt. */
 export class Damage extends Error {}
 
-/** After each key follow the number of its write (7 bytes) and what it did (the lowest byte). */
+/** Each key is followed by its operation type (the lowest byte) and sequence number (7 bytes). */
 const KEY_TRAILER_BYTES = 8
 const PUT = 1
 const DELETIONS: readonly number[] = [0, 7]
 
-/** Keys of ours are shorter. Without a bound each entry of a few bytes could repeat a key as long as its block. */
+/** Our keys are shorter. Without a limit, every tiny entry could repeat a key as long as its block. */
 const MAX_SHARED_BYTES = 4096
 
-/** Where the data blocks are, by an index block. One at a time: a large table has tens of thousands. */
+/** Yields the positions of the data blocks lazily, because a large table has tens of thousands. */
 export function* indexEntries(index: Buffer): Generator<{ readonly key: Buffer; readonly block: Block }> {
   for (const { key, value } of entries(index, false)) yield { key, block: blockAt(value, 0).block }
 }
@@ -222,8 +223,8 @@ export function rowsOf(block: Buffer): TableRow[] {
 }
 
 /**
- * The entries of any block: bytes that the key shares with the one before, further key bytes, length of the value (not stored in an index, whose values are block
- * handles), key, value.
+ * Decodes a block's entries: shared prefix length, remaining key length, value length, key, value. Index blocks omit
+ * the value length, because their values are block handles.
  */
 export function* entries(block: Buffer, hasLength: boolean): Generator<Entry> {
   const end = endOfEntries(block)

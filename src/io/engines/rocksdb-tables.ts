@@ -6,23 +6,25 @@ import { RocksdbManifest } from './rocksdb-manifest.js'
 import { verifyTable } from './rocksdb-table.js'
 
 /**
- * Knows which tables of a database are sound. RocksDB verifies a block that it reads for one key, but not those that an iterator reads: from
- * a damaged one it hands out other bytes, leaves rows out without a word, or ends the process by a failed assertion; and a
- * damaged end of a table can end it at the opening. So the ends of all tables are verified before an opening, and every table once,
- * whole, before the first iterator that may read it. Tables are never changed once written, and their names never used again.
+ * Tracks which tables of a database are intact. RocksDB verifies blocks for point reads, but not for iterators. On a
+ * damaged block an iterator returns wrong bytes, silently skips rows, or crashes on an assertion. Damage at the end of
+ * a table can crash the open.
  *
- * Only tables that the MANIFEST names count: beside them there may be one that is just being written, or what a process that was killed has left of one.
+ * So the ends of all tables are verified before an open, and each whole table before the first iterator that may read
+ * it. Once is enough, because tables are immutable and names are never reused.
+ *
+ * Only tables in the MANIFEST count. Others are still being written, or were left by a killed process.
  */
 export class RocksdbTables {
   readonly #directory: string
   readonly #manifest: RocksdbManifest
   #sound = new Set<string>()
-  /** Found damaged, and by what. */
+  /** Maps table names to a description of the damage. */
   #damaged = new Map<string, string>()
   #checking: Promise<void> | undefined
-  /** Nothing but what was found sound was in force when the MANIFEST was read last. */
+  /** True if all live tables were verified as of the last read of the MANIFEST. */
   #allSound = false
-  /** How often the MANIFEST was read, by whomever. */
+  /** Counts the reads of the MANIFEST by all callers. */
   #readings = 0
 
   constructor(directory: string) {
@@ -31,8 +33,8 @@ export class RocksdbTables {
   }
 
   /**
-   * Before an opening. Rejects with `corrupt` where a table could not be opened, and forgets what was found sound before. Where the MANIFEST does not say which tables
-   * are in force, the engine opens none, and says why.
+   * Call before an open. Forgets earlier results, and rejects with `corrupt` if a table could not be opened. An
+   * unreadable MANIFEST is left for RocksDB to report, which then opens no table.
    */
   async checkEnds(): Promise<void> {
     this.doubt()
@@ -43,13 +45,13 @@ export class RocksdbTables {
     }
   }
 
-  /** A read has met something damaged: what was found sound may not be so any more. */
+  /** Forgets which tables were intact, because a read has found damage. */
   doubt(): void {
     this.#sound = new Set()
     this.#allSound = false
   }
 
-  /** Before an iterator. Rejects with `corrupt` while any table is damaged. One check at a time: later callers wait for it and look again. */
+  /** Call before creating an iterator. Rejects with `corrupt` while any table is damaged. Checks run one at a time. */
   async checkAll(): Promise<void> {
     while (this.#checking !== undefined) await this.#checking.catch(() => {})
     this.#checking = this.#checkNew()
@@ -60,7 +62,7 @@ export class RocksdbTables {
     }
   }
 
-  /** Damaged tables that the database can be opened with, so that what is sound of them can be read. */
+  /** Returns the damaged tables that still let the database open, so that their intact blocks can be read. */
   async repairable(): Promise<string[]> {
     const names = new Set(await this.live())
     const repairable: string[] = []
@@ -69,12 +71,12 @@ export class RocksdbTables {
     return repairable
   }
 
-  /** The database is closed, and does without these from now on. */
+  /** Removes tables from the MANIFEST. The database must be closed. */
   async remove(names: readonly string[]): Promise<void> {
     await this.#manifest.remove(names.map(numberOf))
   }
 
-  /** There is an iterator for every few rows while partitions move: most of these look at two files only. */
+  /** Usually only stats two files. That matters because partition transfers create an iterator every few rows. */
   async #checkNew(): Promise<void> {
     if (this.#allSound && (await this.#isUnchanged())) return
     const names = await this.#named()
@@ -100,18 +102,21 @@ export class RocksdbTables {
     }
   }
 
-  /** Those in force; none where that cannot be told. */
+  /** Returns the live tables, or none if the MANIFEST is unreadable. */
   async live(): Promise<string[]> {
     return (await this.#named()) ?? []
   }
 
-  /** Those that the MANIFEST names; undefined where it cannot be told. One that is missing is the engine's to notice. */
+  /**
+   * Returns the tables in the MANIFEST, or undefined if it is unreadable. Missing files are left for RocksDB to
+   * notice.
+   */
   async #named(): Promise<string[] | undefined> {
     this.#allSound = false
     this.#readings++
     try {
       const live = await this.#manifest.tables()
-      // Afterwards, so that none is overlooked that has just come into force.
+      // List the directory second, so that a table that has just become live is not missed.
       const names = await readdir(this.#directory)
       return live && names.filter((name) => name.endsWith('.sst') && live.has(numberOf(name)))
     } catch (error) {
@@ -119,7 +124,7 @@ export class RocksdbTables {
     }
   }
 
-  /** What is wrong. A table that is gone was replaced by a compaction meanwhile. */
+  /** Describes the damage, if any. A missing table has just been replaced by a compaction. */
   async #verify(name: string, depth: 'ends' | 'all'): Promise<string | undefined> {
     try {
       return await verifyTable(join(this.#directory, name), depth)

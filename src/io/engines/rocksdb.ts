@@ -1,3 +1,11 @@
+/**
+ * The RocksDB engine: version 6.17 through npm `rocksdb`. The package is discontinued, so only this file calls it.
+ *
+ * The guard deals with the ways in which it loses data (docs/storage.md lists them): it skips rows of a damaged log,
+ * and after a failed write it acknowledges writes that it will lose. This file keeps it from crashing the process: no
+ * call reaches it while it is closed (gate.ts), and no iterator reads a damaged table (rocksdb-tables.ts).
+ */
+
 import { readdir } from 'node:fs'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
@@ -21,23 +29,19 @@ import { walHasGap } from './rocksdb-log.js'
 import { repairTables } from './rocksdb-repair.js'
 import { RocksdbTables } from './rocksdb-tables.js'
 
-/**
- * RocksDB 6.17 through npm `rocksdb`, whose maintainers have stopped: this file alone knows it. What it does to its callers and
- * cannot be told not to (docs/storage.md has the list) is the guard's to bear: it opens a damaged log without half of the rows, and
- * after one failed write acknowledges others that it will lose. What it does to the process is kept away here: no call reaches it
- * before open or after close, and no iterator a damaged table (rocksdb-tables.ts).
- */
-
 const KiB = 1024
 const MiB = 1024 * KiB
 
 interface RocksdbOptions {
   /** Uncompressed blocks of tables kept in memory. Filled by use; empty at the start. */
   readonly blockCacheBytes?: number
-  /** Rows held in memory before they are written to a table; up to two of them at a time. Also what a full disk must still take at a reopen. */
+  /** The size of a memtable, of which there are up to two. A reopen on a full disk needs space for them. */
   readonly writeBufferBytes?: number
   readonly maxOpenFiles?: number
-  /** After each batch that is to be on the disk, before it counts as that; given a file there. By default where RocksDB's own sync is not enough. */
+  /**
+   * Runs after each synced batch, before it completes, with the path of a file on that drive. Set by default where
+   * RocksDB's own sync is not enough.
+   */
   readonly flush?: (path: string) => Promise<void>
 }
 
@@ -118,11 +122,11 @@ export class RocksdbEngine implements Engine {
     })
   }
 
-  /** Its own calls serve it: nobody else is there. */
+  /** The repair can use this engine's own methods, because it has no other caller meanwhile. */
   repair(done: Completion<RepairReport>): void {
     const directory = this.#directory
     const aside = `${directory}-damaged`
-    // Past the check of the tables: the damaged ones would not pass it.
+    // Skip the table check, which the damaged tables would fail.
     const open = () => toPromise<void>((opened) => this.#openDatabase(false, false, opened))
     toCompletion(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
   }
@@ -190,7 +194,7 @@ export class RocksdbEngine implements Engine {
     return {
       size,
       compact: async (from, to) => {
-        // It reads like an iterator.
+        // A compaction reads tables as an iterator does.
         await this.#tables.checkAll()
         await this.#call<void>((database, done) => database.compactRange(from, to, done))
       },
@@ -215,7 +219,7 @@ export class RocksdbEngine implements Engine {
     })
   }
 
-  /** The open database, counted as in use until `leave`; else refuses. */
+  /** Enters the gate and returns the database, or fails the call. */
   #enter<T>(done: Completion<T>): RocksDatabase | undefined {
     if (this.#gate.enter()) return this.#database
     refuse(done)
@@ -223,7 +227,7 @@ export class RocksdbEngine implements Engine {
   }
 }
 
-/** A missing native binding is a reason not to open, not a crash. */
+/** A missing native binding fails the open instead of crashing. */
 function loaded(directory: string, done: Completion<void>): RocksDatabase | undefined {
   try {
     return loadRocksdb()(directory)
@@ -245,7 +249,7 @@ function iterate(database: RocksDatabase, range: ScanRange, done: Completion<Sca
   collect(iterator, range, (error, result) => iterator.end(() => done(error, result)))
 }
 
-/** Takes rows until one of the range's bounds, and one more to see whether anything follows. */
+/** Reads up to the range's limits, plus one row to see whether more follow. */
 function collect(iterator: RocksIterator, range: ScanRange, done: Completion<ScanResult>): void {
   const rows: ScanRow[] = []
   let bytes = 0
@@ -266,23 +270,22 @@ function failure(error: Error | null | undefined): EngineError | undefined {
   return error ? rocksdbError(error) : undefined
 }
 
-/** The binding takes whatever is not a Buffer for text. */
+/** The binding treats anything but a Buffer as a string. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/**
- * Looks at a database directory before RocksDB does. RocksDB takes a directory without its CURRENT file for a new database,
- * starts an empty one there and deletes the old tables as garbage; so a lost CURRENT would cost everything.
- */
-
-/** What the first start of a database leaves behind if it is cut off before anything was stored. */
+/** Files that an interrupted first start leaves before anything is stored. */
 const SETUP_FILES =
   /^(LOCK|LOG(\.old\..*)?|IDENTITY|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
 
 const DATA_FILES = /^(\d+\.(sst|log|blob)|archive)$/
 
-/** Gives `true` where RocksDB may create a database, `false` where one is; makes the directory where there is none. */
+/**
+ * Tells whether RocksDB may create a database here (true) or one exists (false). Creates the directory if needed.
+ * Without this check a lost CURRENT file would lose everything: RocksDB would start an empty database and delete the
+ * old tables.
+ */
 function examineDirectory(directory: string, done: Completion<boolean>): void {
   readdir(directory, (error, names) => {
     if (error?.code === 'ENOENT') {
@@ -322,8 +325,8 @@ function classifyFiles(directory: string, names: readonly string[], done: Comple
 }
 
 /**
- * What RocksDB 6.17 and its binding say, and what we take it for. Its errors carry no code, only a text such as
- * "IO error: No space left on deviceWhile appending to file: …/000007.log: No space left on device". First match wins.
+ * Errors of RocksDB 6.17 and its binding have no code, only a text such as "IO error: No space left on deviceWhile
+ * appending to file: …/000007.log: No space left on device". The first match wins.
  */
 const ERROR_PATTERNS: readonly (readonly [RegExp, EngineErrorKind])[] = [
   [/no space left|disk quota exceeded|ENOSPC|EDQUOT/i, 'full'],
@@ -341,7 +344,7 @@ const ERROR_PATTERNS: readonly (readonly [RegExp, EngineErrorKind])[] = [
   [/^io error|input\/output error|EIO/i, 'io'],
 ]
 
-/** Never throws; what is not known becomes `unknown`. `directory` is named where its text alone would tell nobody what to do. */
+/** Converts a RocksDB error, and never throws. Lock errors get a message that names `directory` and says what to do. */
 function rocksdbError(cause: unknown, directory = 'it'): EngineError {
   const text = cause instanceof Error ? cause.message : String(cause)
   const kind = ERROR_PATTERNS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
@@ -353,8 +356,6 @@ function rocksdbError(cause: unknown, directory = 'it'): EngineError {
   const ours = `another node of this process has ${directory} open: stop it, or choose another directory`
   return new EngineError(kind, isOurs ? ours : text, { cause })
 }
-
-/** The part of npm `rocksdb` (abstract-leveldown 7) that we call. Only src/io/engines/rocksdb.ts does. */
 
 type Callback<T> = (error: Error | null | undefined, result: T) => void
 
@@ -386,6 +387,7 @@ interface RocksIteratorOptions {
   readonly highWaterMark: number
 }
 
+/** The part of npm `rocksdb` (abstract-leveldown 7) that we call. */
 interface RocksDatabase {
   open(options: RocksOpenOptions, callback: Callback<void>): void
   close(callback: Callback<void>): void
@@ -396,7 +398,7 @@ interface RocksDatabase {
   ): void
   batch(): RocksBatch
   iterator(options: RocksIteratorOptions): RocksIterator
-  /** Of tables only, not of what is still in memory. */
+  /** Counts only tables, not memtables. */
   approximateSize(from: Buffer, to: Buffer, callback: Callback<number>): void
   compactRange(from: Buffer, to: Buffer, callback: Callback<void>): void
 }

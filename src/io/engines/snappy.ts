@@ -1,12 +1,12 @@
-/** What an element gives for each of its bytes, at the most: a copy of 64 bytes takes three. */
+/** The most output per input byte: a copy of 64 bytes takes three. */
 const MAX_EXPANSION = 22
 
 /**
- * Decompresses raw Snappy (google/snappy, format_description.txt), which RocksDB uses for its blocks. Total: `undefined` for bytes that are
- * no Snappy stream, or that would become longer than `maxBytes`.
+ * Decompresses raw Snappy (google/snappy, format_description.txt), which RocksDB uses for its blocks. It never throws,
+ * and returns undefined for invalid input or output longer than `maxBytes`.
  *
- * The stream: the length of the whole as a varint, then elements. The low two bits of an element's first byte tell its kind:
- * 0 a literal, 1 to 3 a copy of earlier output, with an offset of 11, 16 or 32 bits.
+ * A stream is the output length as a varint, then elements. The low two bits of an element's first byte tell its kind:
+ * 0 is a literal, and 1 to 3 copy earlier output with an offset of 11, 16 or 32 bits.
  */
 export function snappyDecompress(input: Uint8Array, maxBytes: number): Buffer | undefined {
   const head = varint(input, 0)
@@ -21,7 +21,7 @@ export function snappyDecompress(input: Uint8Array, maxBytes: number): Buffer | 
       output.set(input.subarray(element.next - element.length, element.next), filled)
     } else {
       if (element.offset > filled) return undefined
-      // A copy may reach into what it is writing: that is how runs are stored.
+      // A copy may overlap its own output, which is how runs are stored.
       for (let i = filled; i < filled + element.length; i++) output[i] = output[i - element.offset]!
     }
     filled += element.length

@@ -1,4 +1,4 @@
-/** Says when the disk stands still, and when it moves again: with a hung disk a node looks healthy from outside. */
+/** Logs when the disk stalls and when it recovers, because a node with a hung disk looks healthy from outside. */
 import type { Log } from '../../ports/log.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'

@@ -1,6 +1,7 @@
 /**
- * Fills this replica again after a loss: by comparing trees where the end of the log was lost, by whole ranges from the other owners where everything was, and single rows that
- * cannot be read or were written over unreadable ones.
+ * Refills this replica after data loss. It compares hash trees if only the tail of the log was lost, and scans the
+ * other owners if everything was. It also recovers single rows that are unreadable or were written over unreadable
+ * ones.
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -25,7 +26,7 @@ import type { ReopenReport, StorageGuard } from '../storage/index.js'
 const ROW_DEADLINE_MS = 5000
 const ROW_RETRY_MS = 5000
 const ROWS_AT_ONCE = 16
-/** Keys remembered for recovery; beyond it a row stays marked on the disk and is noticed again when it is next read. */
+/** The most keys queued for recovery. Other rows stay marked on disk and are noticed at their next read. */
 const SUSPECT_ROWS = 100_000
 
 interface RebuilderDeps {
@@ -38,7 +39,7 @@ interface RebuilderDeps {
   readonly peers: Peers
   readonly governor: Governor
   readonly trees: Trees
-  /** Trees may be compared, and can be made here. */
+  /** True if this node can build hash trees and may compare them. */
   mayCompare(): boolean
   perform(effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>): void
   completed(): void
@@ -46,7 +47,7 @@ interface RebuilderDeps {
 
 export class Rebuilder implements Service {
   readonly task = 'rebuild'
-  /** Rows that could not be read, or were written over such, and are whole again. */
+  /** Counts unreadable or incomplete rows that were recovered. */
   rowsRecovered = 0
   readonly #deps: RebuilderDeps
   readonly #suspects = new Map<string, Uint8Array>()
@@ -60,7 +61,7 @@ export class Rebuilder implements Service {
   constructor(deps: RebuilderDeps, { rebuild: progress, report, forgotOthers }: Started) {
     this.#deps = deps
     this.#byTrees = report.lost === 'tail' || isByTrees(progress)
-    // Before the membership is known again there is nobody to ask.
+    // A node that has forgotten its peers must learn the membership first.
     if (deps.membership.own.incomplete && !forgotOthers) this.#begin(progress)
   }
 
@@ -68,7 +69,7 @@ export class Rebuilder implements Service {
     return this.#rebuild !== undefined || this.#refill !== undefined
   }
 
-  /** To be filled by comparing trees. */
+  /** Set while the replica is refilled by comparing trees. */
   get refill(): TreeRefill | undefined {
     return this.#refill
   }
@@ -77,14 +78,14 @@ export class Rebuilder implements Service {
     return this.#suspects.size
   }
 
-  /** Where rows were lost and there is somebody who has them. */
+  /** Starts a rebuild if rows were lost and there are other members. */
   reopened({ lost }: ReopenReport): void {
     if (lost === 'nothing' || this.#deps.membership.ring.members.length < 2) return
     this.#byTrees = lost === 'tail'
     this.#begin(undefined)
   }
 
-  /** Where the owners are others now: all over again. */
+  /** Restarts the rebuild if the owners have changed. */
   adopted(ringChanged: boolean): void {
     if (ringChanged && this.#deps.membership.own.incomplete) this.#begin(undefined)
   }
@@ -92,7 +93,7 @@ export class Rebuilder implements Service {
   #begin(progress: Uint8Array | undefined): void {
     const { membership, conversations, log, mayCompare } = this.#deps
     const { ring, self } = membership
-    // Whoever holds a partition is filled from those who are read.
+    // Each partition held here is refilled from the owners that serve its reads.
     const mine = ring.owners.filter((_, partition) => ring.holders[partition]!.includes(self))
     const resumed = progress !== undefined
     this.#rebuild = undefined
@@ -106,7 +107,7 @@ export class Rebuilder implements Service {
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })
   }
 
-  /** The row cannot be read, or was written over one that could not. */
+  /** Queues a row for recovery that is unreadable or was written over an unreadable one. */
   suspect(rowKey: Uint8Array): void {
     const { ring, self } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self)) return
@@ -137,7 +138,7 @@ export class Rebuilder implements Service {
     if (this.#suspects.size > 0 && nowMs >= this.#rowsAgainMs) this.#recoverRows(nowMs)
   }
 
-  /** For the next page, where the one before it is done: pages are small, so that nobody waits long for one. */
+  /** Does nothing until the previous page is done. Pages are small so that they delay other work little. */
   #requestNextPage(nowMs: number): void {
     const { peers, governor } = this.#deps
     if (this.#rebuild === undefined || !governor.may('rebuild')) return
@@ -169,7 +170,7 @@ export class Rebuilder implements Service {
     this.#deps.perform(effect)
   }
 
-  /** Not waited for: a cursor that is behind only costs a page read twice. */
+  /** Does not wait for the disk: a stale cursor only costs reading a page twice. */
   #saveProgress(value: Uint8Array | undefined): void {
     this.#deps.guard.write([{ type: 'system', name: RECORDS.rebuild, value }], () => {})
   }
@@ -208,7 +209,10 @@ export class Rebuilder implements Service {
     }
   }
 
-  /** Nobody has it, and it is in a tree. Others could not compare soundly with this node while that tells of a row which cannot be read: built anew, it has a hole (unreadable-rows.ts). */
+  /**
+   * No peer has this unreadable row, but the hash tree still includes it, which makes comparisons unsound. The rebuilt
+   * tree leaves it out and notes it as unreadable.
+   */
   #invalidateTree(rowKey: Uint8Array): void {
     const { membership, trees } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)

@@ -1,6 +1,6 @@
 /**
- * This node's own copy of the data: lanes above the guard. Reads show durable rows; writes go through the key's lane and are
- * committed together at the end of the turn.
+ * This node's copy of the data: key queues on top of the storage guard. Reads return durable rows. Writes go through
+ * their key's queue and are committed together at the end of the turn.
  */
 
 import { empty } from '../../fifo.js'
@@ -25,7 +25,7 @@ import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones, type UnseenRanges } from '../tombstone-gc/tombstones.js'
 
-/** A row as it may be shown: `known` is false where there may be one that cannot be trusted. */
+/** The result of a local read. `known` is false if there may be an unreadable row. */
 export interface LocalRow {
   readonly object: Uint8Array | undefined
   readonly known: boolean
@@ -36,39 +36,37 @@ interface ReplicaDeps {
   readonly guard: StorageGuard
   readonly scheduler: Scheduler
   readonly log: Log
-  /** Bytes that may be kept for owners that are away. */
+  /** The budget for hints. */
   readonly hintBytes: number
-  /** Where tombstones of earlier starts may be. */
+  /** Ranges that may hold tombstones from earlier starts. */
   readonly unseen: UnseenRanges
-  /** Entries of a clock that are left alone, although nothing is left of their actors. */
+  /** The number of obsolete entries that a version vector may keep without being pruned. */
   readonly unusedEntries: number
-  /** Memory for tombstones that are known. */
+  /** The memory budget for tracking tombstones. */
   readonly tombstoneBytes: number
-  /** What the storage has lost of what it held. */
   readonly lost: Lost
 }
 
 export interface ReplicaListener {
   hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void
   keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void
-  /** Something is to be flushed at the end of this turn. */
+  /** Requests a flush at the end of this turn. */
   wake(): void
 }
 
-/** Rows that share one write of the guard, and so one fate. */
+/** Rows per call of `guard.write`. They succeed or fail together. */
 const COMMITS_PER_WRITE = 32
 
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const UNKNOWN: LocalRow = { object: undefined, known: false, incomplete: false }
 
 export class Replica {
-  /** What is kept here for others. */
   readonly hints: Hints
-  /** Keys that rounds of reaping watch over. */
+  /** Keys that rounds of tombstone GC are watching. */
   readonly gcWatchList = new GcWatchList()
   readonly tombstones: Tombstones
   readonly expiryIndex: ExpiryIndex
-  /** A row is on the disk, or may be, where there was none that could be read; the trees have heard of it. */
+  /** Called, after the trees are updated, when a row was or may have been written for a key that had no readable one. */
   onAppeared: (rowKey: Uint8Array) => void = () => {}
   readonly #guard: StorageGuard
   readonly #queues: KeyQueues
@@ -80,7 +78,7 @@ export class Replica {
   #draining = false
   #isRetired = false
   #hasRows: boolean
-  /** Operations that are done when the disk has them, where rows are acknowledged from memory. */
+  /** In the buffered modes: operations that must still wait for the disk. */
   readonly #awaitingDisk = new Set<KeyOperation>()
 
   constructor(
@@ -106,7 +104,7 @@ export class Replica {
     this.#cached = (rowKey) => guard.readCached(rowKey, true)
   }
 
-  /** No row is here, and none on its way. */
+  /** True if no row or hint is stored or being written. */
   get isEmpty(): boolean {
     return !this.#hasRows && this.isIdle && this.hints.count.hints === 0
   }
@@ -120,7 +118,10 @@ export class Replica {
     return this.#queues.operations
   }
 
-  /** A source like the one in use goes on counting: after a fence, a node that its peers then confirm is still the one that reopened. */
+  /**
+   * Ignores a source that would repeat the current one's actors. That happens when peers confirm a node after it
+   * reopened from a fence.
+   */
   renew(actors: ActorSource): void {
     if (actors.repeats(this.#actors)) return
     this.#actors = actors
@@ -128,12 +129,12 @@ export class Replica {
     this.hints.renew(actors)
   }
 
-  /** True, in a later turn, from when everything that was asked of this replica until now has been given to the disk. */
+  /** Returns a check for later turns. It becomes true once all operations submitted so far have gone to storage. */
   submitBarrier(): () => boolean {
     return this.#queues.allRead()
   }
 
-  /** Shows a durable row, with what is kept here for others; `done` is called at once when it is in memory. */
+  /** Reads the durable row, merged with any hinted data. `done` runs at once if the row is in memory. */
   read(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
     if (!this.hints.mayHold(rowKey)) this.readOwn(rowKey, done)
     else
@@ -142,7 +143,7 @@ export class Replica {
       })
   }
 
-  /** The row alone. */
+  /** Reads the row without hinted data. */
   readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
     const cached = this.#guard.readCached(rowKey)
     if (cached !== undefined) done(localRow(cached))
@@ -154,36 +155,37 @@ export class Replica {
     else this.#guard.read(rowKeys, (rows) => done(rows.map(localRow)))
   }
 
-  /** From now on nothing is taken: this node is about to leave, and nobody would ever get it. */
+  /** Refuses all further writes, because this node is leaving and could not pass them on. */
   retire(): void {
     this.#isRetired = true
     this.hints.retire()
   }
 
   /**
-   * What a write would be refused with now. Asked before a dot is minted: afterwards a refusal would free that dot for another value. `removes`: it leaves nothing
-   * but tombstones, which a full storage takes as well.
+   * Returns the fault that a write would be refused with now. Call it before minting a dot: a later refusal would free
+   * the dot for another value. `removes` tells whether the write leaves only tombstones, which full storage still
+   * accepts.
    */
   refusal(removes: () => boolean): LocalFault | undefined {
     return this.#isRetired ? 'unavailable' : localFault(this.#guard.refusal(true, removes))
   }
 
-  /** The same, asked by somebody who may yet have it written elsewhere: it counts as no refusal. */
+  /** Like `refusal`, but not counted in the stats, because the caller may still write elsewhere. */
   wouldRefuse(removes: boolean): LocalFault | undefined {
     return this.#isRetired ? 'unavailable' : localFault(this.#guard.refusal(false, () => removes))
   }
 
-  /** Something of this key is being written, here or for others. */
+  /** True while a row or hint of this key is being written. */
   isBusy(rowKey: Uint8Array): boolean {
     return this.#queues.has(rowKey) || this.hints.isBusy(rowKey)
   }
 
-  /** Rows are acknowledged from memory here: an operation is settled before the disk has it, unless it is to be durable. */
+  /** True if operations are acknowledged from memory, except those for which `needsDisk` holds. */
   get isBuffered(): boolean {
     return this.#guard.isBuffered
   }
 
-  /** The disk has this row as it is shown. */
+  /** True if the row that reads return is on disk. */
   isDurable(rowKey: Uint8Array): boolean {
     return this.#guard.isDurable(rowKey)
   }
@@ -196,11 +198,11 @@ export class Replica {
     this.#drain()
   }
 
-  /** Hands everything applied in this turn to the guard: a few large writes, which share what each of them costs. */
+  /** Passes everything applied in this turn to the guard, in a few large writes to share their overhead. */
   flush(): void {
     this.#trees.flush()
     this.#flushRows()
-    // After the rows: a hint that says "give them my row" must not be durable before that row is.
+    // Hints go last: a hint that refers to this node's row must not be durable before the row.
     this.hints.flush()
   }
 
@@ -251,12 +253,11 @@ export class Replica {
     this.#draining = false
   }
 
-  /** Once for each. */
   #takeAwaitingDisk(operation: KeyOperation): boolean {
     return this.#awaitingDisk.size > 0 && this.#awaitingDisk.delete(operation)
   }
 
-  /** What it rests on is acknowledged, and perhaps nowhere but in memory. */
+  /** The operation's row is acknowledged, but may be only in memory. */
   #reportWhenDurable(effect: KeyEffect & { kind: 'settled' }): void {
     if (effect.fault !== undefined) this.#listener.keyEffect(effect)
     else
@@ -274,7 +275,10 @@ export class Replica {
   }
 }
 
-/** Done only when the disk has it. Of a row that was let go of by agreement nobody else may know any more: it must not come back from here. */
+/**
+ * True if the operation must reach the disk even in a buffered mode. A drop must: other nodes may have forgotten the
+ * row, so it must not come back from here.
+ */
 export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
 }
@@ -285,7 +289,7 @@ function localRow(row: RowRead): LocalRow {
   return { object: rowObject(row), known: true, incomplete: (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0 }
 }
 
-/** What is kept for others joins the row. If it cannot be read, there may be more than the row shows. */
+/** Merges hinted data into the row. If that data is unreadable, the result is not `known`. */
 function merged(row: LocalRow, kept: RecordRead): LocalRow {
   if (kept === undefined) return row
   if (kept === 'unreadable' || kept === 'damaged') return { ...row, known: false }
@@ -300,20 +304,14 @@ export function localFault(kind: StorageFault['kind'] | undefined): LocalFault |
   return kind === 'full' || kind === 'overloaded' ? kind : 'unavailable'
 }
 
-/**
- * Rows read for work in the background, a few at a time: as many as some 256 KiB of them are likely to be, so that large ones do not keep the node
- * busy in one piece, nor fill its memory.
- */
-
 const FIRST_ROWS = 4
 const MAX_ROWS = 64
 const BYTES_AT_ONCE = 256 * 1024
 
 interface RowVisitor {
   readonly kind: SliceKind
-  /** In the order of the keys; `false`: that is enough. */
+  /** Called in the order of the keys. Return false to stop. */
   each(row: LocalRow, index: number): boolean | undefined
-  /** After the last. */
   done(): void
 }
 
@@ -322,7 +320,10 @@ interface ReadEachDeps {
   readonly replica: Pick<Replica, 'readMany'>
 }
 
-/** No row is kept here. Later ones may be younger than earlier ones. */
+/**
+ * Reads rows for background work, about 256 KiB at a time, so that large rows neither block the node nor fill its
+ * memory. It keeps no rows, and is not a snapshot: later rows may be newer.
+ */
 export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
   const { guard, replica } = deps
   let [read, bytes] = [0, 0]

@@ -1,13 +1,14 @@
 /**
- * Has damaged tables taken out of this node's database, when the others can do without it.
+ * Removes damaged tables from this node's database when the cluster can spare the node.
  *
- *     scans meet a damaged table ─▶ can reads be served by the others alone?
- *                                   who this node is, written anew (it may lie in that table)
- *                                   the guard takes the table out; what could not be read is lost here
- *     fewer rows than before    ◀── from here on as after any loss: a new incarnation, and no reads until what is missing was
- *                                   fetched from a majority of the other owners (rebuilder.ts)
+ * 1. A scan finds a damaged table.
+ * 2. Wait until the other owners can serve reads alone.
+ * 3. Rewrite the node's identity and membership, which may be in that table.
+ * 4. The guard removes the table. Its unreadable rows are lost here.
+ * 5. As after any loss, the node takes a new incarnation. It counts for no reads until it has fetched the missing rows
+ *    from a majority of the other owners (rebuilder.ts).
  *
- * A node that is alone leaves its table where it is: a row that is unreadable says so, one that is gone does not.
+ * A single node keeps the table, because an unreadable row gives an error while a removed row looks missing.
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -20,12 +21,12 @@ import { encodeIdentity, RECORDS } from '../records.js'
 import type { Service } from '../service.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
 
-/** Between two looks whether the others are there. */
+/** The interval between checks that the other owners are up. */
 const CHECK_MS = 1_000
-/** After an attempt, before the next table that is found damaged is taken out; doubled each time. */
+/** The pause before the next repair. It doubles each time. */
 const BACKOFF_MS = 60_000
 const MAX_BACKOFF_MS = 3_600_000
-/** Where reads have met damage, tables are looked at as a whole, but not more often than this. */
+/** The shortest interval between checks of all tables after reads have found damage. */
 const SEARCH_MS = 60_000
 
 interface TableRepairDeps {
@@ -34,7 +35,6 @@ interface TableRepairDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly peers: { isUp(id: string): boolean }
-  /** The engine can take tables out. */
   readonly canRepair: boolean
 }
 
@@ -43,11 +43,11 @@ export class TableRepair implements Service {
   #nextMs = 0
   #pauseMs = BACKOFF_MS
   #searchMs = 0
-  /** The tables have been looked at since the start. On a node that nobody asks for lists, nothing else may do so for weeks. */
+  /** Tables are checked once after startup. On a node that serves no listings, nothing else may scan for weeks. */
   #hasSearched = false
   #rowsDamaged: number
   #waits = false
-  /** How many tables had been taken out before the last attempt; undefined: there was none. */
+  /** `tablesRepaired` before the last attempt, if there was one. */
   #repairedBefore: number | undefined
 
   constructor(deps: TableRepairDeps) {
@@ -65,7 +65,7 @@ export class TableRepair implements Service {
       if (isDue && nowMs >= this.#searchMs) this.#search(nowMs, rowsDamaged)
       return
     }
-    // What could not be mended once is for a person: each attempt makes this node one that lost rows.
+    // A failed repair is left to the operator, because every attempt marks this node as having lost rows.
     const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired
     if (isHopeless || nowMs < this.#nextMs) return
     this.#nextMs = nowMs + CHECK_MS
@@ -86,7 +86,7 @@ export class TableRepair implements Service {
     this.#deps.guard.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, () => {})
   }
 
-  /** Every read of this node's keys finds its quorum among the others; or this node counts for no read already. */
+  /** True if the other owners make a quorum for all of this node's keys, or this node already counts for no reads. */
   #canBeSpared(): boolean {
     const { membership, peers } = this.#deps
     const { ring, self, state, own } = membership

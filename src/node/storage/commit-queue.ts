@@ -1,3 +1,18 @@
+/**
+ * Group commit, and the watermark that follows it in the side file.
+ *
+ * One batch is in flight at a time, with one sync. Writes that arrive meanwhile form the next batch. So the queue
+ * grows only while the disk is slow, all waiting writes share a sync, and an idle store commits a single write at
+ * once. The order is never in doubt, and after a failure exactly one batch has an unknown outcome.
+ *
+ *     turn        disk
+ *     a b c  ──▶  [a b c]──────sync──▶ acknowledge a b c
+ *       d e f g             (wait)     [d e f g]──────sync──▶ …
+ *
+ * Writes that are already acknowledged (durability `buffered`) may stay queued for a few milliseconds, until there are
+ * many of them or a write arrives that needs the disk.
+ */
+
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { SideFile } from '../../ports/disk.js'
@@ -14,28 +29,15 @@ import {
 import type { OwnedEngine } from './owned-engine.js'
 import type { GuardStats, Lost, StorageFault, Turn, WriteOperation } from './types.js'
 
-/**
- * Group commit. One batch is under way at a time, with one sync; all that is asked meanwhile waits and is the next batch. So
- * the queue grows exactly as long as the disk is slow, a sync is shared by all who wait for one, and an idle store commits a
- * lone write at once. With one batch in flight there is never a doubt about the order, and after a failure there is exactly
- * one batch of which it is not known whether it is there.
- *
- *     turn        disk
- *     a b c  ──▶  [a b c]──────sync──▶ acknowledge a b c
- *       d e f g             (wait)     [d e f g]──────sync──▶ …
- *
- * Writes for which nobody waits (durability `buffered`) may stand in the queue for some milliseconds, until there are many of them or
- * one comes for which somebody does.
- */
 export interface QueuedWrite {
   readonly operations: readonly WriteOperation[]
   readonly bytes: number
-  /** It was acknowledged when it came, and waits here to be written out. */
+  /** The write was acknowledged from memory when it arrived. */
   readonly isBuffered: boolean
   readonly done: (fault: StorageFault | undefined) => void
 }
 
-/** The batch that is under way, or that failed. */
+/** The batch that is being written, or that failed. */
 export interface InFlightBatch {
   readonly commit: number
   readonly writes: readonly QueuedWrite[]
@@ -54,13 +56,13 @@ interface CommitQueueDeps {
   failed(error: EngineError, flight: InFlightBatch): void
 }
 
-/** Waits until so many writes have landed. */
+/** Waits until `at` writes have finished. */
 interface Barrier {
   readonly at: number
   readonly done: (committed: boolean) => void
 }
 
-/** What the mark of every batch says besides its number. */
+/** Stored in the commit mark of every batch, beside the commit number. */
 interface StorageEpoch {
   readonly boot: number
   readonly incarnation: string
@@ -76,11 +78,11 @@ export class CommitQueue {
   #lastCommit = 0
   #hasRows = false
   #flushDue = false
-  /** Somebody waits for what is in the queue, or it has waited long enough. */
+  /** True if a caller waits for a queued write, or buffered writes have waited long enough. */
   #flushWanted = false
   #cancelPause: (() => void) | undefined
   #afterBatch: (() => void)[] = []
-  /** Writes ever queued, and those of them that wait for the disk no more: they are on it, or it has failed. */
+  /** Counts of all writes ever queued, and of those that have committed or failed. */
   #added = 0
   #finished = 0
   #barriers: Barrier[] = []
@@ -94,7 +96,7 @@ export class CommitQueue {
     return this.#lastCommit
   }
 
-  /** Rows have been written to this database, now or ever. Every mark says so, whether or not the first of their batches succeeds. */
+  /** True if rows were ever written to this database. All later marks say so, even if the first such batch failed. */
   get hasRows(): boolean {
     return this.#hasRows
   }
@@ -107,32 +109,31 @@ export class CommitQueue {
     return this.#flight !== undefined
   }
 
-  /** How long the disk has been standing still, in ms: 0 while it is not longer than a disk may take for a batch. */
+  /** The age of the batch in flight once it exceeds `limits.storageStallMs`, else 0. */
   get stalledMs(): number {
     if (this.#flight === undefined) return 0
     const forMs = this.#deps.clock.monotonicMs() - this.#flightMs
     return forMs > limits.storageStallMs ? forMs : 0
   }
 
-  /** True while what waits is within its bounds. */
   get hasCapacity(): boolean {
     const { queuedWrites, queuedBytes } = this.#deps.stats
     return queuedWrites < limits.storageQueueWrites && queuedBytes < limits.storageQueueBytes
   }
 
-  /** Taken, and not on the disk yet. */
+  /** Bytes that are queued or in flight. */
   get bytesAhead(): number {
     return this.#deps.stats.queuedBytes + this.#flightBytes
   }
 
-  /** Commits go on from `lastCommit`, marked with this start and incarnation. */
+  /** Continues after `lastCommit`, in this epoch. */
   resume(lastCommit: number, epoch: StorageEpoch, hasRows = this.#hasRows): void {
     this.#lastCommit = lastCommit
     this.#epoch = { boot: epoch.boot, incarnation: epoch.incarnation }
     this.#hasRows = hasRows
   }
 
-  /** Commits nothing more until `resume`, and gives back what waits. */
+  /** Stops committing until `resume`, and returns the queued writes. */
   halt(): readonly QueuedWrite[] {
     const queue = this.#queue
     this.#queue = []
@@ -141,7 +142,7 @@ export class CommitQueue {
     this.#flushWanted = false
     this.#endPause()
     this.#count()
-    // What is under way may still land.
+    // The batch in flight may still commit.
     this.#finished = this.#added - (this.#flight?.writes.length ?? 0)
     const barriers = this.#barriers
     this.#barriers = []
@@ -149,14 +150,14 @@ export class CommitQueue {
     return queue
   }
 
-  /** `isBuffered`: it has been acknowledged, and may wait for others. */
+  /** A buffered write is already acknowledged, so it may wait for others to join its batch. */
   add(operations: readonly WriteOperation[], done: QueuedWrite['done'], isBuffered = false): void {
     this.#push({ operations, bytes: bytesOf(operations), isBuffered, done })
     if (isBuffered && this.#deps.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
     else this.flushSoon()
   }
 
-  /** Writes that `halt` or a failure gave back, before any others. */
+  /** Queues writes again that `halt` or a failure returned. Call it before adding others. */
   restore(writes: readonly QueuedWrite[]): void {
     for (const write of writes) this.#push(write)
     if (writes.length > 0) this.flushSoon()
@@ -169,7 +170,10 @@ export class CommitQueue {
     this.#deps.stats.queuedBytes += write.bytes
   }
 
-  /** All that has been written so far is durable, or (false) will not be before the storage is opened again. At once if nothing waits. */
+  /**
+   * Calls `done(true)` once all writes so far are durable, at once if none is pending. `false` means that they cannot
+   * be until the storage is reopened.
+   */
   whenCommitted(done: Barrier['done']): void {
     if (this.#finished === this.#added) done(true)
     else {
@@ -178,7 +182,7 @@ export class CommitQueue {
     }
   }
 
-  /** What waits leaves now. */
+  /** Starts a batch after this turn, or after the batch in flight. */
   flushSoon(): void {
     if (this.#queue.length === 0) return
     this.#flushWanted = true
@@ -190,7 +194,7 @@ export class CommitQueue {
     })
   }
 
-  /** Runs `run` when the batch that is under way now has ended, either way; at once if none is. */
+  /** Calls `run` when the batch in flight has committed or failed, at once if there is none. */
   afterBatch(run: () => void): void {
     if (this.#flight === undefined) run()
     else this.#afterBatch.push(run)
@@ -227,7 +231,7 @@ export class CommitQueue {
     this.#deps.engine.batch(batch, this.#deps.sync, (error) => this.#batchEnded(flight, error))
   }
 
-  /** As many of the waiting writes as one batch may hold, at least one. */
+  /** Takes as many queued writes as fit in a batch, and at least one. */
   #take(): readonly QueuedWrite[] {
     const queue = this.#queue
     let operations = 0
@@ -247,7 +251,7 @@ export class CommitQueue {
     return count === queue.length ? queue : queue.slice(0, count)
   }
 
-  /** The next batch goes to the disk before the writes of this one are acknowledged: what follows from those takes its time. */
+  /** Starts the next batch before it acknowledges this one, because the callbacks take time. */
   #batchEnded(flight: InFlightBatch, error: EngineError | undefined): void {
     this.#flight = undefined
     this.#flightBytes = 0
@@ -279,16 +283,12 @@ export class CommitQueue {
   }
 }
 
-/**
- * Writes the side file: at once when a start, an incarnation or a clean stop has to be recorded, and by itself while commits go
- * on, so that the watermark is never further behind than the delay and one write.
- */
 const DELAY_MS = 150
 
 interface WatermarkDeps {
   readonly sideFile: SideFile
   readonly scheduler: Scheduler
-  /** What the timed writes record. */
+  /** The position that the timer records. */
   position(): RecordedPosition
   failed(error: EngineError): void
 }
@@ -299,9 +299,16 @@ export interface RecordedPosition extends Position {
 
 type Flags = { readonly clean?: boolean; readonly creating?: boolean }
 
+/**
+ * Writes the side file. A start, a new incarnation and a clean stop are recorded at once. Commits are recorded on a
+ * timer, so the watermark lags by at most `DELAY_MS` plus one write.
+ */
 export class WatermarkWriter {
   readonly #deps: WatermarkDeps
-  /** Of the last write that succeeded. One that failed is repeated in its own slot: the other slot holds what is still good. */
+  /**
+   * The number of the last successful write. A failed write is retried in the same slot, so the other slot stays
+   * valid.
+   */
   #sequence = 0
   #recorded = 0
   #shared = false
@@ -314,26 +321,26 @@ export class WatermarkWriter {
     this.#deps = deps
   }
 
-  /** Goes on from what the side file says: its last record, who it belongs to, and in which mode that start wrote. */
+  /** Continues from the newest record in the side file. */
   resume(sequence: number, shared: boolean, buffered: boolean): void {
     this.#sequence = sequence
     this.#shared = shared
     this.#buffered = buffered
   }
 
-  /** The mode in which this start writes: from the next record on. */
+  /** Sets the `buffered` flag for the following records. */
   writesAs(buffered: boolean): void {
     this.#buffered = buffered
   }
 
-  /** This node is a member beside others: true from the next record on, for ever. */
+  /** Records permanently that this node has had peers. */
   share(): void {
     if (this.#shared) return
     this.#shared = true
     this.follow()
   }
 
-  /** There are commits that the side file does not know of. */
+  /** Schedules a write because there are new commits. */
   follow(): void {
     if (this.#cancel !== undefined || this.#writing) return
     this.#cancel = this.#deps.scheduler.after(DELAY_MS, () => {
@@ -342,7 +349,7 @@ export class WatermarkWriter {
     })
   }
 
-  /** Writes nothing more by itself; `idle` when no write is under way. */
+  /** Cancels the timer, and calls `idle` once no write is in flight. */
   stop(idle: () => void): void {
     this.#cancel?.()
     this.#cancel = undefined
@@ -350,7 +357,7 @@ export class WatermarkWriter {
     else idle()
   }
 
-  /** Records this now. Not while another write is under way. */
+  /** Writes at once. No other write may be in flight. */
   record(position: RecordedPosition, flags: Flags, done: (error: EngineError | undefined) => void): void {
     const sequence = this.#sequence + 1
     const slot = encodeWatermark({

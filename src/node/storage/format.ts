@@ -1,18 +1,21 @@
+/**
+ * The format on disk: engine keys, checksummed records, the commit mark, the watermark, and the contents of a batch.
+ *
+ * Everything is in one database, so one batch with one sync covers it. The first byte of a key tells its kind:
+ *
+ *   d [row key]                       a row (the row key is hash bits, bucket length, bucket, key)
+ *   i [bucket length][bucket][key]    the key index, for listings in key order
+ *   f [row key]                       a fallback record: data kept for owners that were down
+ *   h [16 bytes of node id][row key]  a hint: replay that record to this node
+ *   s [name]                          the node's own records
+ *   t [first segment, u32]            a page of the hash trees, valid only after a clean stop
+ *   x [end, u48][row key]             the expiry index: the row's earliest version has expired by then
+ */
+
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import type { Lost, RecordSpace, WriteOperation } from './types.js'
 
-/**
- * Everything is in one database, and so in one batch with one sync; the first byte of a key says what it is.
- *
- *   d [row key]                       a row (design: hash bits, bucket length, bucket, key)
- *   i [bucket length][bucket][key]    the key exists: listings in key order
- *   f [row key]                       a fallback's record: what is kept here for owners that were away
- *   h [16 bytes of node id][row key]  a hint: that record is to be given to this node
- *   s [name]                          the node's own records
- *   t [first segment, u32]            a page of the hash trees, good after a clean stop only
- *   x [end, u48][row key]             the expiry index: the first version of this row has ended by then
- */
 const DATA = 0x64
 const INDEX = 0x69
 const SYSTEM = 0x73
@@ -20,7 +23,7 @@ const SYSTEM = 0x73
 /** Key spaces of sealed records other than the node's own. */
 const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
 
-/** Bytes of hash in front of a row key; without them a row key is what the index holds. */
+/** A row key begins with a hash of this length. The key index leaves it out. */
 const HASH_BYTES = 2
 
 export function rowKeyToEngine(rowKey: Uint8Array): Buffer {
@@ -31,7 +34,6 @@ export function engineToRowKey(key: Uint8Array): Uint8Array {
   return key.subarray(1)
 }
 
-/** The index row's key for a row. */
 function indexKeyOf(rowKey: Uint8Array): Buffer {
   return tagged(INDEX, rowKey.subarray(HASH_BYTES))
 }
@@ -46,7 +48,7 @@ export function recordKey(space: RecordSpace, key: Uint8Array): Buffer {
 
 const END_BYTES = 6
 
-/** An end as the expiry index has it: rounded up to a second, so that a busy key keeps its entry for that long. */
+/** Rounds an expiry time up to a second, so that a busy key moves in the expiry index at most once a second. */
 export function indexedEndMs(endMs: number): number {
   return Math.min(Math.ceil(endMs / 1_000) * 1_000, 2 ** 48 - 1)
 }
@@ -65,17 +67,14 @@ export function splitExpiryKey(key: Uint8Array): { endMs: number; rowKey: Uint8A
   return { endMs, rowKey: key.subarray(END_BYTES) }
 }
 
-/** A key of the space `tree`. */
 export function isTreePage(key: Uint8Array): boolean {
   return key[0] === RECORD_SPACES.tree
 }
 
-/** Where a space of records ends. */
 export function endOfRecords(space: RecordSpace): Buffer {
   return Buffer.of(RECORD_SPACES[space] + 1)
 }
 
-/** Where the rows end. */
 export function endOfRows(): Buffer {
   return Buffer.of(DATA + 1)
 }
@@ -90,22 +89,19 @@ export function indexOfLength(length: number, prefix: Uint8Array): Buffer {
   return Buffer.concat([Buffer.of(INDEX, length), prefix])
 }
 
-/** Where the index ends. */
 export function endOfIndex(): Buffer {
   return Buffer.of(INDEX + 1)
 }
 
-/** The bucket in an index row's key. */
 export function bucketInIndex(indexKey: Uint8Array): Uint8Array {
   return indexKey.subarray(2, 2 + indexKey[1]!)
 }
 
-/** The key in an index row's key. */
 export function keyInIndex(bucket: Uint8Array, indexKey: Uint8Array): Uint8Array {
   return indexKey.subarray(2 + bucket.length)
 }
 
-/** The first key after all that begin with `prefix`; undefined where there is none, because all its bytes are 0xff. */
+/** The first key after all keys with this prefix. Undefined if all its bytes are 0xff. */
 export function afterPrefix(prefix: Uint8Array): Buffer | undefined {
   let end = prefix.length
   while (prefix[end - 1] === 0xff) end--
@@ -122,7 +118,7 @@ export function successor(key: Uint8Array): Buffer {
   return next
 }
 
-/** A key as text for maps: each byte one character. */
+/** A key as a string for use in maps, one character per byte. */
 export function keyText(key: Uint8Array): string {
   return Buffer.isBuffer(key)
     ? key.toString('latin1')
@@ -136,21 +132,21 @@ function tagged(tag: number, rest: Uint8Array): Buffer {
   return key
 }
 
-/**
- * The envelope of whatever the guard stores that is not a row: system records, index rows, the slots of the side file.
- *
- *   u8 version = 1 | crc32c, u32 LE, over the name of the record and then the payload | payload
- *
- * The name (for a row in the database its whole key) is in the checksum, so that a record found in another's place is damaged.
- */
 const VERSION = 1
 const HEAD_BYTES = 5
 
+/**
+ * Wraps anything that is not a row: system records, index rows and the slots of the side file.
+ *
+ *   u8 version = 1 | crc32c of name and payload, u32 LE | payload
+ *
+ * In the database the name is the whole key. The checksum covers it, so a misplaced record reads as damaged.
+ */
 export function sealRecord(name: Uint8Array, payload: Uint8Array): Buffer {
   return sealNamed(crc32c(name), payload)
 }
 
-/** The same where the name is always one: `nameSum` is its CRC-32C. */
+/** Like `sealRecord`, with the CRC-32C of a constant name computed in advance. */
 function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(HEAD_BYTES + payload.length)
   record[0] = VERSION
@@ -168,8 +164,8 @@ export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'dama
 }
 
 /**
- * Sealed records other than rows: the node's own (its identity, the membership it knows …), what it keeps as a fallback, and
- * hints. The payload begins with the number of the commit that wrote it, so that one of a batch that has not ended is known, as rows are.
+ * System records, fallback records and hints begin with their commit number. As with rows, this lets reads recognise
+ * uncommitted ones.
  */
 const COMMIT_BYTES = 8
 
@@ -181,7 +177,7 @@ function recordOperation(key: Uint8Array, value: Uint8Array | undefined, commit:
   return { type: 'put', key, value: sealRecord(key, payload) }
 }
 
-/** What `recordOperation` put in, and the commit that did. */
+/** Decodes a record written by `recordOperation`. */
 export function openPayload(
   key: Uint8Array,
   record: Uint8Array,
@@ -192,11 +188,12 @@ export function openPayload(
 }
 
 /**
- * What a directory knows of its own history, in two places that fail apart.
+ * A directory records its position in two places that fail independently.
  *
- * In the database, as a system record in every batch: the *mark*. It says how far the database has come, and under which start.
- * In the side file: the *watermark*. It follows the database and never leads it, so a database behind its watermark has lost
- * its tail, whatever it says itself. The two slots are written in turn; the one with the higher sequence number counts.
+ * The *commit mark* is a system record in every batch. It holds the last commit and the boot that made it.
+ *
+ * The *watermark* is in the side file. It follows the database and never leads it, so a database that is behind its
+ * watermark has lost its tail. The file's two slots are written alternately, and the higher sequence number wins.
  */
 export interface Position {
   readonly commit: number
@@ -213,15 +210,15 @@ export interface CommitMark extends Position {
 export interface Watermark extends Position {
   /** Counts the writes of the side file. Even ones are in slot 0. */
   readonly sequence: number
-  /** Written last of all at a clean stop. */
+  /** Set by the last write of a clean stop. */
   readonly clean: boolean
-  /** Written first of all in a new directory: nothing was ever acknowledged here. */
+  /** Set by the first write in a new directory, before anything is acknowledged. */
   readonly creating: boolean
-  /** This directory's node has been a member beside others. */
+  /** This node has had peers. */
   readonly shared: boolean
-  /** Under this start rows are acknowledged before they are on the disk: without a clean stop some of them are missing. */
+  /** This boot acknowledges rows from memory, so an unclean stop loses some. */
   readonly buffered: boolean
-  /** What was lost here and has not been recorded by the node yet. Kept until it has. */
+  /** A data loss, kept here until the node has recorded it. */
   readonly lost: Lost
 }
 
@@ -291,7 +288,7 @@ function writePosition(payload: Buffer, position: Position): Buffer {
   return payload
 }
 
-/** As u64 LE; without a BigInt, as one of these goes with every batch. */
+/** Writes a u64 LE. It avoids BigInt because it runs for every batch. */
 function writeU53(payload: Buffer, value: number, at: number): void {
   const high = Math.floor(value / 0x1_0000_0000)
   payload.writeUInt32LE(value - high * 0x1_0000_0000, at)
@@ -306,14 +303,13 @@ function readPosition(payload: Buffer): Position {
   }
 }
 
-/** Turns writes into the operations of one engine batch: rows sealed with its number, index rows, and the mark. */
-
-/** The record that says how far the database has come; written with every batch. */
+/** The key of the commit mark. */
 export const MARK_KEY = systemKey('commit')
 const MARK_NAME_SUM = crc32c(MARK_KEY)
 
 const NOTHING = new Uint8Array(0)
 
+/** Turns writes into engine operations: rows sealed with the commit number, index entries and records. */
 export function appendOperations(
   batch: BatchOperation[],
   operations: readonly WriteOperation[],
@@ -348,13 +344,13 @@ export function markOperation(mark: CommitMark): BatchOperation {
   return { type: 'put', key: MARK_KEY, value: encodeMark(MARK_NAME_SUM, mark) }
 }
 
-/** Whether an operation keeps somebody's data: it waits for room on the disk, and a node that has done it once is not empty. */
+/** True if the operation stores user data. Such writes need free space, and make the node non-empty. */
 export function holdsData(operation: WriteOperation): boolean {
   if (operation.type === 'record') return operation.space === 'fallback' && operation.value !== undefined
   return operation.type === 'row'
 }
 
-/** Bytes that an operation will take in a batch, about. */
+/** The approximate size of an operation in a batch. */
 function operationBytes(operation: WriteOperation): number {
   switch (operation.type) {
     case 'row':
@@ -372,7 +368,6 @@ function operationBytes(operation: WriteOperation): number {
   }
 }
 
-/** The same of all of them. */
 export function bytesOf(operations: readonly WriteOperation[]): number {
   let bytes = 0
   for (const operation of operations) bytes += operationBytes(operation)
@@ -391,7 +386,10 @@ function appendRow(
   appendExpiry(batch, operation, commit)
 }
 
-/** Moves a row's entry in the expiry index. It is written even if it stays: after a failed batch only a key's newest write is repeated. */
+/**
+ * Moves a row's entry in the expiry index. An unchanged entry is written too, because after a failed batch only a
+ * key's newest write is retried.
+ */
 function appendExpiry(
   batch: BatchOperation[],
   { rowKey, endMs = 0, endBeforeMs = 0 }: { rowKey: Uint8Array; endMs?: number; endBeforeMs?: number },

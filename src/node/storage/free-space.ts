@@ -1,3 +1,12 @@
+/**
+ * Free disk space: the floor, the reserve file, bytes reserved for admitted writes, and the trend.
+ *
+ * Below the floor rows are refused, while deletes, removals and compaction go on because they free space. Between
+ * measurements, written bytes are subtracted as if nothing had been freed. Near the floor every commit triggers a
+ * measurement, so that this estimate refuses no write. The reserve file is held while space is plentiful, and released
+ * if the engine fills the disk anyway.
+ */
+
 import { CODES } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Space } from '../../ports/disk.js'
@@ -8,15 +17,9 @@ import type { HintEffect, HintOperation } from '../../protocol/hints/hint-queues
 import type { KeyEffect, KeyOperation } from '../../protocol/replica/key-queues.js'
 import type { GuardStats } from './types.js'
 
-/** Of the floor, what is left for the engine itself: below that tombstones are refused, too. */
+/** The share of the floor that deletes may use. The rest is left for the engine. */
 const FOR_REMOVALS = 3 / 4
 
-/**
- * Keeps the engine from running into the end of the disk. Below the floor, rows are refused; what makes room (deletes, removals,
- * compaction) goes on. Between measurements the bytes written are taken off the last one, as if nothing had been freed; near the floor
- * each commit is followed by a measurement, so that nothing is refused for that. The reserve is held while there is room to spare and
- * given up when the engine has run into the end all the same.
- */
 interface FreeSpaceDeps {
   readonly space: Space
   readonly scheduler: Scheduler
@@ -39,12 +42,12 @@ export class FreeSpace {
     this.#deps = deps
   }
 
-  /** True: rows are to be refused. `bytesAhead`: taken already, and not written yet. */
+  /** True if rows must be refused. `bytesAhead` are accepted but not written yet. */
   isLow(bytesAhead: number): boolean {
     return this.#low || this.#freeBytes - bytesAhead < this.#deps.floorBytes
   }
 
-  /** True: so little is left that not even a delete is taken. */
+  /** True if even deletes must be refused. */
   get exhausted(): boolean {
     return this.#low && this.#freeBytes < this.#deps.floorBytes * (1 - FOR_REMOVALS)
   }
@@ -67,14 +70,13 @@ export class FreeSpace {
     if (this.#isNear) this.measureNow()
   }
 
-  /** Measures now instead of at the end of the interval. */
   measureNow(): void {
     if (this.#measuring || !this.#running) return
     this.#cancel?.()
     this.#measure(() => {})
   }
 
-  /** The engine says that there is no room at all, whatever was last measured. */
+  /** The engine reported a full disk, which overrides the last measurement. */
   ranOut(): void {
     this.#setFreeBytes(0)
   }
@@ -83,7 +85,7 @@ export class FreeSpace {
     return this.#freeBytes < 2 * this.#deps.floorBytes
   }
 
-  /** Gives the reserve up, if there is one. */
+  /** Releases the reserve, if it is held. */
   release(done: () => void): void {
     this.#held = false
     this.#deps.space.releaseReserve((error) => {
@@ -105,7 +107,7 @@ export class FreeSpace {
     })
   }
 
-  /** A little above the floor is needed to get out of it, so that the store does not flutter. */
+  /** Leaving the low state takes a little more than the floor, to prevent flapping. */
   #setFreeBytes(freeBytes: number): void {
     const { floorBytes, log, stats } = this.#deps
     this.#freeBytes = freeBytes
@@ -117,7 +119,10 @@ export class FreeSpace {
     else log.info('storage-has-room', { freeBytes, floorBytes })
   }
 
-  /** Not in the first seconds, when its writing would delay others', and not where rows would be refused for it. */
+  /**
+   * Skipped in the first seconds, when it would delay other writes, and near the floor, where it would get rows
+   * refused.
+   */
   #holdReserve(): void {
     const early = this.#measured < limits.storageReserveAfter
     if (this.#held || early || this.#isNear || !this.#running) return
@@ -132,18 +137,17 @@ export class FreeSpace {
   }
 }
 
-/**
- * Bytes that lanes have taken and not yet settled. The guard sees a write only when its lane is flushed, in a later turn; until then nothing but this tells
- * whoever comes next that the room is promised.
- */
-
 type Operation = KeyOperation | HintOperation
 
+/**
+ * Reserves disk space for an operation that enters a key queue. The guard sees the write only when the queue is
+ * flushed, in a later turn. Without a reservation, other writes would be admitted into the same space.
+ */
 export function reserveBytes(guard: { reservedBytes: number }, operation: Operation): void {
   guard.reservedBytes += bytesOf(operation)
 }
 
-/** Takes back what was promised to an operation that ends with this effect: a write refused by its row is only applied, never settled. */
+/** Releases the reservation if this effect ends the operation. A write that its row refuses ends with `applied`. */
 export function releaseBytes(guard: { reservedBytes: number }, effect: KeyEffect | HintEffect): void {
   const isOver =
     effect.kind === 'settled' ||
@@ -156,32 +160,32 @@ function bytesOf(operation: Operation): number {
   return operation.kind === 'merge' || operation.kind === 'keep' ? operation.object.length : 0
 }
 
-/**
- * How fast the room on a disk goes, from one look a minute over the last hour.
- *
- * Compaction takes room and gives it back, a file of somebody else's comes once, and neither fills a disk. So what counts is the most that was free in each third of the time, and
- * of its two falls the smaller one:
- *
- *     free   ▔▔╲▁╱▔╲▁▁          ▔ the most of each third
- *                   ╲▁╱▔╲▁▁
- *                          ╲▁╱▔
- */
 const EVERY_MS = 60_000
 const MAX_SAMPLES = 60
-/** Before, nothing can be told from noise. */
+/** With fewer samples a trend cannot be told from noise. */
 const MIN_SAMPLES = 15
 
 export interface Shrinking {
-  /** So much less was free after so many seconds; 0: it does not shrink steadily. */
+  /** Free space fell by `bytes` within `seconds`. 0 if it does not fall steadily. */
   readonly bytes: number
   readonly seconds: number
 }
 
+/**
+ * Estimates how fast the disk fills, from one sample a minute over the last hour.
+ *
+ * Compaction uses space only briefly and another program's file appears only once, so neither should count. The
+ * estimate takes the peak of each third of the period, and the smaller of the two drops between them:
+ *
+ *     free   ▔▔╲▁╱▔╲▁▁          ▔ the peak of each third
+ *                   ╲▁╱▔╲▁▁
+ *                          ╲▁╱▔
+ */
 export class FreeSpaceTrend {
   #samples: number[] = []
   #nextMs = Number.NEGATIVE_INFINITY
 
-  /** May be called as often as one likes. `freeBytes` below 0: not known yet. */
+  /** May be called at any rate. A negative `freeBytes` means not measured yet. */
   sample(nowMs: number, freeBytes: number): void {
     if (nowMs < this.#nextMs || freeBytes < 0) return
     this.#nextMs = nowMs + EVERY_MS
@@ -189,7 +193,7 @@ export class FreeSpaceTrend {
     if (this.#samples.length > MAX_SAMPLES) this.#samples.shift()
   }
 
-  /** Undefined: it is too early to tell. */
+  /** Undefined until there are enough samples. */
   get shrinking(): Shrinking | undefined {
     if (this.#samples.length < MIN_SAMPLES) return undefined
     const third = Math.floor(this.#samples.length / 3)

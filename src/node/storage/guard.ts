@@ -1,3 +1,18 @@
+/**
+ * The storage guard is a node's only way to its storage. It does not trust the engine, and it guarantees:
+ *
+ * - A write is acknowledged once it is durable in the configured mode, and no read sees it earlier. (In `buffered`
+ *   mode a row counts once it is in memory.)
+ * - A read returns the row that was written. A row that cannot be trusted is `unreadable`, never missing.
+ * - After a failed write nothing is written until the engine has been reopened and checked, under a new incarnation.
+ * - A directory that has lost acknowledged writes reports this when it opens.
+ *
+ * For callers: completions never run within the call. Writes take effect in call order, and a read issued after a
+ * write's completion sees it. A row passed to `write` belongs to the guard, which seals it in place (only commit
+ * number and checksum change). Returned rows are shared with the cache. Never modify either kind. Do not pass a small
+ * view of a large buffer, which the cache would keep alive.
+ */
+
 import { limits } from '../../limits.js'
 import type { Engine, EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
@@ -40,27 +55,13 @@ import {
 } from './types.js'
 import { WriteBuffer } from './write-buffer.js'
 
-/** Those who wrote it have their answer. */
 const ALREADY_ACKNOWLEDGED = () => {}
 
-/**
- * The storage guard: one node's only way to its storage. It trusts the engine below it in nothing and promises upwards:
- *
- * - A write is acknowledged when it is durable in the mode in force, and no read shows it before. (`buffered`: a row when it is in memory.)
- * - A row that is shown is the row that was written; one that cannot be trusted is `unreadable`, never missing.
- * - After any failed write it writes nothing more until the engine has been reopened and checked, under a new incarnation.
- * - A directory that has lost what it had acknowledged says so at its start.
- *
- * For callers: no completion is called within the call that asked for it. Writes take effect in the order of the calls; a
- * read asked after a write's completion sees it. A row handed to `write` belongs to the guard, which seals its envelope in
- * place (commit number and checksum; nothing else changes); rows handed out are shared with the cache. Neither is ever changed
- * again by anyone, and neither should be a sliver of a large buffer, which the cache would keep alive.
- */
 export class StorageGuard {
   readonly stats: GuardStats = newStats()
-  /** Of this node's work in the background, scans here among it. */
+  /** Time slices for the node's background work, including scans. */
   readonly slices: Slices
-  /** Of writes that were admitted and have not reached this guard yet, or not the disk; see free-space.ts. */
+  /** Bytes of admitted writes that have not finished yet. See `reserveBytes`. */
   reservedBytes = 0
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
@@ -146,7 +147,7 @@ export class StorageGuard {
     return this.#state
   }
 
-  /** Rows to be written are best made here. */
+  /** Building new rows in this memory saves a copy into the cache. */
   get rowMemory(): RowMemory {
     return this.#cache
   }
@@ -160,7 +161,7 @@ export class StorageGuard {
     return this.#epoch.boot
   }
 
-  /** Opens the directory and judges it. Only on a guard that is `closed`. */
+  /** Opens the directory and checks it for lost writes. The guard must be `closed`. */
   open(done: (failure: OpenFailure | undefined, report: OpenReport | undefined) => void): void {
     if (this.#state !== 'closed') throw new Error(`the storage is ${this.#state}`)
     this.#state = 'opening'
@@ -179,30 +180,33 @@ export class StorageGuard {
     })
   }
 
-  /** It is a member beside others. Kept in the side file: a database that has lost its tail may not know that there are others to ask. */
+  /** Records in the side file that this node has peers. A database that has lost its tail may have forgotten them. */
   sharedWithOthers(): void {
     if (this.#state === 'open') this.#watermark.share()
   }
 
-  /** The node has recorded, durably, what was lost here: later starts need not tell it again. */
+  /** Call once the node has durably recorded a data loss, so that later starts do not report it again. */
   lossRecorded(): void {
     this.#epoch = { ...this.#epoch, lost: 'nothing' }
     if (this.#state === 'open') this.#watermark.follow()
   }
 
-  /** Takes damaged tables out of the database. It is fenced meanwhile, and what it cannot read any more is lost here; the report of the reopening says so. */
+  /** Removes damaged tables. Storage is fenced meanwhile. Unreadable rows are lost here, and the reopen report says so. */
   repair(): void {
     if (this.#state === 'open' && this.#engine.canRepair) this.#fence(TABLE_REPAIR)
   }
 
-  /** Writes out what waits, then closes, with a clean mark if nothing failed. `done` once closed; may be called in any state. */
+  /** Commits queued writes and closes, cleanly if nothing failed. May be called in any state. */
   close(done: () => void): void {
     this.#whenClosed.push(done)
     if (this.#whenClosed.length > 1 || this.#state === 'opening') return
     this.#beginClose()
   }
 
-  /** The last row that was acknowledged if it is at hand, else `undefined`: ask `read`. `isLeaving`: another one is about to be written in its place. */
+  /**
+   * Returns the last acknowledged row if it is in memory. Otherwise use `read`. `isLeaving` says that the row is about
+   * to be replaced.
+   */
   readCached(rowKey: Uint8Array, isLeaving = false): Uint8Array | undefined {
     const held = this.#buffer?.get(rowKey)
     const row =
@@ -211,22 +215,22 @@ export class StorageGuard {
     return row
   }
 
-  /** One slot for each key. All that is asked within a turn is one look-up in the engine. */
+  /** Returns one result per key. The reads of a turn share one lookup in the engine. */
   read(rowKeys: readonly Uint8Array[], done: (rows: readonly RowRead[]) => void): void {
     this.#reads.read(rowKeys, done)
   }
 
-  /** One of the node's own records; with `unreadable` comes why. */
+  /** Reads one of the node's own records. `why` explains `unreadable`. */
   readSystem(name: string, done: (value: RowRead, why?: string) => void): void {
     this.#records.read(systemKey(name), (value, why) => done(value === 'damaged' ? 'unreadable' : value, why))
   }
 
-  /** A fallback's record, a hint, a page of the hash trees. */
+  /** Reads a fallback record, a hint or a page of the hash trees. */
   readRecord(space: RecordSpace, key: Uint8Array, done: (value: RecordRead) => void): void {
     this.#records.read(recordKey(space, key), done)
   }
 
-  /** How long the disk has been standing still, in ms; 0 while it moves. */
+  /** How long the disk has been stalled, or 0. */
   get stalledMs(): number {
     return this.#commits.stalledMs
   }
@@ -237,9 +241,11 @@ export class StorageGuard {
   }
 
   /**
-   * What a row offered now would be refused with, or `undefined`. Asked before a dot is minted, whose write is then `admitted`: a refusal
-   * after the minting would leave the dot free for another value. `counts`: what it would be refused with, it is. `removes`: it leaves nothing but tombstones,
-   * without which a full storage could never be emptied; asked only where that matters.
+   * Returns the fault that a row would be refused with now, if any. Call it before minting a dot, then write with
+   * `admitted`: a later refusal would leave the dot free for another value.
+   *
+   * `counts` adds the refusal to the stats. `removes` is called only when space is low, and tells whether the write
+   * leaves only tombstones. Those are still accepted, or a full disk could never be emptied.
    */
   refusal(counts = true, removes: () => boolean = () => false): StorageFaultKind | undefined {
     const refusal = this.#refusal(true)
@@ -249,8 +255,8 @@ export class StorageGuard {
   }
 
   /**
-   * All of `operations` in one batch or none. `done` without a fault: durable in the mode in force. With `admitted` (`refusal` was
-   * asked in this turn) neither a full disk nor a full queue refuses it any more, only a fence or the end.
+   * Writes `operations` atomically. Success means durable in the configured mode. `admitted` says that `refusal` was
+   * checked in this turn. Then only a fence or a close refuses the write, not a full disk or queue.
    */
   write(
     operations: readonly WriteOperation[],
@@ -267,22 +273,25 @@ export class StorageGuard {
     }
   }
 
-  /** The mode is `buffered` or `memory`: a row that `write` has acknowledged, and that reads show, need not be on the disk yet. */
+  /** True in the modes `buffered` and `memory`, where an acknowledged, readable row may not be on disk yet. */
   get isBuffered(): boolean {
     return this.#buffer !== undefined
   }
 
-  /** This key's row is on the disk as it was last acknowledged; also where there is none. */
+  /** True unless the key has an acknowledged write that is only in memory. */
   isDurable(rowKey: Uint8Array): boolean {
     return this.#buffer?.has(rowKey) !== true
   }
 
-  /** What was acknowledged from memory goes to the disk now, and not in some milliseconds. */
+  /** Flushes buffered rows without the usual delay. */
   writeOut(): void {
     this.#commits.flushSoon()
   }
 
-  /** Everything acknowledged so far is on the disk: `done(true)`, at once if nothing waits for it. `false`: a fence fell first. */
+  /**
+   * Calls `done(true)` once all acknowledged writes are on disk, at once if they already are. `false` means that
+   * storage was fenced first.
+   */
   whenDurable(done: (durable: boolean) => void): void {
     if (this.#buffer === undefined || this.#buffer.isEmpty) done(true)
     else if (this.#state === 'fenced') done(false)
@@ -326,7 +335,7 @@ export class StorageGuard {
     if (gate !== undefined) return gate
     if (holdsRow && this.#commits.stalledMs > 0) return 'stalled'
     if (!this.#commits.hasCapacity) return 'overloaded'
-    // Where the disk is waited for, what is promised waits there as well; what was acknowledged from memory is promised no more.
+    // Reserved bytes overlap with queued bytes, hence the maximum. Buffered rows have released their reservation.
     const bytesAhead = Math.max(this.#commits.bytesAhead, this.reservedBytes + this.stats.bufferedBytes)
     return holdsRow && this.#freeSpace.isLow(bytesAhead) ? 'full' : undefined
   }
@@ -361,7 +370,7 @@ export class StorageGuard {
     stats.bytesWritten += bytes
     stats.cacheBytes = this.#cache.bytes
     this.#freeSpace.wrote(bytes)
-    // While a recovery or a clean stop is writing the side file, nobody else does.
+    // In other states, recovery or the clean stop owns the side file.
     if (this.#state === 'open') this.#watermark.follow()
   }
 
@@ -385,7 +394,7 @@ export class StorageGuard {
     if (!alreadyFenced) this.#fence(error)
   }
 
-  /** Also while closing: then nothing is reopened, and the stop is not a clean one. */
+  /** A fence during a close reopens nothing, and makes the stop unclean. */
   #fence(error: EngineError): void {
     const closing = this.#state === 'closing'
     if (!closing) this.#state = 'fenced'
@@ -461,7 +470,7 @@ export class StorageGuard {
   }
 }
 
-/** Gathers what is to run after the present turn: one call of the scheduler for all of it, in the order of the asking. */
+/** Runs all deferred work of a turn from a single scheduler callback. */
 class TurnQueue implements Turn {
   readonly #scheduler: Scheduler
   #due: (() => void)[] = []
@@ -494,13 +503,12 @@ function fault(kind: StorageFaultKind, cause?: EngineError): StorageFault {
   return new StorageFault(kind, sentence, { cause })
 }
 
-/** A write was refused before anything had begun. */
 function countRefusal(stats: GuardStats, kind: StorageFaultKind | undefined): void {
   if (kind === 'overloaded') stats.refusedOverloaded++
   else if (kind === 'full') stats.refusedFull++
 }
 
-/** The database was opened again without so many damaged tables. Where one is left, the next scan says so. */
+/** If a damaged table remains, the next scan reports it again. */
 function countRepaired(stats: GuardStats, tables: number): void {
   stats.tablesRepaired += tables
   if (tables > 0) stats.tablesDamaged = 0
@@ -533,7 +541,7 @@ export function newStats(): GuardStats {
   }
 }
 
-/** An engine does not come to the end of its close. All goes on as it is: fenced, or never closed. */
+/** Reports that the engine hangs in its close. The guard stays fenced or closing. */
 function reportStuck({ name }: Engine, log: Log, listener: GuardListener): void {
   const seconds = limits.storageCloseMs / 1_000
   const reason = `The storage engine ${name} does not come to the end of its close, which it began ${seconds} seconds ago, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`

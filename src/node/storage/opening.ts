@@ -1,3 +1,14 @@
+/**
+ * Opens a data directory and decides whether it has lost writes.
+ *
+ * The steps: read the side file, open the engine, inspect the database, assess both, and record the new boot in both
+ * before any write is acknowledged. The new boot is recorded only after the assessment, so an unreadable directory
+ * stays as it was.
+ *
+ * A new directory is first marked as `creating` in the side file. If that start is interrupted, the next one knows
+ * that nothing was ever acknowledged, and does not report a total loss.
+ */
+
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'
@@ -17,13 +28,6 @@ import type { FreeSpace } from './free-space.js'
 import type { OwnedEngine } from './owned-engine.js'
 import { type Lost, OpenFailure, type OpenReport, type ReopenReport } from './types.js'
 
-/**
- * The start: read the side file, open the engine, look, judge, and record the new start in both places before anything is
- * promised under it. Until the judgement nothing is written by us, so a directory that cannot be read stays as it was.
- *
- * A new directory is first marked in the side file as being created: if that start is cut off, the next one finds a
- * directory in which nothing was ever acknowledged, and not one that has lost everything.
- */
 interface OpeningDeps {
   readonly engine: OwnedEngine
   readonly sideFile: SideFile
@@ -87,7 +91,10 @@ class Opening {
     })
   }
 
-  /** The opening will remove the evidence. (Without a side file, its absence is evidence enough.) */
+  /**
+   * Records the gap first, because opening the engine destroys the evidence. A missing side file already counts as a
+   * loss.
+   */
   #recordLogGap(): void {
     const last = newest(this.#slots)
     if (last === undefined) {
@@ -100,7 +107,7 @@ class Opening {
     })
   }
 
-  /** RocksDB needs room to open after an unclean stop: on a full disk, the reserve is for that. */
+  /** RocksDB needs space to open after an unclean stop. On a full disk the reserve provides it. */
   #openEngine(mayRelease: boolean): void {
     this.#deps.engine.open((error) => {
       if (error === undefined) this.#inspect()
@@ -141,7 +148,7 @@ class Opening {
     )
   }
 
-  /** The watermark of a new directory is written once more, no longer as being created. */
+  /** Clears the `creating` flag of a new directory. */
   #finish(report: OpenReport): void {
     const { boot, incarnation, lastCommit, lost } = report
     if (!report.fresh) {
@@ -171,16 +178,14 @@ function decodeSlot(bytes: Uint8Array | undefined): Slot {
 
 const NOTHING = new Uint8Array(0)
 
-/** Looks at a database that has just been opened: how far it says it has come, and whether there is anything in it. */
-
 export interface Inspection {
   readonly mark: CommitMark | 'damaged' | undefined
-  /** There is nothing in it at all. */
   readonly empty: boolean
 }
 
 type Inspected = (error: EngineError | undefined, inspection: Inspection) => void
 
+/** Reads the commit mark of a newly opened database, and checks whether the database is empty. */
 export function inspect(engine: OwnedEngine, done: Inspected): void {
   engine.getMany([MARK_KEY], (error, [record]) => {
     if (error?.kind === 'corrupt') done(undefined, { mark: 'damaged', empty: false })
@@ -190,7 +195,7 @@ export function inspect(engine: OwnedEngine, done: Inspected): void {
   })
 }
 
-/** Without a mark: a new database, or one that lost it. What cannot be scanned holds something. */
+/** A database without a mark is new or has lost it. One that cannot be scanned counts as non-empty. */
 function lookForRows(engine: OwnedEngine, done: Inspected): void {
   engine.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, (error, result) => {
     const empty = error === undefined && result.rows.length === 0
@@ -198,7 +203,10 @@ function lookForRows(engine: OwnedEngine, done: Inspected): void {
   })
 }
 
-/** How much of a batch that failed is in the reopened database. Batches are atomic; an engine that kept a part has broken that. */
+/**
+ * Finds out how much of a failed batch is in the reopened database. A partial batch means that the engine broke
+ * atomicity.
+ */
 export function findBatch(
   engine: OwnedEngine,
   flight: InFlightBatch | undefined,
@@ -214,7 +222,7 @@ export function findBatch(
   engine.getMany(rowKeys.map(rowKeyToEngine), (error, rows) => {
     const there = rows.filter((row, index) => isOfCommit(rowKeys[index]!, row, flight.commit)).length
     if (error !== undefined) done('partly')
-    // A later mark is that of an earlier attempt to reopen, and says nothing of this batch.
+    // A higher mark comes from an earlier attempt to reopen, and says nothing about this batch.
     else if (there === rowKeys.length && commit >= flight.commit) done('whole')
     else done(there === 0 && commit !== flight.commit ? 'absent' : 'partly')
   })
@@ -236,11 +244,6 @@ function isOfCommit(rowKey: Uint8Array, row: Uint8Array | undefined, commit: num
   return row !== undefined && checkRow(rowKey, row) === 0 && rowCommit(row) === commit
 }
 
-/**
- * What a directory is, judged from what was found in it. Nothing else decides whether a node may go on as the one it was: an
- * incarnation is kept only where the database, its mark and its watermark tell one story of a clean stop. In every other case
- * the node takes a new one, and so mints no dot that it may have minted before and forgotten.
- */
 export interface DirectoryState {
   readonly slots: readonly [Slot, Slot]
   readonly mark: CommitMark | 'damaged' | undefined
@@ -250,7 +253,7 @@ export interface DirectoryState {
   readonly hasLogGap: boolean
 }
 
-/** One slot of the side file; `undefined` was never written. */
+/** One slot of the side file. Undefined if it was never written. */
 export type Slot = Watermark | 'damaged' | undefined
 
 interface Assessment {
@@ -260,7 +263,7 @@ interface Assessment {
   readonly clean: boolean
   readonly fresh: boolean
   readonly shared: boolean
-  /** By what was found now, or by an earlier start and not recorded by the node since. */
+  /** A loss found now, or by an earlier start and not yet recorded by the node. */
   readonly lost: Lost
   readonly hasRows: boolean
   /** Batches are numbered from here on; no row has a higher number. */
@@ -268,14 +271,18 @@ interface Assessment {
 }
 
 /**
- * Where the mark cannot be read, nothing tells how far the rows' commit numbers go. The watermark is at most some 250 ms old, and
- * no node forms this many batches in that time.
+ * Skipped when the mark is unreadable and the highest commit number is unknown. The watermark is at most about 250 ms
+ * old, and no node commits this many batches in that time.
  */
 const UNKNOWN_COMMITS = 1_000_000
 
-/** Actors carry the boot number modulo this: an incarnation must not outlive one round of it. */
+/** Actors hold the boot number modulo this, so the incarnation must change when it wraps. */
 const BOOTS_OF_AN_INCARNATION = 4096
 
+/**
+ * The only place that decides whether a node keeps its incarnation. It does so only if database, commit mark and
+ * watermark agree on a clean stop. Otherwise it takes a new one, so that it cannot reuse a dot that it has forgotten.
+ */
 export function assessDirectory(found: DirectoryState): Assessment {
   const watermark = newest(found.slots)
   const mark = found.mark === 'damaged' ? undefined : found.mark
@@ -298,14 +305,17 @@ export function assessDirectory(found: DirectoryState): Assessment {
   }
 }
 
-/** An empty database with no side file; or one whose first start was cut off, with nothing in it but perhaps its first mark. */
+/**
+ * True for an empty database without a side file, and for an interrupted first start that wrote at most its first
+ * mark.
+ */
 function isFresh({ slots, mark, empty }: DirectoryState, watermark: Watermark | undefined): boolean {
   if (watermark === undefined) return empty && slots[0] === undefined && slots[1] === undefined
   if (!watermark.creating) return false
   return empty || (mark !== undefined && mark !== 'damaged' && mark.commit === watermark.commit + 1)
 }
 
-/** What was acknowledged from memory is only there after a clean stop, whatever the disk and its side file say. */
+/** Rows acknowledged from memory survive only a clean stop, whatever the commit numbers say. */
 function lostIn(found: DirectoryState, watermark: Watermark | undefined, clean: boolean): Lost {
   if (found.empty) return 'everything'
   if (found.hasLogGap || watermark === undefined || found.mark === undefined || found.mark === 'damaged')
@@ -319,14 +329,14 @@ export function worse(one: Lost, other: Lost): Lost {
   return one === 'nothing' ? other : one
 }
 
-/** The slot that counts: the one written last, of those that can be read. */
+/** Returns the newest readable slot. */
 export function newest(slots: readonly [Slot, Slot]): Watermark | undefined {
   const [first, second] = slots.map((slot) => (slot === 'damaged' ? undefined : slot))
   if (first === undefined || second === undefined) return first ?? second
   return first.sequence > second.sequence ? first : second
 }
 
-/** A slot that went bad leaves an older one behind, which may say `clean`; the mark of a later start gives it away. */
+/** If the newer slot is damaged, the older one may wrongly say `clean`. The mark of the later boot reveals that. */
 function samePosition(watermark: Watermark, mark: CommitMark): boolean {
   return (
     watermark.boot === mark.boot &&

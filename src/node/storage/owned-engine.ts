@@ -17,13 +17,14 @@ interface OwnedEngineDeps {
   readonly engine: Engine
   readonly turn: Turn
   readonly scheduler: Scheduler
-  /** A close has been under way for `limits.storageCloseMs`. */
+  /** Called when a close has taken `limits.storageCloseMs`. */
   stuck(): void
 }
 
 /**
- * The one owner of the engine. A call reaches it only while it is open, and is counted; a close waits for all that is under way.
- * What an engine throws becomes a completion like any other.
+ * The guard's handle on its engine. It passes calls on only while the engine is open, and writes only while it is
+ * writable. A close waits until the callbacks of all calls have run, which recovery relies on. Exceptions become
+ * completions.
  */
 export class OwnedEngine {
   readonly #deps: OwnedEngineDeps
@@ -47,7 +48,7 @@ export class OwnedEngine {
     return this.#mode === 'writing'
   }
 
-  /** Whether opening would leave out writes from the middle; false for an engine that cannot tell. */
+  /** Tells whether opening would skip writes in the middle of the log. False if the engine cannot tell. */
   examine(done: (error: EngineError | undefined, hasLogGap: boolean) => void): void {
     this.#call<boolean>(done, (completion) => {
       if (this.#engine.examine !== undefined) this.#engine.examine(completion)
@@ -65,7 +66,7 @@ export class OwnedEngine {
     )
   }
 
-  /** Opens for reading without a byte being written, where the engine can. */
+  /** Opens without writing to the disk, if the engine supports it. */
   openReadOnly(done: (error: EngineError | undefined) => void): void {
     this.#call<void>(
       (error) => {
@@ -83,7 +84,7 @@ export class OwnedEngine {
     return this.#engine.repair !== undefined
   }
 
-  /** While closed. */
+  /** The engine must be closed. */
   repair(done: Completion<RepairReport>): void {
     this.#call<RepairReport>(done, (completion) => {
       if (this.#engine.repair !== undefined) this.#engine.repair(completion)
@@ -91,7 +92,7 @@ export class OwnedEngine {
     })
   }
 
-  /** Nothing reaches the engine from now on. `done` when it is closed; at once, after the turn, if it was. */
+  /** Refuses further calls and closes the engine. If it is closed already, `done` runs after this turn. */
   close(done: (error: EngineError | undefined) => void): void {
     if (!this.readable) {
       this.#turn.after(() => done(undefined))
@@ -110,7 +111,7 @@ export class OwnedEngine {
     else this.#whenIdle = close
   }
 
-  /** Where the process stood still for long, its first timer comes before what happened meanwhile: so there is another one. */
+  /** Uses two timers, because after a long pause of the process the first one fires before pending completions. */
   #watchClose(): () => void {
     const { scheduler, stuck } = this.#deps
     let cancel = scheduler.after(limits.storageCloseMs - GRACE_MS, () => {

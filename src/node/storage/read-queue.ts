@@ -1,3 +1,13 @@
+/**
+ * Point reads of rows and records, and the reporting of damage.
+ *
+ * The cache misses of a turn go to the engine in one getMany, sized to a few megabytes by recent row sizes. Every row
+ * is verified against its key. If a lookup of many keys fails, each is retried alone, so that a damaged block hides
+ * only its own rows.
+ *
+ * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
+ */
+
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -10,14 +20,6 @@ import { hashOf, type RowCache } from './row-cache.js'
 import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './types.js'
 import type { WriteBuffer } from './write-buffer.js'
 
-/**
- * Reads of rows by key. What the cache has not is gathered over the turn and asked of the engine in one getMany; every row is
- * checked against its key before it is shown. An error for many keys is taken apart into one call for each, so that a damaged
- * block hides only its own rows. One call asks for as many rows as are likely to fit into some megabytes, by those that came lately.
- *
- * A row that belongs to the batch now under way is not shown: if that batch fails, it may never have been. Such a read waits
- * until the batch has ended.
- */
 interface RowRequest {
   readonly rowKeys: readonly Uint8Array[]
   readonly rows: RowRead[]
@@ -25,20 +27,20 @@ interface RowRequest {
   readonly done: (rows: readonly RowRead[]) => void
 }
 
-/** One slot of one question. */
+/** One key of a request that was not in memory. */
 interface Miss {
   readonly asked: RowRequest
   readonly slot: number
-  /** Asked of the engine in a call of its own, after one with others had failed. */
+  /** Looked up alone, after a shared lookup failed. */
   readonly alone: boolean
 }
 
-/** One getMany under way. */
+/** One getMany in flight. */
 interface Lookup {
   readonly misses: readonly Miss[]
-  /** Which of the values found is whose: a row that many ask for at once is fetched once. */
+  /** The index of each miss in the result. Duplicate keys are fetched once. */
   readonly places: readonly number[]
-  /** Keys written since it was issued: what it found of them is older than what the cache holds. */
+  /** Keys written since the lookup began. Their results are stale and must not be cached. */
   invalidated: Set<string> | undefined
 }
 
@@ -51,20 +53,19 @@ interface ReadQueueDeps {
   readonly commits: CommitQueue
   readonly damage: DamageLog
   readonly stats: GuardStats
-  /** False while the engine must not be believed: before it has been judged, and while it is fenced and not open for reading. */
+  /** False until the directory has been assessed, and while fenced without read-only access. */
   mayRead(): boolean
 }
 
-/** What the size of a row says of the next one's. */
+/** The weight of a new sample in the average row size. */
 const WEIGHT = 1 / 8
-/** Nothing is known yet: a few are tried first. */
+/** The initial estimate is high, so the first lookups are small. */
 const FIRST_ROW_BYTES = 512 * 1024
 
 export class ReadQueue {
   readonly #deps: ReadQueueDeps
-  /** Of a row, in the mean of the last ones. */
+  /** Moving average of the row size. */
   #rowBytes = FIRST_ROW_BYTES
-  /** Under way: a few. */
   readonly #lookups: Lookup[] = []
   #misses: Miss[] = []
   #due = false
@@ -87,7 +88,7 @@ export class ReadQueue {
     else this.#scheduleFlush()
   }
 
-  /** These keys have a new durable row; what is under way must not put an older one into the cache. */
+  /** Keeps lookups in flight from caching an older row for a key that was just committed. */
   invalidate(rowKey: Uint8Array): void {
     for (const lookup of this.#lookups) {
       lookup.invalidated ??= new Set()
@@ -120,7 +121,7 @@ export class ReadQueue {
     this.#deps.stats.queuedReads = this.#misses.length
   }
 
-  /** Somebody else has fetched the row, or written it, while this one waited. */
+  /** The row may have been fetched or written while this miss waited. */
   #answerFromMemory(miss: Miss): boolean {
     const { buffer, cache } = this.#deps
     const rowKey = miss.asked.rowKeys[miss.slot]!
@@ -187,7 +188,7 @@ export class ReadQueue {
     }
   }
 
-  /** A row of a batch that has not ended, or has failed. */
+  /** Handles a row whose batch is in flight or has failed. */
   #uncommitted(miss: Miss): void {
     const { commits, buffer } = this.#deps
     const held = buffer?.get(miss.asked.rowKeys[miss.slot]!)
@@ -213,7 +214,7 @@ export class ReadQueue {
   }
 }
 
-/** Puts each key that is missed into `keys`, once; where it is there, for each miss. */
+/** Appends each distinct key to `keys`, and returns the index for each miss. */
 function placesOf(misses: readonly Miss[], keys: Uint8Array[]): number[] {
   const known = new Map<number, number>()
   return misses.map(({ asked, slot }) => {
@@ -228,7 +229,10 @@ function placesOf(misses: readonly Miss[], keys: Uint8Array[]): number[] {
 
 const DAMAGE_LOG_MS = 1_000
 
-/** What cannot be trusted any more: counted, logged (one line a second at most: a damaged table has many rows; never a key), and told. */
+/**
+ * Counts, logs and reports damaged rows. It logs at most one line a second, because a damaged table has many rows. It
+ * never logs a key.
+ */
 export class DamageLog {
   readonly #clock: Clock
   readonly #log: Log
@@ -243,18 +247,18 @@ export class DamageLog {
     this.#listener = listener
   }
 
-  /** A row of which the bytes, or the block that they lie in, are not what was written. */
+  /** The row, or the block that holds it, is corrupt. */
   row(rowKey: Uint8Array, reason: string): void {
     this.#found(rowKey, reason)
     this.#listener.unreadable?.(rowKey)
   }
 
-  /** An index row, which is written anew. */
+  /** The caller rewrites the index row. */
   indexRow(rowKey: Uint8Array): void {
     this.#found(rowKey, 'its index row')
   }
 
-  /** A scan, which came out well or not; where a table is damaged none does. */
+  /** Records the outcome of a scan. All scans fail while a table is damaged. */
   scan(error: EngineError | undefined, from: Uint8Array): void {
     if (error === undefined) this.#stats.tablesDamaged = 0
     else if (error.kind === 'corrupt') this.#stats.tablesDamaged = 1
@@ -278,7 +282,7 @@ interface RecordReadsDeps {
   mayRead(): boolean
 }
 
-/** `why`: what is known of a record that is `damaged` or `unreadable`. */
+/** `why` explains `damaged` and `unreadable`. */
 type RecordCallback = (value: RecordRead, why?: string) => void
 
 interface RecordRequest {
@@ -286,7 +290,7 @@ interface RecordRequest {
   readonly done: RecordCallback
 }
 
-/** Reads of records by their whole key in the engine. All that is asked within a turn is one look-up. */
+/** Reads records by their engine key. The reads of a turn share one lookup. */
 export class RecordReads {
   readonly #deps: RecordReadsDeps
   #asked: RecordRequest[] = []
@@ -296,7 +300,7 @@ export class RecordReads {
     this.#deps = deps
   }
 
-  /** `done` never comes within the call. */
+  /** `done` never runs within the call. */
   read(key: Uint8Array, done: RecordCallback): void {
     if (this.#waiting >= limits.storageQueueReads) {
       this.#deps.turn.after(() => done('unreadable'))
@@ -324,12 +328,12 @@ export class RecordReads {
         if (error !== undefined) this.#lookupFailed(asked, error)
         else for (let index = 0; index < asked.length; index++) this.#show(asked[index]!, values[index])
       },
-      // All of them at a start: they would fill a good part of a cache that nobody looks into again.
+      // Tree pages are all read once, at startup, and would only fill the engine's cache.
       asked.every(({ key }) => isTreePage(key)),
     )
   }
 
-  /** A damaged block hides only its own records. */
+  /** Retries each key alone, so that a damaged block hides only its own records. */
   #lookupFailed(asked: readonly RecordRequest[], error: EngineError): void {
     if (asked.length > 1 && error.kind !== 'closed') for (const one of asked) this.#lookUp([one])
     else

@@ -1,3 +1,19 @@
+/**
+ * Reopens storage after a fence.
+ *
+ * After a failed write RocksDB acknowledges later synced writes, then loses them at the next start. A reopen makes it
+ * replay its log from disk into a new table, so whatever it holds then is durable. The order is always:
+ *
+ *   close → record a new incarnation in the side file → open → check mark and failed batch → new mark → resume
+ *
+ * Any failure starts over, with exponential backoff and jitter. Meanwhile the engine is opened read-only if possible,
+ * so the node still serves reads. RocksDB can do that on a full disk. A fence soon after a reopen keeps the long
+ * backoff, because each reopen costs every key a new actor.
+ *
+ * Table repair takes the same path, and repairs the engine before opening it. Rows in damaged blocks count as lost,
+ * which is recorded first. If the repair fails, the database is opened as it was.
+ */
+
 import type { Clock } from '../../ports/clock.js'
 import { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
@@ -10,21 +26,7 @@ import { findBatch, type Inspection, inspect, newIncarnation, worse } from './op
 import type { OwnedEngine } from './owned-engine.js'
 import type { Lost, ReopenReport } from './types.js'
 
-/**
- * After a failed write nothing that RocksDB says about later writes is true: it acknowledges them, synced, and loses them
- * at the next start. Closing and opening it again makes it read its log as it is on the disk and put what it finds there
- * into a table of its own, so that what is then in it is durable. Hence, always in this order:
- *
- *   close → new incarnation into the side file → open → how far has it come? is the failed batch there? → new mark → open
- *
- * Any failure on the way starts over after a pause that doubles, with jitter. Meanwhile the engine is opened for reading only
- * if it can be (RocksDB can on a full disk, where it cannot be opened for writing), so that the node still answers with what it
- * holds. A fence soon after a reopen goes on with the longer pauses: each costs every key a new actor.
- *
- * Damaged tables are taken out in the same way, but for one step more: before the engine is opened it is mended, and what lay in the damaged blocks counts as
- * lost. That is recorded first. Where it cannot be mended, all goes on as it was.
- */
-/** The reason of a fence that nobody's write has failed for. */
+/** The reason for a fence that starts a table repair, where no write has failed. */
 export const TABLE_REPAIR = new EngineError('corrupt', 'damaged tables are being taken out of the database')
 
 interface RecoveryDeps {
@@ -35,9 +37,9 @@ interface RecoveryDeps {
   readonly scheduler: Scheduler
   readonly clock: Clock
   readonly log: Log
-  /** Where the storage stands: asked once the engine is closed, when no batch can end any more. */
+  /** Called only after the engine was closed, when no batch is in flight. */
   commitState(): CommitState
-  /** All is well again; commits go on from `lastCommit`. */
+  /** Recovery succeeded. Commits continue after `lastCommit`. */
   reopened(report: ReopenReport, lastCommit: number): void
 }
 
@@ -45,7 +47,7 @@ export interface CommitState {
   readonly boot: number
   readonly lastCommit: number
   readonly hasRows: boolean
-  /** What an earlier start has lost, and the node has not recorded yet. */
+  /** An earlier loss that the node has not recorded yet. */
   readonly lost: Lost
   /** The batch that failed, if one did. */
   readonly flight: InFlightBatch | undefined
@@ -53,7 +55,7 @@ export interface CommitState {
 
 const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = 30_000
-/** After this long without a fence the pauses begin anew. */
+/** The backoff resets after this long without a fence. */
 const CALM_MS = 60_000
 
 export class Recovery {
@@ -63,11 +65,11 @@ export class Recovery {
   #fencedAtMs = 0
   #reopenedMs = Number.NEGATIVE_INFINITY
   #attempts = 0
-  /** Damaged tables are to be taken out. */
+  /** A table repair is pending. */
   #repairs = false
   #repaired = 0
   #incarnation = ''
-  /** Found in this fall, in whatever attempt: each opening may remove the evidence. */
+  /** The worst loss found by any attempt since the fence. Each open may destroy the evidence. */
   #lost: Lost = 'nothing'
   #cancelPause: (() => void) | undefined
   #whenStopped: (() => void) | undefined
@@ -76,7 +78,7 @@ export class Recovery {
     this.#deps = deps
   }
 
-  /** True while the engine is open for reading, and all that was acknowledged can be read from it. */
+  /** True while the engine is open read-only and holds every acknowledged write. */
   get reading(): boolean {
     return this.#reading
   }
@@ -100,7 +102,7 @@ export class Recovery {
     else if (this.#cancelPause !== undefined) this.#resume()
   }
 
-  /** The engine must be closed whatever it says to that: an error here changes nothing. */
+  /** Ignores errors, because the engine counts as closed either way. */
   #close(reason: EngineError): void {
     this.#deps.engine.close(() => {
       if (this.#isStopped()) return
@@ -137,7 +139,7 @@ export class Recovery {
     })
   }
 
-  /** Once: what a second attempt needs, the first has recorded. */
+  /** Runs once per fence. The first attempt has recorded all that later ones need. */
   #repair(): void {
     this.#repairs = false
     this.#deps.engine.repair((error, mended) => {
@@ -172,7 +174,7 @@ export class Recovery {
     })
   }
 
-  /** Before the next mark makes a tail that is missing look complete. */
+  /** Must precede the new mark, which would hide a missing tail. */
   #recordLoss(failedBatch: ReopenReport['failedBatch']): void {
     if (this.#lost === 'nothing') {
       this.#mark(failedBatch)
@@ -217,7 +219,7 @@ export class Recovery {
     this.#close(error)
   }
 
-  /** Serves reads until the next attempt, provided that all that was acknowledged can be seen. */
+  /** Serves reads until the next attempt, if every acknowledged write is present. */
   #openForReading(): void {
     this.#deps.engine.openReadOnly((error) => {
       if (error !== undefined) this.#pause()
@@ -260,7 +262,7 @@ export class Recovery {
   }
 }
 
-/** What was acknowledged and is not there any more. */
+/** Tells whether acknowledged writes are missing. */
 function lostSince(inspection: Inspection, lastCommit: number): Lost {
   const { mark, empty } = inspection
   if (empty) return 'everything'

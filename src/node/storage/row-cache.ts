@@ -1,24 +1,24 @@
 /**
- * The rows last written or read, within a budget of bytes.
+ * Caches recently written or read rows within a byte budget.
  *
- * Rows are copied into segments of a megabyte, each behind its key (row-cache.ts), and an index of numbers says where they are (row-cache.ts): row
- * objects, key strings and tables that live for some seconds and then die are what costs a garbage collector most (measured: a
- * third of the CPU of a put). Segments are filled one after the other, and a row that is written again leaves a hole where it was:
+ * Rows and their keys are copied into 1 MiB segments, and found through an index of plain numbers. Objects, strings
+ * and maps that live for a few seconds are the worst case for the garbage collector (measured: a third of the CPU of a
+ * put). Segments are filled in sequence, and an overwritten row leaves a gap:
  *
  *     oldest ─▶ [#..#.][##..#][#####][##...] ◀─ being filled
  *                └──┴─ copied ───────┘
  *
- * - A segment with little left in it is emptied: its rows are copied. So keys that are written again and again need little memory, whatever the budget is.
- * - When the budget is used up, the oldest segment with holes is emptied, and rows stay.
- * - Where the rows themselves take most of the budget, those of the oldest segment are forgotten. A row that is read while it is in the older half is copied.
+ * - A sparse segment is compacted by copying its rows. So hot keys need little memory, whatever the budget.
+ * - When the budget is used up, the oldest segment with gaps is compacted.
+ * - If live rows take most of the budget, the oldest segment is evicted. Reading a row in the older half copies it
+ *   forward.
  *
- * The bytes handed out stay as they are for whoever still holds them.
+ * Returned bytes are never overwritten.
  *
- * A row that is about to be written is made where it will be kept: `take` lends room in the segment being filled, `fit` gives back what
- * was too much of it, and `set`, once the row is durable, finds it there and copies nothing. What is never set is room lost until
- * its segment goes.
+ * New rows are built in place: `take` allocates in the current segment, `fit` returns the excess, and `set` indexes
+ * the durable row without a copy. An allocation that is never set is wasted until its segment is freed.
  *
- * Rows that would fill a good part of a segment are kept as they are (row-cache.ts), within an eighth of the budget.
+ * Rows too large for segments go to `LargeRows`, which has an eighth of the budget.
  */
 
 import type { RowMemory } from '../../protocol/replica/key-queues.js'
@@ -26,40 +26,42 @@ import { keyText } from './format.js'
 
 const MIN_SEGMENTS = 32
 const LARGEST_SEGMENT_BYTES = 1024 * 1024
-/** A row that takes more of a segment than this pushes out too many small ones. */
+/** A row may take at most 1/4 of a segment, or it would evict too many small ones. */
 const LARGEST_SHARE = 4
 const INDEX_SHIFT = 24
 const INDEXES = 2 ** (32 - INDEX_SHIFT)
-/** Of the budget, for large rows. */
+/** Large rows get 1/8 of the budget. */
 const LARGE_SHARE = 8
-/** Nothing is forgotten while rows take less of the budget. */
+/** Nothing is evicted while live rows take less than this share of the budget. */
 const KEPT_SHARE = 2 / 3
-/** A fuller segment is not worth emptying: there is always one that is, as long as nothing is forgotten. */
+/** Fuller segments are not worth compacting. Below `KEPT_SHARE` an emptier one always exists. */
 const FULL_SHARE = 3 / 4
-/** One with less in it is emptied at once. */
+/** Emptier segments are compacted right away. */
 const SPARSE_SHARE = 1 / 12
-/** Segments looked at for that whenever one is begun. */
+/** The number of segments checked for sparseness whenever a new one begins. */
 const SPARSE_CHECKS = 16
 
 export class RowCache implements RowMemory {
   readonly #segmentBytes: number
   readonly #maxSegments: number
-  /** By their numbers; some of those may be free. */
+  /** Indexed by slot. Free slots are undefined. */
   #segments: (Segment | undefined)[] = []
   #free: number[] = []
   #filling: Segment | undefined
-  /** The one filled last: rows may still be on their way to a disk that were made there. */
+  /** The previous segment. Rows built there may still be on their way to disk. */
   #before: Segment | undefined
   #generation = 0
-  /** The number of the segment that was looked at last. */
   #sparseCursor = 0
   #liveBytes = 0
-  /** Places: number of the segment × segment size + where the entry begins. By the first bits of a key's hash: one index for millions of rows would take long to grow. */
+  /**
+   * Maps keys to places (slot × segment size + offset of the entry). Sharded by the top bits of the hash, because one
+   * index for millions of rows would take long to grow.
+   */
   readonly #indexes: (RowIndex | undefined)[] = new Array(INDEXES).fill(undefined)
   readonly #large: LargeRows
   #seed = 0
 
-  /** With no budget to speak of it keeps nothing. */
+  /** A tiny budget caches nothing. */
   constructor(budgetBytes: number) {
     const largeBytes = Math.floor(budgetBytes / LARGE_SHARE)
     const smallBytes = budgetBytes - largeBytes
@@ -73,7 +75,10 @@ export class RowCache implements RowMemory {
     return this.#held * this.#segmentBytes + this.#large.bytes
   }
 
-  /** The row's bytes, shared with the cache. `isLeaving`: it is about to be replaced, and need not be kept for longer. */
+  /**
+   * Returns bytes shared with the cache. With `isLeaving` the row is about to be replaced, so it is not copied
+   * forward.
+   */
   get(rowKey: Uint8Array, isLeaving = false): Uint8Array | undefined {
     const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
     const index = this.#indexOf(hash)
@@ -86,7 +91,7 @@ export class RowCache implements RowMemory {
     return row
   }
 
-  /** Keeps the row: where it is if it was made in room lent here for this key not long ago, else a copy. */
+  /** Caches the row: in place if it was built in a recent `take` for this key, else as a copy. */
   set(rowKey: Uint8Array, row: Uint8Array): void {
     if (this.#isTooLarge(rowKey.length + row.length)) {
       this.delete(rowKey)
@@ -96,7 +101,7 @@ export class RowCache implements RowMemory {
     this.#large.delete(rowKey)
     const hash = hashOf(rowKey, 0, rowKey.length, this.#seed)
     const place = this.#placeOf(rowKey, row) ?? this.#copy(rowKey, row)
-    // Only now: the copy may have moved the row before, or pushed it out.
+    // Look up after the copy, which may have moved or evicted the old row.
     const index = this.#indexOf(hash)
     const found = this.#find(index, rowKey, hash)
     if (found < 0) index.add(hash, place)
@@ -108,7 +113,6 @@ export class RowCache implements RowMemory {
     this.#enter(place)
   }
 
-  /** Room for a row of this key of up to so many bytes; what it holds is undefined. */
   take(rowKey: Uint8Array, bytes: number): Buffer {
     if (this.#isTooLarge(rowKey.length + bytes)) return Buffer.allocUnsafe(bytes)
     const segment = this.#segmentFor(rowKey.length + bytes)
@@ -116,7 +120,6 @@ export class RowCache implements RowMemory {
     return segment.bytes.subarray(at, at + bytes)
   }
 
-  /** The first bytes of what `take` just lent for this key; the rest is lent anew. */
   fit(rowKey: Uint8Array, buffer: Buffer, bytes: number): Buffer {
     const filling = this.#filling
     if (filling !== undefined && filling.memory === buffer.buffer) filling.shrinkLast(rowKey, buffer, bytes)
@@ -135,7 +138,7 @@ export class RowCache implements RowMemory {
     this.#large.delete(rowKey)
   }
 
-  /** Empty, and unpredictable for those who choose keys: `seed` is a whole number of 32 bits. */
+  /** Clears the cache and sets the 32-bit hash seed, which keeps clients from choosing colliding keys. */
   begin(seed: number): void {
     this.clear()
     this.#seed = seed | 0
@@ -182,7 +185,7 @@ export class RowCache implements RowMemory {
     return bytes + HEAD_BYTES + ENTRY_BYTES > this.#segmentBytes / LARGEST_SHARE
   }
 
-  /** Where the row is already, if it was made for this key in the segment being filled or the one before. */
+  /** Returns the row's place if it was built for this key in the current or previous segment. */
   #placeOf(rowKey: Uint8Array, row: Uint8Array): number | undefined {
     const filling = this.#filling
     const before = this.#before
@@ -199,12 +202,12 @@ export class RowCache implements RowMemory {
     return segment.slot * this.#segmentBytes + at - rowKey.length - HEAD_BYTES
   }
 
-  /** The index leads to this place from now on. */
+  /** Marks the entry as live. */
   #enter(place: number): void {
     this.#liveBytes += this.#segmentOf(place).enter(place % this.#segmentBytes)
   }
 
-  /** The index does not lead to this place any more. */
+  /** Marks the entry as dead. */
   #leave(place: number): void {
     const segment = this.#segmentOf(place)
     this.#liveBytes -= segment.leave(place % this.#segmentBytes)
@@ -216,7 +219,7 @@ export class RowCache implements RowMemory {
     this.#free.push(segment.slot)
   }
 
-  /** The one being filled, or a new one. */
+  /** Returns the current segment, or a new one if the bytes do not fit. */
   #segmentFor(bytes: number): Segment {
     const wanted = HEAD_BYTES + bytes + ENTRY_BYTES
     let filling = this.#filling
@@ -240,7 +243,7 @@ export class RowCache implements RowMemory {
     return filling
   }
 
-  /** Of those with no more rows than that. */
+  /** Returns the oldest segment with at most `mostBytes` live bytes. */
   #oldest(mostBytes: number): Segment | undefined {
     let oldest: Segment | undefined
     for (const segment of this.#segments) {
@@ -261,7 +264,7 @@ export class RowCache implements RowMemory {
     }
   }
 
-  /** Its rows go into another segment, which has room for them, or are forgotten. */
+  /** Moves the live rows to `into`, where they must fit, or evicts them. */
   #empty(segment: Segment, into: Segment | undefined): void {
     const first = segment.slot * this.#segmentBytes
     for (const at of segment.live()) {
@@ -281,29 +284,26 @@ export class RowCache implements RowMemory {
   }
 }
 
-/**
- * A run of memory with rows of the cache, each behind its key:
- *
- *     [length of the row u32][length of the key, and whether the index leads here u16][key][row] …
- *
- * It is filled once, from its beginning, and keys and rows are never written again.
- */
-
-/** What the index takes for an entry, about. */
+/** The approximate size of an entry in the index. */
 const ENTRY_BYTES = 40
-/** In front of key and row: the lengths of both. */
+/** The two lengths in front of key and row. */
 const HEAD_BYTES = 6
-/** In the upper byte of a key's length. */
+/** A bit in the upper byte of the key length: the index points to this entry. */
 const LIVE = 0x80
 
+/**
+ * An append-only block of cache entries. Keys and rows are never overwritten.
+ *
+ *     [row length u32][key length and live bit u16][key][row] …
+ */
 class Segment {
   readonly bytes: Buffer
   readonly memory: ArrayBufferLike
-  /** Its number among those that are held. */
+  /** The position in the cache's list of segments. */
   readonly slot: number
-  /** So many had been begun with this one. */
+  /** Counts up with each new segment. */
   readonly generation: number
-  /** Of the rows that the index leads to, with what that takes for them. */
+  /** The size of the live entries, including their share of the index. */
   liveBytes = 0
   #used = 0
   #rows = 0
@@ -315,12 +315,12 @@ class Segment {
     this.generation = generation
   }
 
-  /** There is room for so many bytes of keys and rows, with all that belongs to each. */
+  /** `bytes` includes headers and index overhead. */
   fits(bytes: number): boolean {
     return this.#used + this.#rows * ENTRY_BYTES + bytes <= this.bytes.length
   }
 
-  /** Writes the head of one more entry and its key; where the row begins. */
+  /** Appends a header and the key. Returns the offset for the row. */
   allocate(rowKey: Uint8Array, rowBytes: number): number {
     const { bytes } = this
     const at = this.#used
@@ -334,7 +334,7 @@ class Segment {
     return from + rowKey.length
   }
 
-  /** Of `buffer`, if it was lent last, only so many bytes were needed; no entry at all, if none. */
+  /** Shrinks `buffer` to `rowBytes` if it was the last allocation. Zero removes the entry. */
   shrinkLast(rowKey: Uint8Array, buffer: Buffer, rowBytes: number): void {
     const rowAt = buffer.byteOffset - this.bytes.byteOffset
     if (this.#used !== rowAt + buffer.length) return
@@ -348,7 +348,7 @@ class Segment {
     }
   }
 
-  /** Copies an entry of another one; where it is here. */
+  /** Returns the offset of the copy. */
   copyEntry(other: Segment, from: number): number {
     const at = this.#used
     const end = from + other.#entryBytesAt(from)
@@ -357,7 +357,7 @@ class Segment {
     return at
   }
 
-  /** The index leads to this entry from now on. Gives what it takes. */
+  /** Marks the entry as live and returns its size. */
   enter(at: number): number {
     this.bytes[at + 5]! |= LIVE
     const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
@@ -365,7 +365,7 @@ class Segment {
     return bytes
   }
 
-  /** The index does not lead to this entry any more. */
+  /** Marks the entry as dead and returns its size. */
   leave(at: number): number {
     this.bytes[at + 5]! &= ~LIVE
     const bytes = ENTRY_BYTES + this.#entryBytesAt(at)
@@ -373,7 +373,7 @@ class Segment {
     return bytes
   }
 
-  /** Where entries begin that the index leads to. */
+  /** Yields the offsets of the live entries. */
   *live(): Generator<number> {
     for (let at = 0; at < this.#used; at += this.#entryBytesAt(at))
       if ((this.bytes[at + 5]! & LIVE) !== 0) yield at
@@ -384,7 +384,6 @@ class Segment {
     return this.bytes.subarray(from, from + rowBytesAt(this.bytes, at))
   }
 
-  /** Where the key of an entry ends; it begins behind the head. */
   keyEndAt(at: number): number {
     return at + HEAD_BYTES + keyBytesAt(this.bytes, at)
   }
@@ -398,7 +397,7 @@ class Segment {
     return true
   }
 
-  /** Where the entry of this row begins, if it was made here for this key. */
+  /** Returns the offset of the row's entry, if it was built here for this key. */
   placeOf(rowKey: Uint8Array, row: Uint8Array): number | undefined {
     const at = row.byteOffset - this.bytes.byteOffset - rowKey.length - HEAD_BYTES
     return at >= 0 && this.isKeyAt(at, rowKey) && rowBytesAt(this.bytes, at) === row.length ? at : undefined
@@ -425,17 +424,17 @@ function setRowBytes(bytes: Buffer, at: number, length: number): void {
   bytes[at + 3] = length >>> 24
 }
 
-/**
- * Where rows are, by their keys: open addressing over flat arrays of numbers. A hundred thousand rows are no objects at all here: the strings and
- * tables of a `Map` cost more than all look-ups together, because the garbage collector goes through them again and again.
- *
- * The index knows a key by its hash alone; whether the row at a place is the key's own, its owner says.
- */
 const EMPTY = -1
 const MIN_SLOTS = 64
 
+/**
+ * An open-addressing hash table in a flat array, from key hashes to places. It allocates no objects per row: with a
+ * `Map`, garbage collection cost more than all lookups together.
+ *
+ * It stores only hashes, so the caller must compare the key at each place.
+ */
 export class RowIndex {
-  /** Hash and place in turn, side by side in the processor's cache; places are whole numbers, EMPTY where there is none. */
+  /** Pairs of hash and place, adjacent for cache locality. The place of a free slot is EMPTY. */
   #entries = noEntries(MIN_SLOTS)
   #slots = MIN_SLOTS
   #size = 0
@@ -444,7 +443,7 @@ export class RowIndex {
     return this.#size
   }
 
-  /** The first slot at or after `from`, in the run that goes on there, that has this hash; -1 when the run is over. */
+  /** Probes from slot `from` for this hash. Returns -1 at the first free slot. */
   next(hash: number, from: number): number {
     const entries = this.#entries
     const mask = this.#slots - 1
@@ -453,7 +452,7 @@ export class RowIndex {
     return -1
   }
 
-  /** Where the run of a hash begins. */
+  /** The slot where probing for a hash begins. */
   first(hash: number): number {
     return spread(hash) & (this.#slots - 1)
   }
@@ -473,14 +472,14 @@ export class RowIndex {
     this.#entries[2 * slot + 1] = place
   }
 
-  /** Of a key that is not in it. */
+  /** The key must not be in the index. */
   add(hash: number, place: number): void {
     if (2 * (this.#size + 1) > this.#slots) this.#grow()
     this.#put(hash, place)
     this.#size++
   }
 
-  /** Takes one out and closes the gap: those behind it, up to the next empty slot, move as near to their own first slot as they can. */
+  /** Backward-shift deletion: entries up to the next free slot move as close to their home slots as they can. */
   remove(slot: number): void {
     const entries = this.#entries
     const mask = this.#slots - 1
@@ -523,23 +522,22 @@ function noEntries(slots: number): Float64Array {
   return new Float64Array(2 * slots).fill(EMPTY)
 }
 
-/** 32 bits of the key's bytes from `from` to `to` (FNV-1a, begun with `seed`: clients choose keys, and must not choose runs). */
+/** 32-bit FNV-1a of a byte range. It is seeded so that clients cannot choose colliding keys. */
 export function hashOf(bytes: Uint8Array, from: number, to: number, seed: number): number {
   let hash = seed
   for (let i = from; i < to; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
   return hash
 }
 
-/** FNV's low bits follow from the bytes' low bits alone. */
+/** Mixes in the high bits, because FNV's low bits depend only on the low bits of the input. */
 function spread(hash: number): number {
   return hash ^ (hash >>> 15)
 }
 
-/** The rows last written or read that are too large for the segments of the cache: a few, each as the buffer that it came in, within a budget of bytes. */
-
+/** An LRU cache with a byte budget for rows too large for segments. Rows stay in their original buffers. */
 class LargeRows {
   readonly #budgetBytes: number
-  /** The one that was used last is the last. */
+  /** Ordered from least to most recently used. */
   readonly #rows = new Map<string, Uint8Array>()
   #bytes = 0
 
@@ -563,7 +561,7 @@ class LargeRows {
 
   set(rowKey: Uint8Array, row: Uint8Array): void {
     this.delete(rowKey)
-    // What a row was cut from lives as long as it does.
+    // A row keeps its whole underlying buffer alive.
     const bytes = row.buffer.byteLength
     if (bytes > this.#budgetBytes) return
     this.#rows.set(keyText(rowKey), row)

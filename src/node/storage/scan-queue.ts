@@ -1,3 +1,11 @@
+/**
+ * Paged scans of rows, keys, bucket names and records.
+ *
+ * RocksDB's iterators do not verify checksums, so a damaged table silently returns wrong bytes. Every row is therefore
+ * verified against its key, and a bad one is reported in its position. Keys out of order or out of range mark the page
+ * as damaged.
+ */
+
 import { checkRow, makeRowKey, rowCommit } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { ScanRange, ScanResult } from '../../ports/engine.js'
@@ -34,11 +42,6 @@ import type {
   Turn,
 } from './types.js'
 
-/**
- * Scans, a page at a time. RocksDB's iterators do not verify what they read: a damaged table gives wrong bytes without a word. So
- * every row is checked with its key, what fails is reported where it was found, and keys that are out of order or out of the range
- * make the page damaged.
- */
 interface ScanQueueDeps {
   readonly engine: OwnedEngine
   readonly turn: Turn
@@ -54,13 +57,13 @@ interface Bounds {
   readonly to: Uint8Array
 }
 
-/** One call of the engine that waits for its turn. */
+/** A queued engine scan. */
 interface Waiting {
   readonly range: ScanRange
   readonly done: (result: ScanResult | undefined) => void
 }
 
-/** Of one page: the next listing heals the next ones. */
+/** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
 
 const FAILED = { next: undefined, damaged: true, failed: true } as const
@@ -74,7 +77,7 @@ export class ScanQueue {
     this.#deps = deps
   }
 
-  /** `whole`: the disk has all that was acknowledged before; else the page has failed. */
+  /** `whole` says that all acknowledged writes are on disk. Otherwise the page fails. */
   rows(asked: RowRange, done: (page: ScanPage) => void, whole: boolean): void {
     const range = {
       from: rowKeyToEngine(asked.from),
@@ -100,8 +103,8 @@ export class ScanQueue {
   }
 
   /**
-   * An index row that cannot be read is written anew, since nothing but its key is in it; for the page it still counts as damaged. Should its
-   * key be one that has no row, a listing finds that out, as it does for every key.
+   * Rewrites unreadable index rows, which hold nothing but their key. The page still counts as damaged. A key without
+   * a row does no harm, because listings check every key.
    */
   #indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
     const page = indexPage(bucket, range, result)
@@ -116,7 +119,7 @@ export class ScanQueue {
     return page
   }
 
-  /** Each seek queues anew, so other scans take their turns in between. */
+  /** Each seek is queued separately, so other scans run in between. */
   buckets(asked: BucketRange, done: (names: Uint8Array[] | undefined) => void): void {
     const scan = bucketScan(asked)
     const to = endOfIndex()
@@ -205,7 +208,7 @@ export class ScanQueue {
     this.#deps.slices.each('scan', result.rows.length, verify, () => this.#show(range, result, rows, done))
   }
 
-  /** Rows of the batch under way are shown when it has ended well, and not at all if it has not. */
+  /** Holds back rows of the batch in flight until it commits. If it fails they are unreadable. */
   #show(
     range: Bounds,
     result: ScanResult,
@@ -260,7 +263,7 @@ function indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): Index
   }
 }
 
-/** Where the next page begins; `undefined` at the end, or where a damaged key leads nowhere. */
+/** The start of the next page. Undefined at the end, or if a damaged key is out of range. */
 function nextKey(range: Bounds, result: ScanResult): Buffer | undefined {
   const last = result.rows.at(-1)?.key
   if (result.done || last === undefined) return undefined
@@ -278,15 +281,16 @@ function inOrder(range: Bounds, result: ScanResult): boolean {
   })
 }
 
-/**
- * The names of buckets, found by seeking in the key index: one seek for each name and at most two for each length of names, however many keys there are.
- *
- * The index is ordered by [length][bucket][key], so names of one length are a sorted run. The runs are merged into byte order.
- */
-
 /** Yields an index key, and is given the bucket of the first entry at or after it: undefined at the end of the index. */
 type Seeks<Result> = Generator<Uint8Array, Result, Uint8Array | undefined>
 
+/**
+ * Finds bucket names by seeking in the key index: one seek per name and at most two per name length, however many
+ * keys there are.
+ *
+ * The index is ordered by [length][bucket][key], so names of one length are a sorted run. The runs are merged into
+ * byte order.
+ */
 export function* bucketScan({ from, to, limit }: BucketRange): Seeks<Uint8Array[]> {
   const heads: Uint8Array[] = []
   for (let length = 1; length <= limits.bucketBytes; ) {
@@ -306,7 +310,7 @@ export function* bucketScan({ from, to, limit }: BucketRange): Seeks<Uint8Array[
   return names
 }
 
-/** Where the names of this length begin that are not below `from`. */
+/** The index key of the first name of this length at or after `from`. */
 function startOf(length: number, from: Uint8Array): Uint8Array {
   const start = indexOfLength(length, from.subarray(0, length))
   return from.length > length ? afterPrefix(start)! : start

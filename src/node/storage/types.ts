@@ -1,11 +1,11 @@
+/** The types of the storage guard's interface. The rules for callers are at the head of guard.ts. */
+
 import type { Clock } from '../../ports/clock.js'
 import type { SideFile, Space } from '../../ports/disk.js'
 import type { Engine, EngineErrorKind } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-
-/** What the storage guard takes and gives. The rules for its callers are at the head of guard.ts. */
 
 export type GuardState =
   /** Before `open` and after `close`. */
@@ -29,16 +29,20 @@ export interface GuardPorts {
 }
 
 /**
- * When a write is acknowledged. `fsync`: it is on the disk. `os`: it has been given to the operating system. `buffered` and `memory`: rows when they are in
- * memory, if there is room for them; everything else when it is on the disk. These two differ in what a client's write waits for: with `memory` no disk at all.
+ * When a write is acknowledged:
+ *
+ * - `fsync`: once it is on disk.
+ * - `os`: once the operating system has it.
+ * - `buffered` and `memory`: rows once they are in the write buffer, if they fit, and everything else once it is on
+ *   disk. The difference is that with `memory` a client's write waits for no disk at all.
  */
 export type Durability = 'fsync' | 'os' | 'buffered' | 'memory'
 
 export interface GuardOptions {
   readonly durability: Durability
-  /** With less room than this on the disk, rows are refused before the engine fails. */
+  /** Below this much free space rows are refused, before the engine fails. */
   readonly freeSpaceFloorBytes: number
-  /** Rows kept in memory, in bytes. */
+  /** The budget of the row cache. */
   readonly cacheBytes: number
 }
 
@@ -46,11 +50,11 @@ export interface GuardOptions {
 export type Lost =
   | 'nothing'
   /**
-   * Rows that were acknowledged may be missing: the log has a hole, the database is behind its side file, one of the two cannot be trusted, or rows
-   * were acknowledged from memory and there was no clean stop.
+   * Acknowledged rows may be missing: the log has a gap, the database is behind its side file, one of the two is
+   * damaged, or a buffered node stopped uncleanly.
    */
   | 'tail'
-  /** The side file knows of a database, and there is nothing in it. */
+  /** The side file knows of a database, but the database is empty. */
   | 'everything'
 
 export interface OpenReport {
@@ -60,13 +64,13 @@ export interface OpenReport {
   readonly incarnation: string
   /** The last stop was clean. */
   readonly clean: boolean
-  /** There was nothing here: a new directory. */
+  /** The directory is new. */
   readonly fresh: boolean
-  /** This directory's node has been a member beside others (`sharedWithOthers` was called in some life of it). */
+  /** This node has had peers: `sharedWithOthers` was called in some boot. */
   readonly shared: boolean
-  /** Told again at every start until `lossRecorded`. */
+  /** Reported at every start until `lossRecorded` is called. */
   readonly lost: Lost
-  /** Rows have been written here, now or ever. */
+  /** True if rows were ever written here. */
   readonly hasRows: boolean
   /** The number of the last batch that the database holds. */
   readonly lastCommit: number
@@ -77,9 +81,9 @@ export interface ReopenReport {
   /** Always a new one. */
   readonly incarnation: string
   readonly lost: Lost
-  /** How much of the batch whose failure was the reason is there now. */
+  /** How much of the failed batch is in the database. */
   readonly failedBatch: 'none' | 'whole' | 'absent' | 'partly'
-  /** Damaged tables that the database does without now. */
+  /** The number of damaged tables removed. The name is a field of the log event `storage-reopened`. */
   readonly mended: number
   readonly fencedMs: number
 }
@@ -89,9 +93,9 @@ export interface GuardListener {
   fenced(reason: string): void
   /** The state is `open` again. */
   reopened(report: ReopenReport): void
-  /** The engine does not come to the end of its close, and its directory is held by it as long as the process lives. */
+  /** The engine hangs in its close, and holds its directory until the process ends. */
   stuck?(reason: string): void
-  /** A row was found that cannot be trusted: by a read or by a scan. */
+  /** A read or scan found a damaged row. */
   unreadable?(rowKey: Uint8Array): void
 }
 
@@ -106,13 +110,13 @@ export class OpenFailure extends Error {
 }
 
 export type StorageFaultKind =
-  /** Too much waits already. */
+  /** The commit queue is full. */
   | 'overloaded'
   /** Below the floor of free space. */
   | 'full'
-  /** The disk does not move: a batch has been under way for too long. */
+  /** A batch has been in flight for too long. */
   | 'stalled'
-  /** Fenced when asked, or still waiting when the fence fell. */
+  /** Storage was fenced before the write arrived, or while it was queued. */
   | 'fenced'
   | 'closed'
   /** It was in the batch that failed: it may or may not be there after the reopen. */
@@ -132,10 +136,10 @@ export class StorageFault extends Error {
   }
 }
 
-/** The row's intact bytes, `undefined` where there certainly is none, `unreadable` where there is or may be one that cannot be trusted. */
+/** A verified row, `undefined` if there is certainly none, or `unreadable` if there may be one that cannot be trusted. */
 export type RowRead = Uint8Array | undefined | 'unreadable'
 
-/** Like a row's, but `damaged` where the record itself was read and is not what was written: it will never be. */
+/** `damaged` means that the record itself is corrupt, so a retry will not help. */
 export type RecordRead = RowRead | 'damaged'
 
 export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry'
@@ -147,13 +151,13 @@ export type WriteOperation =
       readonly rowKey: Uint8Array
       readonly row: Uint8Array
       readonly isNew: boolean
-      /** When the first version ends, in this row and in the one that it replaces: for the expiry index. Absent or 0: never. */
+      /** The earliest expiry in this row and in the one it replaces, for the expiry index. Absent or 0 means never. */
       readonly endMs?: number
       readonly endBeforeMs?: number
     }
   /** Removes the row and its entries in both indexes. */
   | { readonly type: 'drop'; readonly rowKey: Uint8Array; readonly endBeforeMs?: number }
-  /** The index row of a key, written anew: it was unreadable. */
+  /** Rewrites an unreadable index row. */
   | { readonly type: 'index'; readonly rowKey: Uint8Array }
   /** A fallback's record, a hint or an entry of the expiry index; `undefined` removes. */
   | {
@@ -180,11 +184,11 @@ export interface ScannedRow {
 }
 
 interface Page {
-  /** Where to go on; `undefined` when the range is finished or the scan failed. */
+  /** The start of the next page. Undefined if the range is finished or the scan failed. */
   readonly next: Uint8Array | undefined
   /** Something in this page cannot be trusted: there may be more rows than are shown. */
   readonly damaged: boolean
-  /** The engine could not go on, or may not be asked now. */
+  /** The engine failed, or is not readable now. */
   readonly failed: boolean
 }
 
@@ -202,7 +206,7 @@ export interface RecordRange {
 }
 
 export interface RecordPage extends Page {
-  /** In order of the keys. A record of a batch that has not ended is shown as `unreadable`. */
+  /** In key order. Uncommitted records are `unreadable`. */
   readonly records: readonly { readonly key: Uint8Array; readonly value: Uint8Array | 'unreadable' }[]
 }
 
@@ -219,7 +223,7 @@ export interface IndexPage extends Page {
   readonly keys: readonly Uint8Array[]
 }
 
-/** Counters since the start, and gauges of now. */
+/** Counters since the start, and gauges. */
 export interface GuardStats {
   commits: number
   rowsWritten: number
@@ -229,7 +233,7 @@ export interface GuardStats {
   rowsRead: number
   cacheHits: number
   rowsDamaged: number
-  /** 1 while a table is damaged, which the last scan said: no row can be scanned. */
+  /** 1 if the last scan found a damaged table. No scan succeeds meanwhile. */
   tablesDamaged: number
   /** Damaged tables that were taken out of the database. */
   tablesRepaired: number
@@ -238,14 +242,14 @@ export interface GuardStats {
   refusedOverloaded: number
   queuedWrites: number
   queuedBytes: number
-  /** Of them, those that did not fit into the batch under way: above 0 for long, the disk is slower than what is asked of it. */
+  /** Queued writes that did not fit in the batch in flight. If this stays above 0, the disk cannot keep up. */
   backlogWrites: number
-  /** Acknowledged from memory. */
+  /** Total rows acknowledged from memory. */
   rowsBuffered: number
-  /** Of those, the ones that are not on the disk yet. */
+  /** Acknowledged rows that are not on disk yet. */
   bufferedRows: number
   bufferedBytes: number
-  /** Rows of them that the end of the guard took away. */
+  /** Buffered rows that were lost when the guard closed. */
   bufferLost: number
   /** Keys that wait for a look-up. */
   queuedReads: number

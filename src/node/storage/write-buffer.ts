@@ -4,20 +4,21 @@ import { bytesOf, keyText } from './format.js'
 import type { GuardStats, WriteOperation } from './types.js'
 
 /**
- * Rows that were acknowledged from memory (durability `buffered`; paper 6.1) and are not on the disk yet. They are the newest rows of their keys: every
- * read looks here first. They wait in the commit queue like all others, in the order of their writing, and leave when their batch has landed.
+ * Holds rows that were acknowledged from memory and are not on disk yet (durability `buffered`; paper 6.1). They are
+ * the newest rows of their keys, so every read looks here first. They pass through the commit queue in order like
+ * other writes, and leave the buffer when their batch commits.
  *
  *     write a ──▶ acknowledged        buffer { a b }        queue [ a b ]──▶ one batch ──▶ buffer { }
  *       write b ──▶ acknowledged
  *
- * A batch that fails takes nothing from here: what was acknowledged is written again when the storage is open again. Only the end of the process
- * takes it away. The buffer is bounded; what does not fit is acknowledged when the disk has it.
+ * Rows of a failed batch stay, and are retried after the reopen. Only the end of the process loses them. The buffer is
+ * bounded: a write that does not fit is acknowledged once it is on disk.
  */
 export class WriteBuffer {
   readonly #stats: GuardStats
-  /** The newest row of each key, by the key as text; undefined: it was dropped. */
+  /** The newest row of each key, or undefined if it was dropped. */
   readonly #rows = new Map<string, Uint8Array | undefined>()
-  /** Of batches that failed, and those behind them, in order. */
+  /** Writes to retry, in order: those of failed batches and those queued behind them. */
   #kept: QueuedWrite[] = []
   #writes = 0
 
@@ -29,7 +30,7 @@ export class WriteBuffer {
     return this.#writes === 0
   }
 
-  /** Takes a write in, to be acknowledged at once; false: it has to wait for the disk. */
+  /** Buffers a write so that it can be acknowledged at once. Returns false if it must wait for the disk. */
   take(operations: readonly WriteOperation[]): boolean {
     const isFull = this.#writes >= limits.bufferWrites || this.#stats.bufferedBytes >= limits.bufferBytes
     if (isFull || !operations.every(({ type }) => type === 'row' || type === 'drop')) return false
@@ -44,7 +45,7 @@ export class WriteBuffer {
     return true
   }
 
-  /** The newest row, `dropped` where there is certainly none any more, `undefined` where the disk is to be asked. */
+  /** Returns the newest row, `dropped` if it was removed, or undefined if the key is not buffered. */
   get(rowKey: Uint8Array): Uint8Array | 'dropped' | undefined {
     if (this.#rows.size === 0) return undefined
     const text = keyText(rowKey)
@@ -56,7 +57,7 @@ export class WriteBuffer {
     return this.#rows.has(keyText(rowKey))
   }
 
-  /** Its batch is durable. What is newer stays. */
+  /** Removes the rows of a durable write. Newer rows stay. */
   committed({ operations, isBuffered }: QueuedWrite): void {
     if (!isBuffered) return
     for (const operation of operations) {
@@ -66,7 +67,10 @@ export class WriteBuffer {
     this.#leave(operations)
   }
 
-  /** Keeps those of failed writes that were acknowledged, before or behind those kept already; gives the others, who are to be told. */
+  /**
+   * Keeps the acknowledged writes for a retry, in front of those already kept if `first`. Returns the others, which
+   * the caller must fail.
+   */
   keep(failed: readonly QueuedWrite[], first: boolean): readonly QueuedWrite[] {
     const held = failed.filter(({ isBuffered }) => isBuffered)
     if (first) this.#kept.unshift(...held)
@@ -75,8 +79,8 @@ export class WriteBuffer {
   }
 
   /**
-   * What was kept, to be written now; of each key the newest row only: the failed batch may be on the disk after all, and no row must follow there on one
-   * that is newer.
+   * Returns the writes to retry, with only the newest row of each key. The failed batch may be on disk after all, and
+   * an older row must never overwrite a newer one.
    */
   takeKept(): readonly QueuedWrite[] {
     const kept = this.#kept
@@ -103,7 +107,7 @@ export class WriteBuffer {
     return left === undefined || this.#rows.get(left.text) === left.row
   }
 
-  /** The process ends and the disk has not taken them: rows that are lost here. */
+  /** Discards the buffer at shutdown. Returns the number of rows lost. */
   abandon(): number {
     const lost = this.#rows.size
     this.#kept = []
@@ -122,7 +126,7 @@ export class WriteBuffer {
   }
 }
 
-/** What an operation leaves of a key's row: its bytes, nothing, or (undefined) whatever was there. */
+/** The key and row that an operation leaves (no row for a drop). Undefined if it touches no row. */
 function leftBy(
   operation: WriteOperation,
 ): { readonly text: string; readonly row: Uint8Array | undefined } | undefined {

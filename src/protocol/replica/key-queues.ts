@@ -1,12 +1,14 @@
 /**
- * One lane for each key with work under way. A lane orders the key's writes and applies each to the newest row, whether or
- * not that row is on the disk yet, so that a hundred writes of one key share one commit:
+ * Applies writes to rows: the key queues, the table that holds them, and the actors that give each write its dot.
  *
- *     submit ──► (read the row once) ──► apply, apply, apply ──► flush: one commit ──► settled, settled, settled
- *                                            └── more arrive while it is under way: the next flush
+ * Each key with work in progress has a queue. It orders the key's writes and applies each to the newest row, on disk
+ * or not, so that a hundred writes of one key share one commit:
  *
- * Nothing is acknowledged before the commit that holds it, and readers never look here: they see durable rows only.
- * A commit that failed takes the lane with it: what it held was promised to nobody.
+ *     submit ──► (read the row once) ──► apply, apply, apply ──► flush: one commit ──► acknowledge all three
+ *                                            └── writes that arrive meanwhile go into the next flush
+ *
+ * No write is acknowledged before its commit. Reads never look here, so they see only durable rows. A failed commit
+ * discards the queue, which is safe because nothing in it was acknowledged.
  */
 
 import {
@@ -39,31 +41,31 @@ interface KeyWrite {
 
 interface KeyMerge {
   readonly kind: 'merge'
-  /** Who waits here (0: nobody), or … */
+  /** The local state machine that waits for the result, or 0. */
   readonly conversation: number
-  /** … the peer that sent it ('' = none) under its message id. */
+  /** The peer that waits for an answer to `messageId`, or ''. */
   readonly peer: string
   readonly messageId: number
   readonly object: Uint8Array
   /** The row was exchanged with enough other owners: it is complete again. */
   readonly completes?: boolean
-  /** It is done when the disk has the row, whatever the mode in force is. The replica's business: a lane settles all alike. */
+  /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
   readonly durable?: boolean
 }
 
 /**
- * Lets go of the row, if its object is just this one still: all members have agreed that nothing can bring back what it covers. Of a row with a value that is only
- * what its clock says of actors of whom nothing is left.
+ * Drops the row if its object still has this digest. All members have agreed that the versions it covers cannot come
+ * back. If the row has a live value, only obsolete entries of its version vector are pruned.
  */
 interface KeyDrop {
   readonly kind: 'drop'
-  /** 16 bytes, of the object. */
+  /** The object's digest, 16 bytes. */
   readonly digest: Uint8Array
-  /** Who waits for it. */
+  /** Identifies the caller that waits. */
   readonly ticket: number
-  /** All who own the key hold this state, and this node does not own it: it goes with all that is in it. */
+  /** This node does not own the key and all owners have this state, so live values are dropped too. */
   readonly isElsewhere?: boolean
-  /** Only these expired values go. Their dots stay in the clock. */
+  /** Drop only these expired values. Their dots stay in the version vector. */
   readonly expiry?: Expiry | undefined
 }
 
@@ -72,15 +74,15 @@ export type KeyOperation = KeyWrite | KeyMerge | KeyDrop
 interface CommitFields {
   readonly queue: KeyQueue
   readonly rowKey: Uint8Array
-  /** What this one replaces once it is durable. */
+  /** The row that this commit replaces. */
   readonly before: Uint8Array | undefined | 'unreadable'
-  /** When the first version ends in the new row, and in `before`; 0: never. */
+  /** The earliest expiry in the new row and in `before`. 0 means never. */
   readonly endMs: number
   readonly endBeforeMs: number
   readonly operations: readonly KeyOperation[]
 }
 
-/** What one flush puts on the disk for one key: a row to write or to let go of, as storage takes it, and who waits for it. */
+/** One key's part of a flush: a storage operation that writes or drops the row, and the operations that wait for it. */
 export type KeyCommit = CommitFields &
   (
     | {
@@ -123,7 +125,10 @@ export class KeyQueues {
   #actors: ActorSource
   #operations = 0
 
-  /** `isCollected`: this state of the key was let go of by agreement; where there is no row, it need not come back. */
+  /**
+   * `isCollected` tells whether tombstone GC has collected this state of the key, so that a merge need not bring it
+   * back.
+   */
   constructor(
     actors: ActorSource,
     memory: RowMemory,
@@ -139,22 +144,24 @@ export class KeyQueues {
     this.#actors = actors
   }
 
-  /** Keys with work under way. */
+  /** The number of keys with work in progress. */
   get size(): number {
     return this.#queues.size
   }
 
-  /** Operations not yet settled. */
+  /** The number of unfinished operations. */
   get operations(): number {
     return this.#operations
   }
 
-  /** Work on this key is under way. */
   has(rowKey: Uint8Array): boolean {
     return this.#queues.get(rowKey) !== undefined
   }
 
-  /** True from when the row of every key with work under way now has been read: what was to be applied to it then is. */
+  /**
+   * Returns a check that becomes true once all current queues have read their rows and applied their waiting
+   * operations.
+   */
   allRead(): () => boolean {
     let waiting = this.#queues.all().filter((queue) => !queue.ready)
     return () => {
@@ -163,7 +170,7 @@ export class KeyQueues {
     }
   }
 
-  /** Takes one operation. `cached`: the newest durable row, where the caller has it at hand (it is looked at only if the key has no lane yet). */
+  /** `cached` returns the newest durable row if it is in memory. It is called only if the key has no queue yet. */
   submit(
     rowKey: Uint8Array,
     operation: KeyOperation,
@@ -188,7 +195,7 @@ export class KeyQueues {
     this.#release(queue)
   }
 
-  /** The row asked for by `read-row`. */
+  /** Takes the result of a `read-row` effect. */
   rowRead(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable', out: KeyEffect[]): void {
     if (queue.broken) return
     this.#open(queue, row)
@@ -212,7 +219,10 @@ export class KeyQueues {
     return commits
   }
 
-  /** A row that is made anew in the same turn does not replace what has gone: that is two commits, one after the other. */
+  /**
+   * A row that is dropped and recreated in one turn makes two commits, so the new row does not count as replacing the
+   * old.
+   */
   #dropCommit(queue: KeyQueue): KeyCommit {
     const { rowKey, base: before, row } = queue
     const operations = row === undefined ? queue.applied : []
@@ -321,13 +331,13 @@ export class KeyQueues {
     } else this.#unchanged(queue, operation, out)
   }
 
-  /** What is left of an object that all have agreed to let go of, or of whose clock they have; undefined: nothing. */
+  /** Strips an incoming object of what GC has collected. A tombstone becomes undefined, and a live object is pruned. */
   #withoutCollected(queue: KeyQueue, object: Uint8Array): Uint8Array | undefined {
     if (!this.#isCollected(queue.rowKey, object)) return object
     return liveCount(object) === 0 ? undefined : prune(object)
   }
 
-  /** Whatever was written since it was agreed upon stays. */
+  /** Refuses the drop if the row has changed since the members agreed on it. */
   #drop(queue: KeyQueue, operation: KeyDrop, out: KeyEffect[]): void {
     if (queue.row === undefined) {
       if (queue.unreadable) this.#finish(operation, 'refused', out)
@@ -372,7 +382,7 @@ export class KeyQueues {
     queue.dirty = true
   }
 
-  /** Nothing to write, yet what it rests on may not be durable. */
+  /** The operation changed nothing, but must wait until the row that it saw is durable. */
   #unchanged(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
     if (queue.dirty) queue.applied.push(operation)
     else if (queue.commits > 0) queue.unchanged.push(operation)
@@ -390,7 +400,7 @@ export class KeyQueues {
     out.push({ kind: 'settled', operation, fault })
   }
 
-  /** What stands on a row that never became durable cannot become durable either. */
+  /** Fails all operations of the queue, because they build on a row that never became durable. */
   #failQueue(queue: KeyQueue, fault: LocalFault, out: KeyEffect[]): void {
     if (queue.broken) return
     queue.broken = true
@@ -424,15 +434,9 @@ function completed(row: Uint8Array, operation: KeyMerge): Uint8Array {
   return row
 }
 
-/**
- * Lanes by their key: those of rows here, and those of what is kept for others (hints/hint-queues.ts). Buckets by the hash that a row key begins
- * with, and in each a list; lanes come and go with every write, so this is not a Map (conversations.ts says why).
- */
-
-/** What a table needs of its lanes. */
 export interface KeyQueueEntry<Self> {
   readonly rowKey: Uint8Array
-  /** In the table and not taken out again. */
+  /** True while the queue is in the table. */
   held: boolean
   /** The next one in its bucket. */
   next: Self | undefined
@@ -447,15 +451,15 @@ export class KeyQueue implements KeyQueueEntry<KeyQueue> {
   isNew = false
   unreadable = false
   dirty = false
-  /** The next flush takes the row away, whether or not there is another one by then. */
+  /** The next flush drops the row, even if a new one exists by then. */
   dropsRow = false
-  /** Flushes under way. */
+  /** The number of commits in flight. */
   commits = 0
-  /** Before the row is read. */
+  /** Operations that wait for the row to be read. */
   waiting: KeyOperation[] = []
-  /** Applied, in the next flush. */
+  /** Operations that wait for the next flush. */
   applied: KeyOperation[] = []
-  /** Changed nothing, but rest on a flush under way. */
+  /** Operations that changed nothing, but depend on a commit in flight. */
   unchanged: KeyOperation[] = []
   broken = false
   held = false
@@ -468,6 +472,10 @@ export class KeyQueue implements KeyQueueEntry<KeyQueue> {
 
 const BUCKETS = 4096
 
+/**
+ * A chained hash table of key queues, for rows and for hints. It uses the hash at the start of each row key. It is
+ * not a Map, because queues come and go with every write (conversations.ts explains the cost).
+ */
 export class KeyQueueTable<L extends KeyQueueEntry<L>> {
   readonly #buckets: (L | undefined)[] = new Array(BUCKETS).fill(undefined)
   #size = 0
@@ -489,7 +497,7 @@ export class KeyQueueTable<L extends KeyQueueEntry<L>> {
     return queues
   }
 
-  /** Of a key that has none. */
+  /** The key must not have a queue yet. */
   add(queue: L): void {
     const bucket = bucketOf(queue.rowKey)
     queue.next = this.#buckets[bucket]
@@ -498,7 +506,7 @@ export class KeyQueueTable<L extends KeyQueueEntry<L>> {
     this.#size++
   }
 
-  /** Does nothing for a lane that is not in it. */
+  /** Does nothing if the queue is not in the table. */
   delete(queue: L): void {
     if (!queue.held) return
     const bucket = bucketOf(queue.rowKey)
@@ -518,7 +526,7 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
   if (one === other) return true
   const { length } = one
   if (length !== other.length) return false
-  // What row keys have in common is at their beginning.
+  // Compare from the end, because row keys share their prefixes.
   for (let i = length - 1; i >= 0; i--) if (one[i] !== other[i]) return false
   return true
 }
@@ -527,25 +535,26 @@ function bucketOf(rowKey: Uint8Array): number {
   return ((rowKey[0]! << 8) | rowKey[1]!) & (BUCKETS - 1)
 }
 
-/** Where lanes make their rows. */
+/** The allocator for new rows. */
 export interface RowMemory {
-  /** Room for a row of this key of up to so many bytes; what it holds is undefined. */
+  /** Allocates an uninitialised buffer for a row of this key. */
   take(rowKey: Uint8Array, bytes: number): Buffer
-  /** The first bytes of the room that was taken last, for this key, which the row turned out to need; none, if there is no row after all. */
+  /** Shrinks the last allocation to the row's actual size. Pass 0 if no row was made. */
   fit(rowKey: Uint8Array, buffer: Buffer, bytes: number): Buffer
 }
 
-/**
- * Who mints dots. An actor is an incarnation (8 random bytes, new after every unclean start) and a sequence (6 bytes) that never repeats within it:
- * 12 bits of the boot number, which counts every start, and a 36-bit counter of this boot.
- *
- * A replica takes a fresh actor when it first coordinates a key in this incarnation and keeps it in the row; so a dot can
- * never be minted twice, not even by a node that forgot what it had written (Riak lost data for years without this: riak_kv#679).
- */
 const BOOTS = 0x1000
-/** 2^36 keys first coordinated in one boot: more rows than a machine can hold. */
+/** 2^36 new keys per boot is more than a host can store. */
 const COUNTER_END = 0x10_0000_0000
 
+/**
+ * Issues the actors that mint dots. An actor is an incarnation (8 random bytes, new after every unclean start) and a
+ * 6-byte sequence that is unique within it: 12 bits of the boot number, which counts every start, and a 36-bit
+ * counter.
+ *
+ * A replica takes a fresh actor when it first coordinates a key in this incarnation, and keeps it in the row. So no
+ * dot is minted twice, even by a node that forgot its writes. (Riak lost data for years without this: riak_kv#679.)
+ */
 export class ActorSource {
   readonly #incarnation: Buffer
   readonly #boot: number
@@ -560,17 +569,17 @@ export class ActorSource {
     this.#next = this.#make()
   }
 
-  /** It would give out what `other` has given out: one of the two must not be used. */
+  /** True if both sources issue the same actors, so only one of them may be used. */
   repeats(other: ActorSource): boolean {
     return this.#boot === other.#boot && this.#incarnation.equals(other.#incarnation)
   }
 
-  /** 14 bytes not given to any row yet. They stay the next until `used`. */
+  /** An unused actor of 14 bytes. It stays the same until it is passed to `used`. */
   get next(): Uint8Array {
     return this.#next
   }
 
-  /** A row now carries `actor`: if that is the next one, it is spent. */
+  /** Advances to a new actor if a row has taken `next`. */
   used(actor: Uint8Array | undefined): void {
     if (actor === undefined || Buffer.compare(actor, this.#next) !== 0) return
     this.#counter++

@@ -1,12 +1,13 @@
 /**
- * A replica that lost its rows (an empty disk under a member's name) is filled again by a full scan of the other owners. One that lost only the end of its log
- * compares trees with them instead (src/protocol/anti-entropy/refill.ts), unless it cannot make trees.
+ * Refills a replica that lost all its rows (a member with an empty disk) by scanning the other owners. A replica that
+ * lost only the tail of its log compares hash trees instead (`TreeRefill`), if it can build them.
  *
- * It takes part from the first moment: it stores what is written and merges what it has into reads. But it does not count
- * towards R until, for each of its partitions, it has scanned a majority of the other owners: any acknowledged write is on at least
- * one of them. Owners that are themselves incomplete count only if there is nobody better: when all doubt, they exchange and go on.
+ * The replica stores writes and contributes its rows to reads from the start. It does not count towards R until it has
+ * scanned a majority of the other owners of each partition, because every acknowledged write is on at least one of
+ * them. Incomplete owners count only if there are too few complete ones: if all are incomplete, they exchange rows and
+ * go on.
  *
- * Pages are merged through the lanes like any write; a cursor is kept, so that a killed rebuild resumes where it was.
+ * Pages are merged through the key queues like any write. The cursor is saved, so an interrupted rebuild resumes.
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { type Digest64, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
@@ -17,14 +18,14 @@ const PAGE_ROWS = 64
 const PAGE_BYTES = 128 * 1024
 const ANSWER_MS = 10_000
 const RETRY_MS = 500
-/** A peer that grants no page now will soon: at the least grant it has earned one within a third of a second. */
+/** A throttled peer is ready soon: even the lowest rate limit allows a page within a third of a second. */
 const THROTTLED_MS = 100
 const START = new Uint8Array(1)
 
 export interface RebuildProgress {
-  /** Scanned to the end; complete themselves. */
+  /** Complete peers that were scanned to the end. */
   readonly sound: readonly string[]
-  /** Scanned to the end, but incomplete themselves. */
+  /** Incomplete peers that were scanned to the end. */
   readonly doubtful: readonly string[]
   readonly peer: string
   readonly cursor: Uint8Array
@@ -32,7 +33,7 @@ export interface RebuildProgress {
 
 export type RebuildEffect =
   | Effect
-  /** Keep this durably. */
+  /** Save this progress on disk. */
   | { readonly kind: 'progress'; readonly bytes: Uint8Array }
   /** Every partition is covered: this replica counts again. */
   | { readonly kind: 'complete' }
@@ -44,13 +45,13 @@ export class Rebuild {
   /** Owner lists of all partitions that this node owns. */
   readonly #partitions: readonly (readonly string[])[]
   readonly #sound: Set<string>
-  /** Answered as incomplete at some page of their scan. */
+  /** Peers that reported themselves incomplete on any page. */
   readonly #doubtful: Set<string>
   /** Scanned to the end, sound or doubtful. */
   readonly #scanned: Set<string>
   #peer: string
   #cursor: Uint8Array
-  /** A page is asked for, or being merged. */
+  /** No page is requested before this time. */
   #waitingUntilMs = 0
   #merging = 0
   #page: RangeRows | undefined
@@ -139,7 +140,7 @@ export class Rebuild {
     if (this.#merging === 0) this.#pageDone(nowMs, out)
   }
 
-  /** What was not stored is asked for again. */
+  /** The page is requested again if any row was not stored. */
   #pageDone(nowMs: number, out: RebuildEffect[]): void {
     const page = this.#page
     this.#page = undefined
@@ -176,7 +177,7 @@ export class Rebuild {
   }
 }
 
-/** Kept as progress by a replica that is being filled by comparing trees: there is no cursor in that, it begins anew. */
+/** The saved progress of a refill by hash trees. It has no cursor and starts over after a restart. */
 export const BY_TREES = Uint8Array.of(2)
 
 export function isByTrees(progress: Uint8Array | undefined): boolean {
@@ -197,7 +198,7 @@ function encodeProgress(progress: RebuildProgress): Uint8Array {
   return writer.take()
 }
 
-/** Total: throws WireError. */
+/** Throws only WireError, whatever the input. */
 export function decodeProgress(bytes: Uint8Array): RebuildProgress {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== VERSION) throw new WireError('the version of the progress is unknown')

@@ -1,6 +1,7 @@
 /**
- * One row cannot be read, or was written over one that could not: it may have held versions that this replica no longer knows. Until it has
- * exchanged with a majority of the other owners it is unknown, or marked incomplete, and does not count towards R; this conversation does that.
+ * Recovers one row from the other owners. A row that is unreadable, or was written over an unreadable one, may have
+ * lost versions. It is unknown or marked incomplete, and does not count towards R, until it has been merged with a
+ * majority of the other owners.
  */
 import { checkObject, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
@@ -9,10 +10,10 @@ import type { Effect, Input, Machine, Placement } from '../effects.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** Who has to answer: a majority of the other owners, or everybody else who holds rows of the key or is about to. */
+/** The nodes that must answer: a majority of the other owners, or all other current and pending holders. */
 export type Asked = 'majority' | 'everybody'
 
-/** The row is complete again; those who had to answer have none; too few could be heard. */
+/** `recovered`: the row is complete again. `nowhere`: no node that answered has it. `later`: too few answered. */
 export type Recovered = 'recovered' | 'nowhere' | 'later'
 
 export class RecoverRowMachine implements Machine {
@@ -105,7 +106,6 @@ export class RecoverRowMachine implements Machine {
     if (length > 0) this.#merged = bytes.subarray(0, length)
   }
 
-  /** A `Recovered` as the outcome. */
   #finish(out: Effect[]): void {
     const others = this.#others.length
     const enough = this.#asked === 'everybody' ? others : quorum(others)
