@@ -72,7 +72,7 @@ export class Conversation {
         return
       case 'merge':
         this.#asker.merge(effect.rowKey, effect.object)
-        this.exchange.step({ kind: 'settled', fault: undefined }, this.nowMs, effects)
+        this.exchange.step({ kind: 'committed', fault: undefined }, this.nowMs, effects)
         return
       case 'list-segments': {
         const listed = await new Promise<Parameters<Parameters<MemoryReplica['lister']['list']>[1]>[0]>(

@@ -9,9 +9,9 @@ export const RECORDS = {
   trees: 'trees',
   /** Where tombstones are, for the next start; written with the mark of the trees. Earlier builds pass it over. */
   tombstones: 'tombstones',
-  reaped: 'reaped',
+  gcHistory: 'reaped',
   /** The history of tombstone GC by bucket. Earlier builds pass it over. */
-  reapedBuckets: 'reaped-buckets',
+  gcHistoryBuckets: 'reaped-buckets',
   /** Whether a cluster of its own was meant, where others know the node of this directory as their member. Earlier builds pass it over. */
   standalone: 'apart',
   /** API tokens. Earlier builds pass it over. */

@@ -55,7 +55,7 @@ export class RunningNode implements NodeServices {
   readonly tokens: TokenService | undefined
   readonly backups: Backups
   readonly membershipService: MembershipService
-  readonly settled: PrunableFingerprints
+  readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly hintReplay: HintReplay
   readonly transfers: Rebalancer
@@ -147,7 +147,7 @@ export class RunningNode implements NodeServices {
       ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
       : undefined
     const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
-    this.settled = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
+    this.prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
     const hintReplay = new HintReplay({
       clock,
       random,
@@ -260,7 +260,7 @@ export class RunningNode implements NodeServices {
       ...(this.tokens === undefined ? [] : [this.tokens]),
       memberProxy,
       membershipService,
-      this.settled,
+      this.prunable,
       this.rebuilder,
       // Both live on what is granted to handoff: hints come first.
       hintReplay,
@@ -380,10 +380,10 @@ export class RunningNode implements NodeServices {
     const nowMs = this.enter()
     const pausedMs = Math.max(0, nowMs - this.#tickDueMs)
     // First: how much may be done now.
-    this.requests.admission.look(pausedMs, nowMs)
+    this.requests.admission.sample(pausedMs, nowMs)
     this.governor.tick(nowMs)
     this.services.tick(nowMs, pausedMs)
-    this.trends.look(nowMs, this.#guard.stats.freeBytes, this.#ports.machine?.busyMs)
+    this.trends.sample(nowMs, this.#guard.stats.freeBytes, this.#ports.machine?.busyMs)
     this.#tickIn(this.services.isBusy ? BUSY_TICK_MS : IDLE_TICK_MS)
   }
 }

@@ -132,7 +132,7 @@ export class Startup {
       RECORDS.trees,
       RECORDS.tombstones,
     ]
-    if (this.#options.reapHistory) names.push(RECORDS.reaped, RECORDS.reapedBuckets)
+    if (this.#options.reapHistory) names.push(RECORDS.gcHistory, RECORDS.gcHistoryBuckets)
     const records: RowRead[] = []
     const next = (): void => {
       const name = names[records.length]
@@ -152,13 +152,13 @@ export class Startup {
     rebuild,
     trees,
     tombstones,
-    reaped,
-    reapedBuckets,
+    gcHistory,
+    gcHistoryBuckets,
   ]: readonly RowRead[]): void {
     const report = this.#report!
     this.#treesRecord = trees
     this.#tombstonesRecord = tombstones
-    this.#history = report.lost === 'nothing' ? knownHistory(reaped, reapedBuckets, report) : undefined
+    this.#history = report.lost === 'nothing' ? knownHistory(gcHistory, gcHistoryBuckets, report) : undefined
     this.#indexHasGaps = saysIndexHasGaps(trees)
     if (identity === 'unreadable' || membership === 'unreadable') return this.#fail(this.#identityError())
     if (identity !== undefined && membership !== undefined) {
@@ -336,7 +336,7 @@ export class Startup {
           RECORDS.rebuild,
           RECORDS.trees,
           RECORDS.tombstones,
-          RECORDS.reaped,
+          RECORDS.gcHistory,
           RECORDS.standalone,
           RECORDS.tokens,
         ]

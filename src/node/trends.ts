@@ -7,7 +7,7 @@ const SAMPLE_MS = 1_000
 type Watched = Pick<RunningNode, 'peers' | 'requests' | 'tombstoneGc'>
 
 export class Trends {
-  readonly room = new FreeSpaceTrend()
+  readonly freeSpace = new FreeSpaceTrend()
   readonly busy = new BusyTrend()
   readonly #running: Watched
   #nowMs = Number.NEGATIVE_INFINITY
@@ -28,16 +28,16 @@ export class Trends {
   }
 
   /** Since a tombstone went, there was none, or a member came or went. */
-  get reapingStillSeconds(): number {
+  get gcStillSeconds(): number {
     return this.#secondsSince(this.#gcProgressMs)
   }
 
   /** Call often. `freeBytes` below 0: not known yet. `busyMs`: undefined for a node that has no machine of its own. */
-  look(nowMs: number, freeBytes: number, busyMs?: () => number): void {
+  sample(nowMs: number, freeBytes: number, busyMs?: () => number): void {
     if (nowMs - this.#nowMs < SAMPLE_MS) return
     this.#nowMs = nowMs
-    this.room.sample(nowMs, freeBytes)
-    if (busyMs !== undefined) this.busy.look(nowMs, busyMs())
+    this.freeSpace.sample(nowMs, freeBytes)
+    if (busyMs !== undefined) this.busy.sample(nowMs, busyMs())
     const { peers, requests, tombstoneGc } = this.#running
     const up = peers.ids.length - peers.suspected
     const { hints, replayed } = requests.replica.hints.count
@@ -69,7 +69,7 @@ export class BusyTrend {
   #samples: (readonly [nowMs: number, busyMs: number])[] = []
 
   /** May be called as often as one likes. */
-  look(nowMs: number, busyMs: number): void {
+  sample(nowMs: number, busyMs: number): void {
     const last = this.#samples.at(-1)
     if (last !== undefined && nowMs < last[0] + EVERY_MS) return
     this.#samples.push([nowMs, busyMs])

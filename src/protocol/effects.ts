@@ -48,7 +48,7 @@ export type Input =
       readonly actor: Uint8Array | undefined
     }
   /** What was applied or merged here is durable in the mode in force, or will never be. `buffered`: it is in memory only, as yet. */
-  | { readonly kind: 'settled'; readonly fault: LocalFault | undefined; readonly buffered?: boolean }
+  | { readonly kind: 'committed'; readonly fault: LocalFault | undefined; readonly buffered?: boolean }
   /** What is kept for a target: `gone` = certainly nothing, `unknown` = it cannot be read now. `object` and `number` with `held` only. */
   | {
       readonly kind: 'hint'
@@ -112,12 +112,12 @@ export type Effect =
       readonly state: Uint8Array
     }
   /** All owners have this object on their disks. */
-  | { readonly kind: 'everywhere'; readonly conversation: number; readonly object: Uint8Array }
+  | { readonly kind: 'fully-replicated'; readonly conversation: number; readonly object: Uint8Array }
   /** The client's answer. The conversation may go on (repair of stragglers) until `close`. */
   | { readonly kind: 'done'; readonly conversation: number; readonly outcome: unknown }
   | { readonly kind: 'close'; readonly conversation: number }
 
-export interface Machine {
+export interface StateMachine {
   readonly id: number
   /** The key that it is about. */
   readonly rowKey: Uint8Array

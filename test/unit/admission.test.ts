@@ -20,9 +20,9 @@ function admissionOver(stats: GuardStats, operations = () => 0): Admission {
 
 test('a loop that is late holds requests back, and counts whom', (t) => {
   const admission = admissionOver(newStats())
-  for (let look = 1; look <= 200; look++) {
+  for (let sample = 1; sample <= 200; sample++) {
     for (let request = 0; request < 400; request++) admission.admits(request)
-    admission.look(60, look * LOOK_MS)
+    admission.sample(60, sample * LOOK_MS)
   }
   t.is(admission.limit, limits.requestsAtLeast)
   t.is(admission.counts.admitted + admission.counts.shed, 80_000)
@@ -38,7 +38,7 @@ test('a disk that leaves writes behind holds clients back at once and peers afte
   const run = (ms: number) => {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += LOOK_MS) {
       admission.admits(500)
-      admission.look(0, nowMs)
+      admission.sample(0, nowMs)
     }
   }
   run(1_000)

@@ -8,7 +8,7 @@ function after(minutes: number, share: (minute: number) => number): number | und
   const busy = new BusyTrend()
   let busyMs = 5_000
   for (let second = 0; second <= 60 * minutes; second++) {
-    busy.look(1_000 * second, busyMs)
+    busy.sample(1_000 * second, busyMs)
     busyMs += 1_000 * share(Math.floor(second / 60))
   }
   return busy.percent
@@ -38,6 +38,6 @@ test('the last ten minutes count', (t) => {
 
 test('looks that come late count for the time that they cover', (t) => {
   const busy = new BusyTrend()
-  for (let look = 0; look <= 10; look++) busy.look(3 * look * MINUTE_MS, 2 * look * MINUTE_MS)
+  for (let sample = 0; sample <= 10; sample++) busy.sample(3 * sample * MINUTE_MS, 2 * sample * MINUTE_MS)
   t.is(busy.percent, 67)
 })

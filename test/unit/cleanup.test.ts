@@ -4,7 +4,7 @@ import { Cleanup, type CleanupDeps } from '../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
-import type { Machine } from '../../src/protocol/effects.js'
+import type { StateMachine } from '../../src/protocol/effects.js'
 import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 import { objectOf } from '../model/objects.js'
 import { Disk } from './scripted-engine.js'
@@ -20,7 +20,7 @@ class Node {
   readonly trees = new Trees(PARTITIONS, true)
   readonly replica: Replica
   readonly cleanup: Cleanup
-  readonly transferred: Machine[] = []
+  readonly transferred: StateMachine[] = []
   holders: readonly string[] = OTHERS
 
   constructor(disk = new Disk()) {
@@ -39,7 +39,7 @@ class Node {
     const stores = { guard, scheduler, log, ...caps, lost: 'nothing' } as const
     this.replica = new Replica(stores, new ActorSource('00'.repeat(8), 1), true, this.trees, {
       keyEffect: (effect) => {
-        if (effect.kind === 'settled' && effect.operation.kind === 'drop')
+        if (effect.kind === 'committed' && effect.operation.kind === 'drop')
           this.cleanup.dropFinished(effect.operation.ticket, effect.fault === undefined)
       },
       hintEffect: quiet,
@@ -57,7 +57,7 @@ class Node {
     }
     const conversations = {
       nextId: () => 1,
-      begin: (machine: Machine, _nowMs: number, done: (outcome: unknown) => void) => {
+      begin: (machine: StateMachine, _nowMs: number, done: (outcome: unknown) => void) => {
         this.transferred.push(machine)
         done('held')
       },

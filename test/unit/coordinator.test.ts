@@ -9,7 +9,7 @@ import {
   ReplaceMachine,
 } from '../../src/protocol/coordinator/read-then-write.js'
 import { WriteMachine } from '../../src/protocol/coordinator/write.js'
-import type { Effect, Machine, Placement } from '../../src/protocol/effects.js'
+import type { Effect, Placement, StateMachine } from '../../src/protocol/effects.js'
 import { type Message, type ReplicaRow, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf, putRow, valuesOf } from '../model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from './state-machines.js'
@@ -139,7 +139,7 @@ test('write: acknowledged when W distinct nodes hold it durably, this one only a
   t.deepEqual(sent(step(machine, applied(NOTHING, object, 'x'))), ['b:replicaWrite', 'c:replicaWrite'])
   t.is(outcome(step(machine, stored('b'))), undefined)
   t.is(outcome(step(machine, stored('b'))), undefined)
-  const done = step(machine, { kind: 'settled', fault: undefined })
+  const done = step(machine, { kind: 'committed', fault: undefined })
   t.like(outcome(done), { status: 'ok', context: objectClock(object) })
 })
 
@@ -149,7 +149,9 @@ test('write: the context of its answer covers itself, not a sibling that it did 
   const machine = writing(1)
   begin(machine)
   step(machine, applied(first, both, 'x'))
-  const { context } = outcome(step(machine, { kind: 'settled', fault: undefined })) as { context: Uint8Array }
+  const { context } = outcome(step(machine, { kind: 'committed', fault: undefined })) as {
+    context: Uint8Array
+  }
   const after = objectOf('x', { value: 'one' }, { value: 'two' }, { value: 'three', context })
   t.deepEqual(valuesOf(after), ['one', 'three'])
 })
@@ -171,7 +173,7 @@ test('write: unmet as soon as too few are left, indeterminate when the deadline 
 test('write: a refusal here before anything was minted reaches the client as such', (t) => {
   const machine = writing(2)
   begin(machine)
-  const out = step(machine, { kind: 'settled', fault: 'full' })
+  const out = step(machine, { kind: 'committed', fault: 'full' })
   t.like(outcome(out), { code: 'STORAGE_FULL' })
   t.true(closes(out))
 })
@@ -179,7 +181,7 @@ test('write: a refusal here before anything was minted reaches the client as suc
 test('write: a full disk here lets another owner be asked, full disks of others do not: some may have the write', (t) => {
   const refused = writing(2)
   begin(refused)
-  t.false(isBegun(outcome(step(refused, { kind: 'settled', fault: 'full' })) as Failure))
+  t.false(isBegun(outcome(step(refused, { kind: 'committed', fault: 'full' })) as Failure))
   const tried = writing(3)
   begin(tried)
   step(tried, applied(NOTHING, objectOf('x', { value: 'v' }), 'x'))
@@ -207,7 +209,7 @@ function deleting(context: Uint8Array | undefined): DeleteMachine {
   return new DeleteMachine(write, PLAN, { r: 2 })
 }
 
-function readAll(machine: Machine, object: Uint8Array | undefined): Effect[] {
+function readAll(machine: StateMachine, object: Uint8Array | undefined): Effect[] {
   begin(machine)
   step(machine, row(object))
   return step(machine, answer('b', ReplicaStatus.same))
@@ -242,7 +244,7 @@ test('delete: where nothing is live it mints nothing, but W nodes must hold that
   t.false(out.some(({ kind }) => kind === 'write'))
   t.true(out.some((effect) => effect.kind === 'merge' && effect.conversation === 1))
   t.is(outcome(out), undefined)
-  t.is(outcome(step(machine, { kind: 'settled', fault: undefined })), undefined)
+  t.is(outcome(step(machine, { kind: 'committed', fault: undefined })), undefined)
   t.like(outcome(step(machine, stored('b'))), { status: 'ok' })
 })
 
@@ -286,7 +288,7 @@ test('replace: an operation that another replica has carried out already is not 
   step(machine, row(since))
   const out = step(machine, answer('b', ReplicaStatus.ok, done))
   t.false(out.some(({ kind }) => kind === 'write'))
-  step(machine, { kind: 'settled', fault: undefined })
+  step(machine, { kind: 'committed', fault: undefined })
   const written = outcome(step(machine, stored('b'))) as { context: Uint8Array }
   t.is(liveCovered(done, written.context), 1, 'its writer goes on from it')
   t.is(liveCovered(since, written.context), 0, 'and not from what it has not seen')

@@ -26,9 +26,9 @@ function writing(
 }
 
 const applied = { kind: 'applied', code: 1, object: OBJECT, actor: actorOf('x') } as const
-const inMemory = { kind: 'settled', fault: undefined, buffered: true } as const
-const onDisk = { kind: 'settled', fault: undefined } as const
-const failedHere = { kind: 'settled', fault: 'unavailable' } as const
+const inMemory = { kind: 'committed', fault: undefined, buffered: true } as const
+const onDisk = { kind: 'committed', fault: undefined } as const
+const failedHere = { kind: 'committed', fault: 'unavailable' } as const
 const unsent = (to: string) => ({ kind: 'unsent', to }) as const
 const lost = (to: string) => ({ kind: 'lost', to }) as const
 

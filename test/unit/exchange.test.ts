@@ -256,7 +256,7 @@ test('silence, a lost peer, another ring and a storage that fails end it, once',
     ['lost', (exchange, out) => exchange.step({ kind: 'lost', to: 'b' }, 1, out)],
     ['lost', (exchange, out) => exchange.step({ kind: 'unsent', to: 'b' }, 1, out)],
     ['stale', (exchange, out) => exchange.abandon(out)],
-    ['storage', (exchange, out) => exchange.step({ kind: 'settled', fault: 'full' }, 1, out)],
+    ['storage', (exchange, out) => exchange.step({ kind: 'committed', fault: 'full' }, 1, out)],
   ]
   for (const [result, end] of endings) {
     const { exchange, out } = started()

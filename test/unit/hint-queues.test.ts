@@ -34,7 +34,7 @@ class Scene {
   }
 
   settled(): string[] {
-    const faults = this.out.flatMap((effect) => (effect.kind === 'settled' ? [effect.fault ?? 'ok'] : []))
+    const faults = this.out.flatMap((effect) => (effect.kind === 'committed' ? [effect.fault ?? 'ok'] : []))
     this.out.length = 0
     return faults
   }

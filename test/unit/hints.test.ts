@@ -33,7 +33,7 @@ class Scene {
   }
 
   #effect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void {
-    if (effect.kind === 'settled') this.settled.push(effect.fault ?? 'ok')
+    if (effect.kind === 'committed') this.settled.push(effect.fault ?? 'ok')
   }
 
   /** Until everything asked for is on the disk. */

@@ -98,7 +98,7 @@ test('no operation finishes before its commit, and all in it do', (t) => {
   out.length = 0
   queues.committed(commit!, undefined, out)
   t.deepEqual(
-    out.map((effect) => effect.kind === 'settled' && effect.fault),
+    out.map((effect) => effect.kind === 'committed' && effect.fault),
     [undefined, undefined],
   )
   t.is(queues.size, 0)
@@ -118,7 +118,7 @@ test('what changes nothing still waits for what it rests on', (t) => {
   t.deepEqual(rowsOf(queues), [])
   queues.committed(commit!, undefined, out)
   t.is(out.length, 2)
-  t.true(out.every((effect) => effect.kind === 'settled' && effect.fault === undefined))
+  t.true(out.every((effect) => effect.kind === 'committed' && effect.fault === undefined))
 })
 
 test('a failed commit takes everything with it that stands on its row', (t) => {
@@ -133,7 +133,7 @@ test('a failed commit takes everything with it that stands on its row', (t) => {
   out.length = 0
   queues.committed(first!, 'unavailable', out)
   queues.committed(second!, 'unavailable', out)
-  const failed = out.filter((effect) => effect.kind === 'settled' && effect.fault === 'unavailable')
+  const failed = out.filter((effect) => effect.kind === 'committed' && effect.fault === 'unavailable')
   t.is(failed.length, 3)
   t.is(queues.operations, 0)
   t.deepEqual(rowsOf(queues), [])
@@ -198,7 +198,7 @@ test('bytes that are no object are refused and leave the key queue usable', (t) 
   queues.submit(KEY, merge(1, Buffer.from('rubbish')), uncached, out)
   queues.rowRead(queueOf(out), undefined, out)
   const last = out.at(-1)
-  t.true(last?.kind === 'settled' && last.fault === 'refused')
+  t.true(last?.kind === 'committed' && last.fault === 'refused')
   t.is(queues.size, 0)
 })
 
@@ -206,10 +206,10 @@ test('a key queue takes a bounded number of operations', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   for (let i = 0; i < limits.keyQueueOperations; i++) queues.submit(KEY, write(i + 1, 'a'), uncached, out)
-  t.false(kinds(out).includes('settled'))
+  t.false(kinds(out).includes('committed'))
   queues.submit(KEY, write(999_999, 'a'), uncached, out)
   const last = out.at(-1)
-  t.true(last?.kind === 'settled' && last.fault === 'overloaded')
+  t.true(last?.kind === 'committed' && last.fault === 'overloaded')
   t.is(queues.operations, limits.keyQueueOperations)
 })
 
@@ -226,7 +226,7 @@ const drop = (object: Uint8Array, ticket = 1): KeyOperation => ({
 })
 
 const faults = (out: readonly KeyEffect[]) =>
-  out.flatMap((effect) => (effect.kind === 'settled' ? [effect.fault] : []))
+  out.flatMap((effect) => (effect.kind === 'committed' ? [effect.fault] : []))
 
 test('a row is dropped only while it is what was agreed upon', (t) => {
   const queues = newQueues()

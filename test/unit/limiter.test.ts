@@ -38,7 +38,7 @@ class Loop {
       const done = Math.min(this.inProgress, this.#perMs)
       this.inProgress -= done
       this.served += done
-      if (this.nowMs % LOOK_MS === 0) this.limiter.look(this.waitMs, this.nowMs)
+      if (this.nowMs % LOOK_MS === 0) this.limiter.sample(this.waitMs, this.nowMs)
     }
   }
 }
@@ -54,7 +54,7 @@ test('whatever is looked at, the limit is whole and between least and most; leas
       looks.forEach(([waitedMs, inProgress], i) => {
         const admitted = limiter.admits(inProgress)
         if (admitted !== inProgress < limiter.limit) throw new Error('admits and limit disagree')
-        limiter.look(waitedMs, i * LOOK_MS)
+        limiter.sample(waitedMs, i * LOOK_MS)
         const { limit } = limiter
         if (!Number.isInteger(limit) || limit < Math.max(1, least) || limit > OPTIONS.most)
           throw new Error(`limit ${limit}`)
@@ -88,9 +88,9 @@ test('a burst that is worked off within the target costs nobody a refusal, howev
 
 test('one long pause changes nothing: it is a look among many', (t) => {
   const limiter = new Limiter(0, OPTIONS)
-  for (let look = 0; look < 400; look++) {
+  for (let sample = 0; sample < 400; sample++) {
     limiter.admits(100)
-    limiter.look(look % 20 === 7 ? 5_000 : 1, look * LOOK_MS)
+    limiter.sample(sample % 20 === 7 ? 5_000 : 1, sample * LOOK_MS)
     t.is(limiter.limit, OPTIONS.most)
   }
 })
@@ -108,18 +108,18 @@ test('after a flood the limit comes back to where it was, within seconds, and le
 
 test('a limit is not lowered again before what was in progress has come down to it', (t) => {
   const limiter = new Limiter(0, OPTIONS)
-  const look = (inProgress: number, from: number) => {
+  const sample = (inProgress: number, from: number) => {
     for (let i = from; i < from + 12; i++) {
       limiter.admits(inProgress)
-      limiter.look(100, i * LOOK_MS)
+      limiter.sample(100, i * LOOK_MS)
     }
     return limiter.limit
   }
-  const first = look(1_000, 0)
+  const first = sample(1_000, 0)
   t.is(first, 500)
-  t.is(look(900, 12), first)
-  t.is(look(600, 24), first)
-  t.true(look(400, 36) < 300)
+  t.is(sample(900, 12), first)
+  t.is(sample(600, 24), first)
+  t.true(sample(400, 36) < 300)
 })
 
 test('those who are shed are told different seconds, evenly; more of them are told more', (t) => {
@@ -133,11 +133,11 @@ test('those who are shed are told different seconds, evenly; more of them are to
     return seconds
   }
   t.deepEqual([...counts(1_000).keys()].sort(), [1, 2])
-  for (let second = 1; second <= 10; second++) spread.look(100 * second, 10_000 * second)
+  for (let second = 1; second <= 10; second++) spread.sample(100 * second, 10_000 * second)
   t.is(spread.spanSeconds, 30)
   const many = counts(3_000)
   t.is(many.size, 30)
   for (const [second, count] of many) t.true(count >= 98 && count <= 102, `${second}: ${count}`)
-  for (let second = 1; second <= 40; second++) spread.look(1_000 + 100 * second, 100_000)
+  for (let second = 1; second <= 40; second++) spread.sample(1_000 + 100 * second, 100_000)
   t.is(spread.spanSeconds, 2)
 })

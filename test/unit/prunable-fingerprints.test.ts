@@ -19,32 +19,32 @@ function world() {
   return {
     away,
     versions,
-    settled: new PrunableFingerprints({ membership, peers, wireInUse, afterMs: AFTER_MS }),
+    prunable: new PrunableFingerprints({ membership, peers, wireInUse, afterMs: AFTER_MS }),
   }
 }
 
 test('versions carry nothing before all members know of it', (t) => {
-  const { settled, versions } = world()
+  const { prunable, versions } = world()
   versions.wire = WIRE_OF_FINGERPRINTS - 1
-  t.is(settled.at(WALL_MS), undefined)
+  t.is(prunable.at(WALL_MS), undefined)
   versions.wire = WIRE_OF_FINGERPRINTS
-  t.is(settled.at(WALL_MS)?.table.length, limits.prunableBytes)
+  t.is(prunable.at(WALL_MS)?.table.length, limits.prunableBytes)
 })
 
 test('only while all members are there, and have been for a while, old versions are taken to have reached all', (t) => {
-  const { settled, away } = world()
-  const known = () => settled.at(WALL_MS)?.beforeMs
-  settled.tick(0)
+  const { prunable, away } = world()
+  const known = () => prunable.at(WALL_MS)?.beforeMs
+  prunable.tick(0)
   t.is(known(), 0)
-  settled.tick(AFTER_MS)
+  prunable.tick(AFTER_MS)
   t.is(known(), WALL_MS - AFTER_MS)
-  settled.away()
+  prunable.away()
   t.is(known(), 0, 'at once when one has gone')
   away.add('b')
-  settled.tick(3 * AFTER_MS)
+  prunable.tick(3 * AFTER_MS)
   away.delete('b')
-  settled.tick(4 * AFTER_MS)
+  prunable.tick(4 * AFTER_MS)
   t.is(known(), 0, 'it is back, and may still hand over what it kept')
-  settled.tick(5 * AFTER_MS)
+  prunable.tick(5 * AFTER_MS)
   t.is(known(), WALL_MS - AFTER_MS)
 })

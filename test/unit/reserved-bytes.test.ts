@@ -116,7 +116,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
     const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES, durability: mode })
     world.open()
     const replica = replicaUpon(world, (effect) => {
-      if (effect.kind === 'settled') ends.add(`${effect.operation.kind} ${effect.fault}`)
+      if (effect.kind === 'committed') ends.add(`${effect.operation.kind} ${effect.fault}`)
       else if (effect.kind === 'applied') ends.add(`applied ${Math.min(1, effect.code)}`)
     })
     world.timeline.run()

@@ -29,7 +29,7 @@ function begun(placement: Partial<Placement> = {}) {
   return { machine, out, step, written, outcome }
 }
 
-const here: Input = { kind: 'settled', fault: undefined }
+const here: Input = { kind: 'committed', fault: undefined }
 
 test('all owners are given the object, to be on their disks; here it is joined', (t) => {
   const { out } = begun()
@@ -61,7 +61,7 @@ test('it is written when a quorum has it and nobody is waited for any more', (t)
 
 test('without a quorum it has failed, also when time is up', (t) => {
   const few = begun()
-  few.step({ kind: 'settled', fault: 'full' })
+  few.step({ kind: 'committed', fault: 'full' })
   few.written('b')
   few.written('c', ReplicaStatus.overloaded)
   t.is(few.outcome(), 'failed')

@@ -2,7 +2,7 @@ import test from 'ava'
 import { QuorumTally } from '../../src/protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
 import { WriteMachine } from '../../src/protocol/coordinator/write.js'
-import type { Effect, Input, Machine } from '../../src/protocol/effects.js'
+import type { Effect, Input, StateMachine } from '../../src/protocol/effects.js'
 import { HintReplayMachine } from '../../src/protocol/hints/replay.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { actorOf, objectOf, valuesOf } from '../model/objects.js'
@@ -11,7 +11,7 @@ import { closes, FIELDS, KEY, NOTHING, outcome } from './state-machines.js'
 const PLACEMENT = { ring: { high: 1, low: 2 }, owners: ['a', 'b', 'c'], beyond: ['d', 'e'] }
 const OBJECT = objectOf('x', { value: 'v' })
 
-function run(machine: Machine, ...inputs: Input[]): Effect[] {
+function run(machine: StateMachine, ...inputs: Input[]): Effect[] {
   const out: Effect[] = []
   for (const input of inputs) machine.step(input, 0, out)
   return out
@@ -34,7 +34,7 @@ function reading(needed: number, { self = 'a', sloppy = true } = {}): ReadMachin
 }
 
 const applied = { kind: 'applied', code: 1, object: OBJECT, actor: actorOf('x') } as const
-const allAnswered = { kind: 'settled', fault: undefined } as const
+const allAnswered = { kind: 'committed', fault: undefined } as const
 const unsent = (to: string) => ({ kind: 'unsent', to }) as const
 const suspected = (to: string) => ({ kind: 'suspected', to }) as const
 

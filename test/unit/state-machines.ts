@@ -1,7 +1,7 @@
 /** Machines of coordinators in tests: begun, stepped, and what they say. */
 import { makeRowKey } from '../../src/kernel/index.js'
 import type { CoordinatedWrite } from '../../src/protocol/coordinator/write.js'
-import type { Effect, Machine } from '../../src/protocol/effects.js'
+import type { Effect, StateMachine } from '../../src/protocol/effects.js'
 
 export const NOTHING = new Uint8Array(0)
 export const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
@@ -26,13 +26,13 @@ export const FIELDS: CoordinatedWrite = {
   value: Buffer.from('v'),
 }
 
-export function begin(machine: Machine): Effect[] {
+export function begin(machine: StateMachine): Effect[] {
   const out: Effect[] = []
   machine.start(0, out)
   return out
 }
 
-export function step(machine: Machine, input: Parameters<Machine['step']>[0]): Effect[] {
+export function step(machine: StateMachine, input: Parameters<StateMachine['step']>[0]): Effect[] {
   const out: Effect[] = []
   machine.step(input, 0, out)
   return out

@@ -13,9 +13,9 @@ function world() {
   const pass = (seconds: number) => {
     for (let ticks = 4 * seconds; ticks > 0; ticks--) {
       nowMs += 250
-      trends.look(nowMs, -1)
+      trends.sample(nowMs, -1)
     }
-    return { hints: trends.hintsStillSeconds, reaping: trends.reapingStillSeconds }
+    return { hints: trends.hintsStillSeconds, reaping: trends.gcStillSeconds }
   }
   return { count, tombstones, counts, peers, pass }
 }

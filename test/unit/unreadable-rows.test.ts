@@ -2,7 +2,7 @@
 import test from 'ava'
 import { UnreadableRows } from '../../src/node/rebalance/unreadable-rows.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
-import type { Effect, Machine } from '../../src/protocol/effects.js'
+import type { Effect, StateMachine } from '../../src/protocol/effects.js'
 import { RecoverRowMachine } from '../../src/protocol/replica/recover-row.js'
 import { ReplicaStatus } from '../../src/wire/messages.js'
 
@@ -15,7 +15,7 @@ const NOTHING = new Uint8Array(0)
 /** A node whose only moving partition has a row that cannot be read. */
 class Node {
   readonly trees = new Trees(4, false)
-  readonly machines: Machine[] = []
+  readonly machines: StateMachine[] = []
   readonly told: unknown[] = []
   readonly unreadableRows: UnreadableRows
   nowMs = 0

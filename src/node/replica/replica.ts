@@ -245,7 +245,7 @@ export class Replica {
       const effect = this.#effects[i]!
       releaseBytes(this.#guard, effect)
       if (effect.kind === 'read-row') this.#readRow(effect)
-      else if (effect.kind === 'settled' && this.#takeAwaitingDisk(effect.operation))
+      else if (effect.kind === 'committed' && this.#takeAwaitingDisk(effect.operation))
         this.#reportWhenDurable(effect)
       else this.#listener.keyEffect(effect)
     }
@@ -258,7 +258,7 @@ export class Replica {
   }
 
   /** The operation's row is acknowledged, but may be only in memory. */
-  #reportWhenDurable(effect: KeyEffect & { kind: 'settled' }): void {
+  #reportWhenDurable(effect: KeyEffect & { kind: 'committed' }): void {
     if (effect.fault !== undefined) this.#listener.keyEffect(effect)
     else
       this.#guard.whenDurable((durable) => {

@@ -67,13 +67,13 @@ export class Admission {
   }
 
   /** Call it with every tick; `lateMs`: by how much the tick itself was late, which is what any input waits now. */
-  look(lateMs: number, nowMs: number): void {
+  sample(lateMs: number, nowMs: number): void {
     this.#lateMs = Math.max(0, lateMs)
     this.#sampleDisk(nowMs)
-    this.#limiter.look(Math.max(this.#lateMs, this.#behindMs), nowMs)
+    this.#limiter.sample(Math.max(this.#lateMs, this.#behindMs), nowMs)
     if (nowMs - this.#spreadMs < SPREAD_EVERY_MS) return
     this.#spreadMs = nowMs
-    this.#jitter.look(this.counts.admitted, this.counts.shed)
+    this.#jitter.sample(this.counts.admitted, this.counts.shed)
   }
 
   #sampleDisk(nowMs: number): void {
@@ -156,7 +156,7 @@ export class Limiter {
   }
 
   /** A look: input that is taken now has waited so long. Call it often. True when the limit has changed. */
-  look(waitedMs: number, nowMs: number): boolean {
+  sample(waitedMs: number, nowMs: number): boolean {
     this.#samples++
     this.#waitedMs += Math.min(waitedMs, CAP * this.#options.targetMs)
     if (this.#samples < MIN_SAMPLES || nowMs - this.#beganMs < this.#options.intervalMs) return false
@@ -221,7 +221,7 @@ export class RetryJitter {
   }
 
   /** Call it about once a second, with the counts since the node began. */
-  look(admitted: number, shed: number): void {
+  sample(admitted: number, shed: number): void {
     const newlyAdmitted = admitted - this.#admitted
     const newlyShed = shed - this.#shed
     this.#admitted = admitted

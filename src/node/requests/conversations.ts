@@ -5,13 +5,13 @@
 
 import { empty } from '../../fifo.js'
 import { limits } from '../../limits.js'
-import type { Effect, Input, Machine } from '../../protocol/effects.js'
+import type { Effect, Input, StateMachine } from '../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 
 export type Perform = (effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>) => void
 
 interface Entry {
-  readonly machine: Machine
+  readonly machine: StateMachine
   readonly done: (outcome: unknown) => void
   /** Its outcome has been told; it stays for stragglers. */
   answered: boolean
@@ -70,7 +70,7 @@ export class Conversations {
     return this.#entries.nextId()
   }
 
-  begin(machine: Machine, nowMs: number, done: (outcome: unknown) => void): void {
+  begin(machine: StateMachine, nowMs: number, done: (outcome: unknown) => void): void {
     this.#begun(machine.rowKey)
     this.#entries.set(machine.id, { machine, done, answered: false, answeredBytes: 0 })
     try {
@@ -136,7 +136,7 @@ export class Conversations {
     return this.#entries.get(id)?.machine.rowKey
   }
 
-  #expire(machine: Machine, nowMs: number): void {
+  #expire(machine: StateMachine, nowMs: number): void {
     try {
       machine.expire(nowMs, this.#effects)
     } catch (error) {

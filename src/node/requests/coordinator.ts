@@ -23,7 +23,7 @@ import {
   TouchMachine,
 } from '../../protocol/coordinator/read-then-write.js'
 import { type CoordinatedWrite, WriteMachine, type WritePlan } from '../../protocol/coordinator/write.js'
-import type { DurableBy, Machine, Placement } from '../../protocol/effects.js'
+import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import {
   clampQuorum,
@@ -60,7 +60,7 @@ export interface CoordinatorDeps {
   readonly node: {
     readonly membershipService: MembershipService
     readonly startupMembers: StartupMembers
-    readonly settled: PrunableFingerprints
+    readonly prunable: PrunableFingerprints
   }
   reply(to: string, message: Message): void
 }
@@ -503,7 +503,7 @@ export class Coordinator {
 
   #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
     const { conversations, membership, clock } = this.#deps
-    write.settled = this.#deps.node.settled.at(write.wallMs)
+    write.settled = this.#deps.node.prunable.at(write.wallMs)
     const id = conversations.nextId()
     const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
     const readsFirst = write.tombstone || write.replaces || write.touches
@@ -521,7 +521,7 @@ export class Coordinator {
   }
 
   /** A delete, a touch, or a put that replaces what is there. */
-  #readThenWrite(write: CoordinatedWrite, plan: WritePlan): Machine {
+  #readThenWrite(write: CoordinatedWrite, plan: WritePlan): StateMachine {
     const { rowKey, context, touches } = write
     const { needed, placement } = plan
     const majority = quorum(placement.owners.length)

@@ -58,7 +58,7 @@ export class PrunableFingerprints implements Service {
   }
 
   /** All owners have this object. */
-  everywhere(object: Uint8Array): void {
+  fullyReplicated(object: Uint8Array): void {
     if (this.#allUp) notePrunable(object, this.#table)
   }
 }

@@ -43,7 +43,7 @@ export interface NodeServices {
   readonly startupMembers: StartupMembers
   readonly services: Services
   readonly membershipService: MembershipService
-  readonly settled: PrunableFingerprints
+  readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly transfers: Rebalancer
   readonly tombstoneGc: TombstoneGc
@@ -57,17 +57,17 @@ const NOTHING = new Uint8Array(0)
 /** Before a request is tried again under a table that its peer may still be writing down. */
 const RETRY_MS = 20
 
-const DURABLE: Input = { kind: 'settled', fault: undefined }
-const BUFFERED: Input = { kind: 'settled', fault: undefined, buffered: true }
+const DURABLE: Input = { kind: 'committed', fault: undefined }
+const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 
 /** It leaves nothing but tombstones. */
 function isRemoval(effect: Effect & { kind: 'write' | 'merge' }): boolean {
   return effect.kind === 'write' ? effect.write.tombstone : liveCount(effect.object) === 0
 }
 
-function settled(fault: (KeyEffect & { kind: 'settled' })['fault'], buffered: boolean): Input {
+function committed(fault: (KeyEffect & { kind: 'committed' })['fault'], buffered: boolean): Input {
   if (fault === undefined) return buffered ? BUFFERED : DURABLE
-  return { kind: 'settled', fault: fault === 'refused' ? 'unavailable' : fault }
+  return { kind: 'committed', fault: fault === 'refused' ? 'unavailable' : fault }
 }
 
 type IoEffect = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
@@ -346,8 +346,8 @@ export class RequestPath {
         this.replica.hints.submit(rowKey, { kind: 'release', conversation, target, number })
         return
       }
-      case 'everywhere':
-        this.#node.settled.everywhere(effect.object)
+      case 'fully-replicated':
+        this.#node.prunable.fullyReplicated(effect.object)
         return
       case 'learn':
         this.#learn(effect)
@@ -391,7 +391,7 @@ export class RequestPath {
   #submit(effect: Effect & { kind: 'write' | 'merge' }): void {
     const { conversation, rowKey } = effect
     const fault = this.replica.refusal(() => isRemoval(effect))
-    if (fault !== undefined) this.#route(conversation, { kind: 'settled', fault })
+    if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
       const { write, context } = effect
       this.replica.submit(rowKey, { kind: 'write', conversation, write, context })
@@ -417,7 +417,7 @@ export class RequestPath {
     const fault = targets.every(isNodeId)
       ? this.replica.hints.refusal(rowKey.length + object.length, isSpare)
       : 'unavailable'
-    if (fault !== undefined) this.#route(conversation, { kind: 'settled', fault })
+    if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
       const { write, context } = effect
       this.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
@@ -455,7 +455,7 @@ export class RequestPath {
       this.#route(operation.conversation, { kind: 'applied', code, object, actor })
     } else if (operation.kind === 'keep' && operation.peer !== '')
       this.#replicaHandler.stored(operation.peer, operation.messageId, effect.fault, false)
-    else this.#route(operation.conversation, settled(effect.fault, false))
+    else this.#route(operation.conversation, committed(effect.fault, false))
   }
 
   #keyEffect(effect: Exclude<KeyEffect, { kind: 'read-row' }>): void {
@@ -465,13 +465,13 @@ export class RequestPath {
         this.#route(effect.operation.conversation, { kind: 'applied', code, object, actor })
         return
       }
-      case 'settled': {
+      case 'committed': {
         const { operation, fault } = effect
         const buffered = this.replica.isBuffered && !needsDisk(operation)
         if (operation.kind === 'drop') this.#dropped(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.peer !== '')
           this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered)
-        else this.#route(operation.conversation, settled(fault, buffered))
+        else this.#route(operation.conversation, committed(fault, buffered))
         return
       }
       case 'suspect':

@@ -150,7 +150,7 @@ export function reserveBytes(guard: { reservedBytes: number }, operation: Operat
 /** Releases the reservation if this effect ends the operation. A write that its row refuses ends with `applied`. */
 export function releaseBytes(guard: { reservedBytes: number }, effect: KeyEffect | HintEffect): void {
   const isOver =
-    effect.kind === 'settled' ||
+    effect.kind === 'committed' ||
     (effect.kind === 'applied' && effect.code <= 0 && effect.code !== CODES.ALREADY)
   if (isOver) guard.reservedBytes -= bytesOf(effect.operation)
 }

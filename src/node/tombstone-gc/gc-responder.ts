@@ -97,8 +97,8 @@ export class GcResponder {
   /** Writes it down. */
   saveHistory(history: GcHistory, done: (isSaved: boolean) => void): void {
     const { bytes, buckets, written } = history.record()
-    const record = { type: 'system', name: RECORDS.reaped, value: bytes } as const
-    const byBucket = { type: 'system', name: RECORDS.reapedBuckets, value: buckets } as const
+    const record = { type: 'system', name: RECORDS.gcHistory, value: bytes } as const
+    const byBucket = { type: 'system', name: RECORDS.gcHistoryBuckets, value: buckets } as const
     this.#deps.guard.write([record, byBucket], (fault) => {
       if (fault === undefined) written()
       done(fault === undefined)

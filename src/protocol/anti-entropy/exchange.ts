@@ -153,7 +153,7 @@ export class Exchange {
       case 'listed':
         if (this.#theirs !== undefined) this.#listed(input, nowMs, out)
         return
-      case 'settled':
+      case 'committed':
         this.#merged(input.fault === undefined, nowMs, out)
         return
       case 'unsent':

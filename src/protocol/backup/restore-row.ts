@@ -7,7 +7,7 @@
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import { QuorumTally, quorum } from '../coordinator/quorum.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 /** `moved`: another table is in force, and it is to be begun anew. */
 export type RowRestored = 'written' | 'moved' | 'failed'
@@ -21,7 +21,7 @@ export interface RestoreRowTask {
   readonly deadlineMs: number
 }
 
-export class RestoreRowMachine implements Machine {
+export class RestoreRowMachine implements StateMachine {
   readonly id: number
   readonly rowKey: Uint8Array
   readonly deadlineMs: number
@@ -57,7 +57,7 @@ export class RestoreRowMachine implements Machine {
         if (input.message.type !== 'replicaWritten') return
         this.#answer(input.from, input.message.status, input.message.state, out)
         break
-      case 'settled':
+      case 'committed':
         this.#count(this.#task.self, input.fault === undefined)
         break
       case 'unsent':

@@ -4,7 +4,7 @@
  */
 
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 export interface ReplicaAnswer {
   readonly nodeId: string
@@ -19,7 +19,7 @@ export interface ReplicaAnswer {
 
 const NOTHING = new Uint8Array(0)
 
-export class ExplainMachine implements Machine {
+export class ExplainMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string

@@ -15,7 +15,7 @@
 import type { ErrorCode, Failure } from '../../errors.js'
 import { ERRORS } from '../../errors.js'
 import type { ForwardRead, ForwardWrite, Message, RemoteFailure } from '../../wire/messages.js'
-import type { Effect, Input, Machine } from '../effects.js'
+import type { Effect, Input, StateMachine } from '../effects.js'
 import type { Found } from './read.js'
 import type { Written } from './write.js'
 
@@ -36,7 +36,7 @@ export interface ForwardTarget {
   readonly lateAfterMs: number
 }
 
-export class ForwardMachine implements Machine {
+export class ForwardMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array

@@ -15,7 +15,7 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../kernel/index.js'
-import type { Effect, Input, Machine, Placement, WriteFields } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import type { QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
 import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask } from './write.js'
@@ -31,7 +31,7 @@ export interface FirstRead {
   readonly newest?: boolean
 }
 
-export abstract class ReadThenWriteMachine implements Machine {
+export abstract class ReadThenWriteMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array

@@ -29,7 +29,7 @@ import {
   RELATION,
 } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 
 export interface Found {
@@ -70,7 +70,7 @@ const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
 const NO_NODES: readonly never[] = []
 
-export class ReadMachine implements Machine {
+export class ReadMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string

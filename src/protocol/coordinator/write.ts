@@ -33,7 +33,15 @@ import {
   type ReplicaWrite,
   type ReplicaWritten,
 } from '../../wire/messages.js'
-import type { DurableBy, Effect, Input, LocalFault, Machine, Placement, WriteFields } from '../effects.js'
+import type {
+  DurableBy,
+  Effect,
+  Input,
+  LocalFault,
+  Placement,
+  StateMachine,
+  WriteFields,
+} from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
 
@@ -88,7 +96,7 @@ export interface WritePlan {
 const NO_ACTOR = new Uint8Array(14)
 const NOTHING = new Uint8Array(0)
 
-export class WriteMachine implements Machine {
+export class WriteMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string
@@ -160,7 +168,7 @@ export class WriteMachine implements Machine {
       case 'applied':
         this.#applied(input, nowMs, out)
         break
-      case 'settled':
+      case 'committed':
         this.#committed(input, nowMs, out)
         break
       case 'answer':
@@ -304,7 +312,7 @@ export class WriteMachine implements Machine {
     }
   }
 
-  #committed(input: Input & { kind: 'settled' }, nowMs: number, out: Effect[]): void {
+  #committed(input: Input & { kind: 'committed' }, nowMs: number, out: Effect[]): void {
     const { fault, buffered } = input
     if (this.#pendingCommits > 0) this.#pendingCommits--
     if (this.#object === undefined) this.#refuse(notBegun(fault ?? 'unavailable'), out)
@@ -369,7 +377,7 @@ export class WriteMachine implements Machine {
     const object = this.#object
     if (object === undefined || !isExtended(object)) return
     if (this.#holders.every((owner) => this.#tally.hasCounted(owner)))
-      out.push({ kind: 'everywhere', conversation: this.id, object })
+      out.push({ kind: 'fully-replicated', conversation: this.id, object })
   }
 
   #written(object: Uint8Array): Written {

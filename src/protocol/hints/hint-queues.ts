@@ -75,7 +75,7 @@ export type HintEffect =
       readonly actor: Uint8Array | undefined
     }
   | {
-      readonly kind: 'settled'
+      readonly kind: 'committed'
       readonly operation: HintOperation
       readonly fault: LocalFault | 'refused' | undefined
     }
@@ -148,7 +148,7 @@ export class HintQueues {
       out.push({ kind: 'read-record', rowKey, queue })
     }
     if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations)
-      out.push({ kind: 'settled', operation, fault: 'overloaded' })
+      out.push({ kind: 'committed', operation, fault: 'overloaded' })
     else if (queue.ready) this.#apply(queue, operation, out)
     else queue.waiting.push(operation)
     this.#removeIfIdle(queue)
@@ -323,5 +323,5 @@ function complete(
   fault: LocalFault | 'refused' | undefined,
   out: HintEffect[],
 ): void {
-  out.push({ kind: 'settled', operation, fault })
+  out.push({ kind: 'committed', operation, fault })
 }

@@ -6,7 +6,7 @@
  * A target that owns the key no more, by the table in force, has no use for it: then all who own it get it, and all of them must have answered.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 /**
  * `delivered`: it is there, and the hint is gone, or stays for something newer. `gone`: there was nothing to deliver.
@@ -14,7 +14,7 @@ import type { Effect, Input, Machine, Placement } from '../effects.js'
  */
 export type ReplayOutcome = 'replayed' | 'gone' | 'unreadable' | 'failed'
 
-export class HintReplayMachine implements Machine {
+export class HintReplayMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -55,7 +55,7 @@ export class HintReplayMachine implements Machine {
       case 'suspected':
         if (this.#missing.has(input.to) && this.#releasing === undefined) this.#finish('failed', out)
         return
-      case 'settled':
+      case 'committed':
         if (this.#releasing !== undefined)
           this.#finish(input.fault === undefined ? this.#releasing : 'unreadable', out)
         return

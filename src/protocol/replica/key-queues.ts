@@ -104,7 +104,7 @@ export type KeyEffect =
       readonly actor: Uint8Array | undefined
     }
   | {
-      readonly kind: 'settled'
+      readonly kind: 'committed'
       readonly operation: KeyOperation
       readonly fault: LocalFault | 'refused' | undefined
     }
@@ -186,7 +186,7 @@ export class KeyQueues {
       else this.#open(queue, row)
     }
     if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations) {
-      out.push({ kind: 'settled', operation, fault: 'overloaded' })
+      out.push({ kind: 'committed', operation, fault: 'overloaded' })
       return
     }
     this.#operations++
@@ -397,7 +397,7 @@ export class KeyQueues {
 
   #finish(operation: KeyOperation, fault: LocalFault | 'refused' | undefined, out: KeyEffect[]): void {
     this.#operations--
-    out.push({ kind: 'settled', operation, fault })
+    out.push({ kind: 'committed', operation, fault })
   }
 
   /** Fails all operations of the queue, because they build on a row that never became durable. */

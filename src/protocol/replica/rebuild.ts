@@ -98,7 +98,7 @@ export class Rebuild {
         if (input.message.type === 'rangeRows' && input.from === this.#peer && this.#page === undefined)
           this.#take(input.message, nowMs, out)
         return
-      case 'settled':
+      case 'committed':
         this.#merging--
         if (input.fault !== undefined) this.#mergeFailed = true
         if (this.#merging === 0) this.#pageDone(nowMs, out)

@@ -6,7 +6,7 @@
 import { checkObject, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { quorum } from '../coordinator/quorum.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -16,7 +16,7 @@ export type Asked = 'majority' | 'everybody'
 /** `recovered`: the row is complete again. `nowhere`: no node that answered has it. `later`: too few answered. */
 export type Recovered = 'recovered' | 'nowhere' | 'later'
 
-export class RecoverRowMachine implements Machine {
+export class RecoverRowMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string

@@ -3,12 +3,12 @@
  * has it, it may go here. Whatever goes wrong leaves the row where it is; giving it twice changes nothing.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Machine, Placement } from '../effects.js'
+import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 /** `owned`: this node is an owner again. */
 export type RowTransferOutcome = 'held' | 'owned' | 'failed'
 
-export class RowTransferMachine implements Machine {
+export class RowTransferMachine implements StateMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
