@@ -83,10 +83,22 @@ export class FinalPhase {
     world.heal(this.#prng)
   }
 
+  /** A removed node that has also lost its membership calls no member, and none calls it. It serves nothing until it is switched off. */
+  #switchOffForgotten(): void {
+    const { world } = this.#deps
+    for (const host of [...world.hosts]) {
+      if (world.deadHosts.goneSinceMs(host) === undefined) continue
+      if (!host.node?.health().reasons.some((reason) => reason.includes('the membership was lost'))) continue
+      host.crash(false)
+      world.markRemoved(host)
+    }
+  }
+
   #awaitHealthy(): boolean {
     const { world, violations } = this.#deps
     if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any) removeNamesakes(world)
+    this.#switchOffForgotten()
     if (this.#within(WHOLE_MS - UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any)
       violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.whyNotHealthy()}`)
