@@ -1,15 +1,36 @@
 /**
- * All tests: those in Rust, then everything in TypeScript. The second half runs also when the first has failed.
+ * Runs the tests.
  *
- *   npm test                                        all
- *   npm test -- dist/test/unit/row.test.js          one file of the second half
+ *   npm test                                   the quick ones
+ *   npm run test:slow                          all others, those in Rust first
+ *   npm test -- dist/test/unit/row.test.js     one file, quick or slow
  */
 import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const only = process.argv.slice(2)
+const isSlow = process.argv.includes('--slow')
+const given = process.argv.slice(2).filter((argument) => argument !== '--slow')
+
+/** Beginnings of paths below test/. Together they must stay under five minutes on two cores. */
+const QUICK = [
+  'unit/',
+  'property/',
+  'house/tidy.',
+  'conformance/http-values.',
+  'conformance/client.',
+  'cluster/causality.',
+  'cluster/expiry.',
+]
+
+function testFiles() {
+  return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
+    .map((file) => file.replaceAll(path.sep, '/'))
+    .filter((file) => file.endsWith('.test.js') && QUICK.some((start) => file.startsWith(start)) !== isSlow)
+    .map((file) => `dist/test/${file}`)
+}
 
 function passes(program, args) {
   const { status, error } = spawnSync(program, args, { cwd: root, stdio: 'inherit' })
@@ -19,10 +40,11 @@ function passes(program, args) {
 }
 
 const rust =
-  only.length > 0 ||
+  !isSlow ||
+  given.length > 0 ||
   passes('cargo', ['test', '--release', '--locked', '-p', 'rotunda-kernel', '-p', 'rotunda-log'])
 const typescript = passes(process.execPath, [
   path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs'),
-  ...only,
+  ...(given.length > 0 ? given : testFiles()),
 ])
 process.exitCode = rust && typescript ? 0 : 1

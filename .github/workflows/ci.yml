@@ -47,7 +47,7 @@ jobs:
       - run: npm ci
       - name: npm start, put and get a value, stop
         run: npm run try
-      - run: npm test
+      - run: npm run test:all
 
   # Installed by whoever has nothing but the repository's address.
   git-url:
