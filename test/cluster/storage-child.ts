@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { endProcess } from '../../src/kernel/index.js'
 import type { OpenReport, ReopenReport, RowRead, StorageFaultKind } from '../../src/node/storage/index.js'
-import { StorageNode, type StorageSettings, saying } from './storage-node.js'
+import { rowText, StorageNode, type StorageSettings } from './storage-node.js'
 
 type Order =
   | { readonly do: 'put'; readonly keys: readonly string[]; readonly valueBytes: number }
@@ -191,7 +191,7 @@ class Worker {
         for (const key of order.keys) await this.#put(key, order.valueBytes)
         return
       case 'read':
-        tell({ answer: (await this.#node.read(order.keys)).map(saying) })
+        tell({ answer: (await this.#node.read(order.keys)).map(rowText) })
         return
       case 'scan': {
         const { rows, damaged } = await this.#node.scan()

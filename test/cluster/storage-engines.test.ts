@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { canMount, fill, makeRoom, smallDisk } from './small-disk.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
-import { StorageNode, type StorageSettings, saying } from './storage-node.js'
+import { rowText, StorageNode, type StorageSettings } from './storage-node.js'
 import { canTrace } from './tracer.js'
 
 /** Faults of a process and of a disk, provoked on LMDB and on our own log under the real guard. */
@@ -92,7 +92,7 @@ for (const settings of ENGINES) {
     writeFileSync(file, bytes)
     const node = new StorageNode(directory, settings)
     await node.open()
-    const rows = (await node.read(keys('k', 20))).map(saying)
+    const rows = (await node.read(keys('k', 20))).map(rowText)
     t.deepEqual(
       rows.map((row, index) => (row === writtenValue(`k-${index}`, VALUE_BYTES) ? 'right' : row)),
       rows.map((_, index) => (index === 7 ? 'unreadable' : 'right')),

@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { OpenReport } from '../../src/node/storage/index.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
-import { StorageNode, saying } from './storage-node.js'
+import { rowText, StorageNode } from './storage-node.js'
 
 /** Faults of a process and of a disk, provoked on the real RocksDB under the real guard. What needs a small disk is in storage-full.test.ts. */
 const VALUE_BYTES = 200
@@ -120,7 +120,7 @@ test('a damaged log is never opened without a word: rows are there, or the start
     const report = await node.open()
     t.like(report, { lost: 'tail', fresh: false })
     t.not(report.incarnation, incarnationOf.get(directory))
-    const rows = (await node.read(KEYS)).map(saying)
+    const rows = (await node.read(KEYS)).map(rowText)
     t.true(rows.includes('missing'))
     for (const [index, key] of KEYS.entries())
       if (rows[index] !== 'missing') t.true(rows[index] === writtenValue(key, VALUE_BYTES), key)
@@ -141,7 +141,7 @@ test('a torn end of the log, as a kill leaves it, is no loss', async (t) => {
   const node = new StorageNode(directory)
   t.is((await node.open()).lost, 'nothing')
   const rows = await node.read(KEYS.slice(0, 50))
-  t.true(rows.every((row) => saying(row).startsWith('key-')))
+  t.true(rows.every((row) => rowText(row).startsWith('key-')))
   await node.close()
 })
 

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { canMount, fill, makeRoom, smallDisk } from './small-disk.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
-import { StorageNode, saying } from './storage-node.js'
+import { rowText, StorageNode } from './storage-node.js'
 import { canTrace } from './tracer.js'
 
 const MiB = 1024 * 1024
@@ -53,7 +53,7 @@ onSmallDisk(
     const all = [...acked, ...child.acked]
     const rows = await node.read(all)
     for (const [index, key] of all.entries())
-      t.true(saying(rows[index]) === writtenValue(key, VALUE_BYTES), key)
+      t.true(rowText(rows[index]) === writtenValue(key, VALUE_BYTES), key)
     await node.close()
   },
 )
@@ -69,7 +69,7 @@ onSmallDisk(
     await until(() => node.guard.refusal() === 'full')
     t.is((await node.put('b', 'v'))?.kind, 'full')
     t.is(node.guard.state, 'open')
-    t.is(saying((await node.read(['a']))[0]), 'v')
+    t.is(rowText((await node.read(['a']))[0]), 'v')
     rmSync(join(disk, 'ballast'))
     await until(() => node.guard.refusal() === undefined)
     t.is(await node.put('b', 'v'), undefined)
@@ -102,7 +102,7 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   t.is(node.guard.refusal(), 'full')
   const rows = await node.read(acked)
   for (const [index, key] of acked.entries())
-    t.true(saying(rows[index]) === writtenValue(key, VALUE_BYTES), key)
+    t.true(rowText(rows[index]) === writtenValue(key, VALUE_BYTES), key)
   rmSync(join(disk, 'ballast'))
   await until(() => node.guard.refusal() === undefined)
   await node.close()
@@ -127,7 +127,7 @@ onSmallDisk(
     t.is((await node.open()).lost, 'nothing')
     const rows = await node.read(written)
     for (const [index, key] of written.entries())
-      t.true(saying(rows[index]) === writtenValue(key, VALUE_BYTES), key)
+      t.true(rowText(rows[index]) === writtenValue(key, VALUE_BYTES), key)
     await node.close()
   },
 )
@@ -156,7 +156,7 @@ underTracer(
     t.true(acked.length > 20)
     const rows = await node.read(acked)
     for (const [index, key] of acked.entries())
-      t.true(saying(rows[index]) === writtenValue(key, VALUE_BYTES), key)
+      t.true(rowText(rows[index]) === writtenValue(key, VALUE_BYTES), key)
     await node.close()
   },
 )

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava'
 import { setTableAside } from '../../src/io/engines/mysql-table.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
-import { StorageNode, saying } from './storage-node.js'
+import { rowText, StorageNode } from './storage-node.js'
 import { until } from './until.js'
 
 const VALUE_BYTES = 2_000
@@ -86,7 +86,7 @@ onServer(
 )
 
 onServer('a commit whose answer was lost is looked up before anything else is written', async (t) => {
-  const way = await Way.to(server.socket, join(server.directory, 'way'))
+  const way = await SocketProxy.to(server.socket, join(server.directory, 'way'))
   t.teardown(() => way.end())
   const node = new StorageNode(temporary(t), { ...settings(), socketPath: way.path })
   await node.open()
@@ -104,7 +104,7 @@ onServer('a commit whose answer was lost is looked up before anything else is wr
   t.is((await fault)?.kind, 'failed')
   await reopened
   t.like(node.reopens[0], { failedBatch: 'whole', lost: 'nothing' })
-  t.deepEqual((await node.read(['before', 'unanswered'])).map(saying), ['v', 'v'])
+  t.deepEqual((await node.read(['before', 'unanswered'])).map(rowText), ['v', 'v'])
   await node.close()
 })
 
@@ -165,7 +165,7 @@ onServer(
     )
     const rows = await node.read(acked)
     for (const [index, key] of acked.entries())
-      t.true(saying(rows[index]) === writtenValue(key, 200_000), key)
+      t.true(rowText(rows[index]) === writtenValue(key, 200_000), key)
     await node.close()
   },
 )
@@ -193,7 +193,7 @@ onServer(
 )
 
 /** A proxy for the server's socket that can hold back answers and cut connections. */
-class Way {
+class SocketProxy {
   readonly path: string
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
@@ -204,9 +204,9 @@ class Way {
     this.#server = server
   }
 
-  static async to(socketPath: string, path: string): Promise<Way> {
+  static async to(socketPath: string, path: string): Promise<SocketProxy> {
     const server = createServer()
-    const way = new Way(path, server)
+    const way = new SocketProxy(path, server)
     server.on('connection', (near) => way.#join(near, connect(socketPath)))
     await new Promise<void>((resolve) => server.listen(path, resolve))
     return way

@@ -165,7 +165,7 @@ export function rowKeyOf(key: string): Uint8Array {
 }
 
 /** The row's value, `missing` or `unreadable`. */
-export function saying(row: RowRead): string {
+export function rowText(row: RowRead): string {
   if (row === undefined) return 'missing'
   if (row === 'unreadable') return 'unreadable'
   return Buffer.from(decodeObject(rowObject(row)).siblings[0]!.value).toString()

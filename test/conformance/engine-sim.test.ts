@@ -29,5 +29,5 @@ engineSuite(
     }
     return { engine, dispose }
   },
-  { deadlyWhenClosed: true },
+  { crashesWhenClosed: true },
 )

@@ -20,7 +20,7 @@ export interface SuiteOptions {
   /** Random operations compared with a plain map. */
   readonly modelSteps?: number
   /** Skips calls on a closed engine, because it would crash the process as raw RocksDB does. */
-  readonly deadlyWhenClosed?: boolean
+  readonly crashesWhenClosed?: boolean
 }
 
 type Make = () => Promise<EngineUnderTest> | EngineUnderTest
@@ -57,7 +57,7 @@ export function engineSuite(name: string, make: Make, options: SuiteOptions = {}
   scanTests({ on, opened })
   batchTests({ on, opened }, options)
   lifeTests({ on, opened }, options)
-  if (options.deadlyWhenClosed !== true) closedTests({ on, opened })
+  if (options.crashesWhenClosed !== true) closedTests({ on, opened })
 }
 
 function rowTests({ opened }: Declare, options: SuiteOptions): void {
@@ -246,7 +246,7 @@ function lifeTests({ on }: Declare, options: SuiteOptions): void {
       call((done) => engine.scan(ALL, done)),
     ]
     const closed = () =>
-      options.deadlyWhenClosed === true ? [] : [...each(), call((done) => engine.close(done))]
+      options.crashesWhenClosed === true ? [] : [...each(), call((done) => engine.close(done))]
     await Promise.all(closed())
     await call((done) => engine.open(done))
     await Promise.all(each())

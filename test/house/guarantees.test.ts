@@ -175,7 +175,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A key that is written again after it was deleted',
     simulated: ['A7'],
     tests: {
-      'unit/lanes.test.ts': [
+      'unit/key-queues.test.ts': [
         'a write that comes before the drop keeps the row; one that comes after it begins anew, under an actor never used',
       ],
     },

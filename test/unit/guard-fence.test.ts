@@ -150,7 +150,7 @@ test('a database that has lost acknowledged rows is not read meanwhile, and says
 
 test('a loss found while reopening is in the side file before anything hides it', (t) => {
   const world = World.opened()
-  world.disk.hole = true
+  world.disk.logGap = true
   world.engine.failOpens.push('io')
   world.failToPut({ kind: 'io', keeps: 'nothing' })
   t.is(world.guard.state, 'fenced')

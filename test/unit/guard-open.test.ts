@@ -171,7 +171,7 @@ test('a missing or damaged mark is a lost tail, and later commits are beyond any
 
 test('a hole in the log is a loss, told at every start until the node has recorded it', (t) => {
   const { disk, incarnation } = used('clean')
-  disk.hole = true
+  disk.logGap = true
   const first = new World(disk)
   const report = first.open()
   t.is(report.lost, 'tail')
@@ -188,7 +188,7 @@ test('a hole in the log is a loss, told at every start until the node has record
 test('killed at any point of the start that finds a loss, the next start still tells it', (t) => {
   const losses: ((disk: Disk) => void)[] = [
     (disk) => {
-      disk.hole = true
+      disk.logGap = true
     },
     (disk) => {
       const mark = new World(disk)

@@ -63,7 +63,7 @@ export class Disk {
   /** The rows as of the last batches that ended. */
   readonly durable = new Map<string, Uint8Array>()
   /** The log has a gap. The next open removes the evidence. */
-  hole = false
+  logGap = false
   freeBytes = 1 << 30
   reserve = false
 }
@@ -131,13 +131,13 @@ export class ScriptedEngine implements Engine {
 
   examine(done: Completion<boolean>): void {
     if (this.#mode !== 'closed') throw new Error('examined while open')
-    const { hole } = this.#disk
-    this.#timeline.soon(() => done(undefined, hole))
+    const { logGap } = this.#disk
+    this.#timeline.soon(() => done(undefined, logGap))
   }
 
   open(done: Completion<void>): void {
     this.calls.push('open')
-    this.#disk.hole = false
+    this.#disk.logGap = false
     if (this.#mode !== 'closed') throw new Error('opened twice')
     const kind = this.failOpens.shift()
     if (kind === undefined) this.#mode = 'writing'
