@@ -16,7 +16,7 @@ export interface Round extends LoadResult {
   readonly serverCpu: CpuTime
 }
 
-export interface SubjectPlan {
+interface SubjectPlan {
   readonly system: SystemName
   readonly directory: string
   /** Port for the first node's inspector, where profiles are wanted. */
@@ -127,7 +127,7 @@ export class Subject {
 const SAMPLE = 24
 
 /** What is wrong with the first key that is, in words; undefined when all are right. */
-export async function wrongSiblings(
+async function wrongSiblings(
   ports: readonly number[],
   keys: readonly number[],
   siblings: number,

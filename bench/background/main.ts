@@ -31,7 +31,7 @@ import { type StageName, Stages, stageNames } from './stages.js'
 /** A window of the bench with V8's sampling profiler on every node that is there when it begins and when it ends. */
 
 /** Leaves DIRECTORY/WHAT-n1.cpuprofile and so on. The nodes' inspectors listen on neighbouring ports. */
-export async function profiled<T>(
+async function profiled<T>(
   inspectorPorts: readonly number[],
   directory: string,
   what: string,

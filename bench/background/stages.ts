@@ -26,7 +26,7 @@ export const stageNames = [
 ] as const
 export type StageName = (typeof stageNames)[number]
 
-export interface StageOptions {
+interface StageOptions {
   readonly keys: number
   readonly valueBytes: number
   readonly clients: number
@@ -374,7 +374,7 @@ function ms(us: number): string {
 
 const BUCKET = 'gone'
 
-export class DeletingWorkload implements Workload {
+class DeletingWorkload implements Workload {
   readonly #keys: number
   readonly #values: Values
   #next = 0
@@ -411,7 +411,7 @@ export class DeletingWorkload implements Workload {
 
 /** What each node says that it did, and what it cost. */
 
-export interface WorkDone {
+interface WorkDone {
   readonly cpuUs: number
   /** Batches, each with one sync. */
   readonly syncs: number
@@ -421,11 +421,7 @@ export interface WorkDone {
 }
 
 /** A node that came meanwhile began with nothing; one that left counts no more. */
-export function workBetween(
-  before: readonly WorkDone[],
-  after: readonly WorkDone[],
-  seconds: number,
-): string {
+function workBetween(before: readonly WorkDone[], after: readonly WorkDone[], seconds: number): string {
   const of = (what: keyof WorkDone) =>
     after.map((node, number) => Math.max(0, node[what] - (before[number]?.[what] ?? 0)))
   const rates = (what: keyof WorkDone, unit: number) =>
@@ -437,7 +433,7 @@ export function workBetween(
 }
 
 /** A node that is away holds nothing and asks for nothing. */
-export async function metricsOfAny(port: number): Promise<Metrics> {
+async function metricsOfAny(port: number): Promise<Metrics> {
   try {
     return await metricsOf(port)
   } catch {
@@ -448,7 +444,7 @@ export async function metricsOfAny(port: number): Promise<Metrics> {
 const SLICE = 'rotunda_background_slice'
 
 /** Of any of the nodes, since their start; on this machine's clock, so with whatever else ran meanwhile. */
-export function slicesOf(nodes: readonly Metrics[]): string {
+function slicesOf(nodes: readonly Metrics[]): string {
   const inMs = (name: string) => (most(nodes, name) * 1_000).toFixed(1)
   return SLICE_KINDS.filter((kind) => sum(nodes, `${SLICE}s_total{kind="${kind}"}`) > 0)
     .map((kind) => {
@@ -462,6 +458,6 @@ setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void
 
 /** Collects the garbage of this process now, so that the clients in it do not stand still while something is measured. */
-export function collectGarbage(): void {
+function collectGarbage(): void {
   gc()
 }

@@ -24,7 +24,7 @@ export interface Data {
   readonly directory: string
 }
 
-export interface SubjectOptions {
+interface SubjectOptions {
   /** Of MariaDB. */
   readonly serverFlags: readonly string[]
   /** Without, MariaDB may be told to lose what was written last. */

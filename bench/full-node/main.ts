@@ -18,10 +18,10 @@ import { type FilledEngine, fillBelow } from './fill.js'
 
 const PAGES = 20
 /** So many keys these pages are of; with fewer there is nothing to time. */
-export const LISTED_KEYS = (PAGES + 1) * 1_000
+const LISTED_KEYS = (PAGES + 1) * 1_000
 
 /** What pages of a listing take, in words: the first one after a start, and those that follow, of few keys and of many. */
-export async function listingTimes(port: number): Promise<string> {
+async function listingTimes(port: number): Promise<string> {
   const first = await pageMs(port, 0, 10)
   const later = async (keys: number) => {
     const tookMs: number[] = []
@@ -44,13 +44,13 @@ async function pageMs(port: number, page: number, keys: number): Promise<number>
 const LOOK_MS = 500
 
 /** The node has built all of its hash trees since its last start, as its log says. */
-export async function untilTreesReady(logFile: string): Promise<void> {
+async function untilTreesReady(logFile: string): Promise<void> {
   const ofThisStart = () => readFileSync(logFile, 'utf8').split('"event":"ready"').at(-1)!
   while (!ofThisStart().includes('trees-ready')) await sleep(LOOK_MS)
 }
 
 /** The longest piece of background work so far that nothing else could interrupt, in ms. */
-export async function longestSliceMs(port: number): Promise<number> {
+async function longestSliceMs(port: number): Promise<number> {
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   const found = [...metrics.matchAll(/^rotunda_background_slice_longest_seconds\{.*\} (.+)$/gm)]
   if (found.length === 0) throw new Error('the node does not say how long its background work took')

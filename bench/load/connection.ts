@@ -57,7 +57,7 @@ export class Connection {
 /** Room for the head of a request with the largest context that a server gives. */
 export const HEAD_ROOM_BYTES = 64 * 1024
 
-export interface Written {
+interface Written {
   readonly bucket: string
   readonly key: number
   readonly version: number

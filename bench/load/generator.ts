@@ -10,7 +10,7 @@ import { XorShift } from './xorshift.js'
 
 const WARM_UP_POLL_MS = 100
 
-export interface Window {
+interface Window {
   readonly warmupMs: number
   /** The warm-up lasts until this many answers have come, too. */
   readonly warmupOperations: number

@@ -22,7 +22,7 @@ export interface Workload {
 /** What the generator knows of each key, and which of them a connection has in hand: no key has two requests under way. */
 
 /** `unsure`: a put failed, so ask before the next one. `unread`: the context is known, the value is not. */
-export type Knowledge = 'sure' | 'unsure' | 'unread'
+type Knowledge = 'sure' | 'unsure' | 'unread'
 
 export class KeySet {
   readonly size: number
@@ -101,7 +101,7 @@ function placeInPool(key: number, version: number): number {
 
 const BUCKET = 'bench'
 
-export interface KeyedOptions {
+interface KeyedOptions {
   readonly keys: KeySet
   readonly values: Values
   /** 0 = only puts … 1 = only gets. */
@@ -190,7 +190,7 @@ function learnFromPut(turn: Turn, answer: Answer, keys: KeySet): string | undefi
   return `put: ${described(answer)}`
 }
 
-export function described(answer: Answer): string {
+function described(answer: Answer): string {
   return `${answer.status} ${answer.body.toString('latin1', 0, 200)}`
 }
 
@@ -201,7 +201,7 @@ export function described(answer: Answer): string {
 
 export const BLIND_BUCKET = 'blind'
 
-export interface BlindOptions {
+interface BlindOptions {
   readonly values: Values
   /** Keys in use at a time. */
   readonly keysAtATime: number

@@ -17,7 +17,7 @@ export const HEAD = [
 ]
 
 /** Processor time of all servers for an operation. */
-export function costOf({ windows }: Measured): number {
+function costOf({ windows }: Measured): number {
   return median(costsOf(windows))
 }
 

@@ -11,7 +11,7 @@ const PORT_DIGITS = 4
 const INODE_FIELD = 9
 
 /** Whether one of these processes holds the end of a connection upon this machine that has `port`. */
-export function holdsPort(pids: readonly number[], port: number): boolean {
+function holdsPort(pids: readonly number[], port: number): boolean {
   const end = `:${port.toString(16).toUpperCase().padStart(PORT_DIGITS, '0')}`
   const row = readFileSync('/proc/net/tcp', 'utf8')
     .split('\n')
@@ -43,7 +43,7 @@ export interface Slow {
   readonly delayMs: number
 }
 
-export interface Way {
+interface Way {
   readonly node: number
   /** Where connections are taken, and where they go on to. */
   readonly port: number

@@ -16,7 +16,7 @@ export type Outcome =
   /** The reason of the signal, or whatever was thrown within the call. */
   | { readonly aborted: unknown }
 
-export interface CallRequest {
+interface CallRequest {
   readonly fields: Fields
   readonly isWrite: boolean
   readonly deadline: Deadline

@@ -229,7 +229,7 @@ export interface Schema<Value = unknown> {
   }
 }
 
-export type Checked<Value> =
+type Checked<Value> =
   | { readonly value: Value; readonly issues?: undefined }
   | {
       readonly issues: readonly { readonly message: string; readonly path?: readonly unknown[] | undefined }[]

@@ -6,7 +6,7 @@ import { callNode, type Found, type Key, nameOf } from './keys.js'
 
 /** Lists the buckets and searches them for keys with siblings. It takes a page of each bucket in turn, so a large one does not hide the others. */
 
-export interface SearchedBucket {
+interface SearchedBucket {
   readonly name: string
   conflicts: Key[]
   /** Undefined before the first page, null after the last. */
@@ -19,7 +19,7 @@ const KEYS_A_PAGE = 200
 const MOST_CONFLICTS = 200
 const MOST_BUCKETS = 1_000
 
-export class ConflictSearch {
+class ConflictSearch {
   readonly buckets: SearchedBucket[] = []
   /** Buckets whose names are no text, which the page cannot open. */
   unnamed = 0

@@ -7,7 +7,7 @@ import { ask } from './node.js'
 
 /** What operators may do with members and with the cluster: what each change takes, and in which words it is told. */
 
-export interface Plan {
+interface Plan {
   readonly moving: number
   readonly moves: readonly {
     readonly from: string | null
@@ -29,9 +29,9 @@ interface Share {
 }
 
 /** As parameters of a plan, and as the body of the change. */
-export type Values = Readonly<Record<string, string | number | undefined>>
+type Values = Readonly<Record<string, string | number | undefined>>
 
-export interface Field {
+interface Field {
   readonly name: string
   readonly words: string
   /** `member`: one of those that there are. */
@@ -39,7 +39,7 @@ export interface Field {
   readonly isRequired: boolean
 }
 
-export interface Change {
+interface Change {
   readonly kind: string
   /** In the list of changes. */
   readonly words: string
@@ -68,7 +68,7 @@ function quoted(text: string): string {
   return /^[\w.,:[\]-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-export const CHANGES: readonly Change[] = [
+const CHANGES: readonly Change[] = [
   {
     kind: 'join',
     words: 'A machine joins',
@@ -122,12 +122,12 @@ export const CHANGES: readonly Change[] = [
   },
 ]
 
-export function planOf({ kind }: Change, values: Values): Promise<Plan> {
+function planOf({ kind }: Change, values: Values): Promise<Plan> {
   return ask<Plan>('v1/cluster/plan', { query: { change: kind, ...values } })
 }
 
 /** Throws Refusal where the node does not do it, and Silence where nobody knows. */
-export async function make({ kind }: Change, values: Values): Promise<void> {
+async function make({ kind }: Change, values: Values): Promise<void> {
   await ask(`v1/cluster/${kind}`, { method: 'POST', body: JSON.stringify(values) })
 }
 

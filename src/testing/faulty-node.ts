@@ -114,7 +114,7 @@ export class FaultyNode {
 
 /** A scheduler that holds back a node's work while the node is paused, and runs it in order afterwards. */
 
-export class PausableScheduler implements Scheduler {
+class PausableScheduler implements Scheduler {
   /** Undefined while the node runs. A paused node sets no new timers, and FaultyNetwork bounds the frames. */
   #held: (() => void)[] | undefined
 
@@ -150,7 +150,7 @@ export class PausableScheduler implements Scheduler {
 
 /** A node's network with cuts. The real connections stay open, so a healed cut needs no redial; the node is told that the peer went down and came up. */
 
-export class FaultyNetwork implements Network {
+class FaultyNetwork implements Network {
   readonly #real: Network
   readonly #scheduler: PausableScheduler
   /** The peers with a real connection. */
@@ -262,7 +262,7 @@ export class FaultyNetwork implements Network {
 const HOST = '127.0.0.1'
 const SOCKETS = { noDelay: true, allowHalfOpen: true }
 
-export class ClientRelay {
+class ClientRelay {
   /** The port at which the node itself listens. */
   targetPort = 0
   readonly #server = createServer(SOCKETS, (client) => this.#accept(client))
