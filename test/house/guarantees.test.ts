@@ -163,7 +163,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'Deleted values do not come back',
     simulated: ['A3'],
     tests: {
-      'cluster/reaping.test.ts': [
+      'cluster/tombstone-gc.test.ts': [
         'tombstones go when all members are there, and stay while one is away, who is named',
       ],
       'cluster/backup.test.ts': [
