@@ -1,6 +1,6 @@
 /**
- * Anti-entropy of this node: conducts the exchanges that are due, answers those of its peers, and counts. What an exchange asks for is done
- * as fast as the governor grants: clients come first.
+ * The anti-entropy service. It starts the exchanges that are due, answers those of peers, and tracks when each
+ * partition was last in sync. Exchanges run within the background rate limit, so clients come first.
  */
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -43,7 +43,7 @@ import { ExchangeResponder } from './exchange-responder.js'
 import { SegmentLister } from './segment-lister.js'
 import { TreeStore } from './tree-store.js'
 
-/** Memory kept for counting bytes. */
+/** The buffer size kept for measuring encoded messages. */
 const KEPT_BYTES = 64 * 1024
 
 export interface AntiEntropyDeps {
@@ -58,17 +58,17 @@ export interface AntiEntropyDeps {
   readonly trees: Trees
   readonly indexHasGaps: boolean
   readonly governor: Governor
-  /** Rows that were read and not yet sent; an exchange holds some all the time. */
+  /** Tracks rows that were read and not yet sent. An exchange counts for its whole duration. */
   readonly reads: InFlightTracker
   readonly throttle: StreamThrottle
-  /** Exchanges conducted at a time, each with another peer. */
+  /** The most exchanges that this node runs at once, each with a different peer. */
   readonly atOnce: number
-  /** Between two exchanges of one chunk, about; 0 = none are begun here. */
+  /** The mean interval between exchanges of one chunk; 0 = none are scheduled. */
   readonly everyMs: number
   readonly hintReplay: { isReplayingTo(peer: string): boolean }
-  /** This replica lost the end of its log, and is to be filled by exchanges that it conducts itself. */
+  /** The refill in progress, if this replica lost the end of its log. */
   refill(): TreeRefill | undefined
-  /** What has to be compared with those who are to own it. */
+  /** Requests exchanges with pending owners. */
   readonly partitionTransfer: PartitionTransfer
   reply(to: string, message: Message): void
   perform(effect: Extract<Effect, { kind: 'send' | 'merge' }>): void
@@ -77,9 +77,9 @@ export interface AntiEntropyDeps {
 interface RunningExchange extends Sender {
   readonly exchange: Exchange
   readonly chunk: Chunk
-  /** To leave `reads` with. */
+  /** The ticket for leaving `reads`. */
   readonly begun: number
-  /** For which it is conducted, if not because it was due. */
+  /** Undefined for a scheduled exchange. */
   readonly requester: Requester | undefined
 }
 
@@ -87,7 +87,7 @@ type Requester = TreeRefill | PartitionTransfer
 
 export class AntiEntropy implements Service {
   readonly task = 'exchange'
-  /** What those ask who conduct an exchange with this node. */
+  /** Requests of peers that run an exchange with this node. */
   readonly handlers: MessageHandlers = {
     treeRoots: (from, message) => this.#responder.roots(from, message),
     treeNodes: (from, message) => this.#responder.nodes(from, message),
@@ -111,10 +111,10 @@ export class AntiEntropy implements Service {
   readonly #lister: SegmentLister
   readonly #running = new Map<number, RunningExchange>()
   readonly #throttle: ExchangeThrottle<RunningExchange>
-  /** The partitions shared with each other owner under the table in force. */
+  /** The partitions shared with each other owner in the current ring. */
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
   #holding: Digest64
-  /** When an exchange with each peer was last begun because it was due. */
+  /** When the last scheduled exchange with each peer started. */
   readonly #dueMs = new Map<string, number>()
   #gapMs = 0
   readonly #writer = new ByteWriter(1024)
@@ -168,7 +168,7 @@ export class AntiEntropy implements Service {
     this.#plan()
   }
 
-  /** Trees may be compared, and can be made here. */
+  /** True if anti-entropy is on and this node can build trees. */
   get mayCompare(): boolean {
     return this.#deps.everyMs > 0 && !this.treeStore.cannotScan
   }
@@ -177,7 +177,6 @@ export class AntiEntropy implements Service {
     return this.#running.size
   }
 
-  /** There is work that goes on as fast as it may. */
   get isBusy(): boolean {
     return this.#running.size > 0 || this.#lister.isWaiting || this.treeStore.isBuilding
   }
@@ -186,7 +185,7 @@ export class AntiEntropy implements Service {
     return this.#exchangeOf(id) !== undefined
   }
 
-  /** By its own number, or that of the question that it has asked. */
+  /** Finds an exchange by its own id or that of its open request. */
   #exchangeOf(id: number): Exchange | undefined {
     if (this.#running.size === 0) return undefined
     const running = this.#running.get(id)
@@ -195,7 +194,7 @@ export class AntiEntropy implements Service {
     return undefined
   }
 
-  /** What was compared under another ring tells nothing, if anybody holds something else now. */
+  /** Abandons all exchanges and plans again if any partition has other holders now. */
   adopted(ringChanged: boolean): void {
     if (!ringChanged || sameDigest(this.#holding, this.#deps.membership.ring.holdersDigest)) return
     for (const { exchange } of [...this.#running.values()])
@@ -264,7 +263,7 @@ export class AntiEntropy implements Service {
     this.#run(exchange, (out) => exchange.start(nowMs, out))
   }
 
-  /** What was lost, then what others wait for, then what is due. */
+  /** Refills go first, then partition transfers, then scheduled exchanges. */
   #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
     const { everyMs, partitionTransfer } = this.#deps
     const requester = this.#deps.refill() ?? partitionTransfer
@@ -277,21 +276,23 @@ export class AntiEntropy implements Service {
     return { chunk: everyMs > 0 ? this.#schedule.due(nowMs, isDue) : undefined, requester: undefined }
   }
 
-  /** When the chunk comes up again. */
   #reschedule(chunk: Chunk, outcome: ExchangeOutcome, requester: Requester | undefined): void {
     const nowMs = this.#deps.clock.monotonicMs()
     if (requester === undefined) this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
     else requester.ended(chunk, outcome, nowMs)
   }
 
-  /** A replica that is being refilled needs no other exchange yet: it would be sent the same rows twice. */
+  /** Scheduled exchanges skip a replica that is being refilled: it would get the same rows twice. */
   #isFree(peer: string): boolean {
     const { membership } = this.#deps
     const doubtful = membership.own.incomplete || factsOf(membership.state, peer)?.incomplete === true
     return !doubtful && this.#mayAsk(peer)
   }
 
-  /** What hints bring would be sent twice. But not for ever: they may take their time, and not everything that differs is in them. A move waits for none. */
+  /**
+   * An exchange waits for hint replay, which sends the same rows. The wait is bounded, since replay may be slow and
+   * hints do not cover every difference. A partition transfer never waits.
+   */
   #waitsForHints(peer: string, chunk: number): boolean {
     const { hintReplay, membership } = this.#deps
     if (!hintReplay.isReplayingTo(peer) || factsOf(membership.state, peer)?.incomplete === true) return false
@@ -300,8 +301,8 @@ export class AntiEntropy implements Service {
   }
 
   /**
-   * One of the two is still to be given some of it: who has it compares it with that one anyway, and what is fetched as well would come twice. But not for ever, for
-   * a move may take hours, or wait for somebody, and what else differs is to become alike meanwhile.
+   * An exchange waits while either side is still to receive one of its partitions: the transfer sends the same rows.
+   * The wait is bounded, since a move may take hours or stall, and other differences need repair meanwhile.
    */
   #waitsForTransfer({ peer, partitions }: Chunk, nowMs: number): boolean {
     const { ring, self } = this.#deps.membership
@@ -381,8 +382,7 @@ export function exchangeSettings(options: RunningOptions): Pick<AntiEntropyDeps,
   return { everyMs: exchangeEveryMs, atOnce: transfers }
 }
 
-/** When each chunk of partitions that this node shares with another owner was last found alike, or made so: since the start of this node, or of the table in force. */
-
+/** Tracks when each chunk was last in sync with each peer. Ages start at the node's start or the last ring change. */
 class SyncTimes {
   readonly #clock: Clock
   /** By peer and chunk. */
@@ -396,7 +396,7 @@ class SyncTimes {
     this.#sinceMs = clock.monotonicMs()
   }
 
-  /** What was compared under another table tells nothing. */
+  /** Resets all ages: comparisons under another ring do not count. */
   begin(shared: ReadonlyMap<string, readonly number[]>): void {
     this.#atMs.clear()
     this.#sinceMs = this.#clock.monotonicMs()
@@ -414,7 +414,7 @@ class SyncTimes {
     return (this.#clock.monotonicMs() - sinceMs) / 1_000
   }
 
-  /** Seconds since each partition was last known alike here and at every other owner, by partition. */
+  /** Seconds since each partition was last in sync with all its other owners. */
   agesSeconds(): ReadonlyMap<number, number> {
     const ages = new Map<number, number>()
     for (const [peer, shared] of this.#shared) {
@@ -426,7 +426,7 @@ class SyncTimes {
     return ages
   }
 
-  /** The highest of these ages; 0 for a node that shares nothing with anybody. */
+  /** The highest age; 0 if this node shares no partition. */
   oldestAgeSeconds(): number {
     let oldest = 0
     for (const [peer, shared] of this.#shared) {
@@ -437,16 +437,14 @@ class SyncTimes {
   }
 }
 
-/** What exchanges that this node conducts send: questions and rows as fast as the governor grants, and rows no faster than an operator allows. */
-
-/** Rows that a peer joins for what one request costs. */
+/** A peer merges this many rows for the cost of one request. */
 const ROWS_PER_UNIT = 4
 
 type Send = Extract<Effect, { kind: 'send' }>
 
-/** An exchange, as far as it sends. */
+/** The part of an exchange that the throttle updates. */
 export interface Sender {
-  /** Rows that wait for nothing but the rate. */
+  /** Rows waiting in the stream throttle. */
   rowsWaiting: number
 }
 
@@ -458,14 +456,15 @@ interface Held<S> {
 export interface ExchangeThrottleDeps<S> {
   readonly governor: Pick<Governor, 'may' | 'spend'>
   readonly throttle: Pick<StreamThrottle, 'send'>
-  /** The exchange has not ended: what it has to say is still wanted. */
+  /** False once the exchange has ended; its messages are dropped then. */
   isUnderWay(sender: S): boolean
   perform(effect: Send): void
 }
 
+/** Paces the messages of this node's exchanges. All obey the background rate limit, and rows also the stream throttle. */
 export class ExchangeThrottle<S extends Sender> {
   readonly #deps: ExchangeThrottleDeps<S>
-  /** Messages that wait until they are granted; at most one question, or one load of rows, for each exchange. */
+  /** Messages waiting for the rate limit: at most one request or one batch of rows per exchange. */
   #held: Held<S>[] = []
 
   constructor(deps: ExchangeThrottleDeps<S>) {
@@ -477,7 +476,7 @@ export class ExchangeThrottle<S extends Sender> {
     else this.#held.push({ sender, effect })
   }
 
-  /** Call often: what has been granted since leaves. */
+  /** Sends the waiting messages that the rate limit now allows. Call often. */
   release(): void {
     while (this.#held.length > 0 && this.#deps.governor.may('exchange')) {
       const { sender, effect } = this.#held.shift()!

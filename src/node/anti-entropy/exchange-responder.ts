@@ -1,4 +1,4 @@
-/** What this node answers when a peer compares trees with it. Every question stands for itself; nothing is remembered between two. */
+/** Answers a peer's anti-entropy requests. It keeps no state from one request to the next. */
 import { DIGEST_BYTES, digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -36,18 +36,18 @@ export interface ExchangeResponderDeps {
   readonly lister: SegmentLister
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
-  /** The partitions that this node and a peer both own, rising, under the table in force. */
+  /** The partitions that this node and the peer both own in the current ring, ascending. */
   shared(peer: string): readonly number[]
-  /** The peer is being handed hints, and this chunk can wait until it has them. */
+  /** True if this chunk should wait for hint replay to the peer. */
   waits(peer: string, chunk: number): boolean
   reply(to: string, message: EntropyMessage): void
-  /** A peer compared this chunk with ours; they were `same` or not. */
+  /** Called when a peer has compared this chunk's roots with ours. */
   compared(peer: string, chunk: number, same: boolean): void
 }
 
 export class ExchangeResponder {
   readonly #deps: ExchangeResponderDeps
-  /** Peers for which rows are being read: one question of each at a time. */
+  /** Peers with a read in progress. Each may have one at a time. */
   readonly #reading = new Set<string>()
 
   constructor(deps: ExchangeResponderDeps) {
@@ -132,7 +132,7 @@ export class ExchangeResponder {
     let [bytes, incomplete] = [0, false]
     const rowKeys = keys.map(({ rowKey }) => rowKey)
     const maxBytes = Math.min(limits.exchangeBytes, throttle.pieceBytes)
-    // As many as fit into one answer, at least one.
+    // Read as many rows as fit into one answer, and at least one.
     readEach({ guard, replica }, rowKeys, {
       kind: 'exchange',
       each: ({ object, known }, index) => {
@@ -157,7 +157,7 @@ export class ExchangeResponder {
     })
   }
 
-  /** Later, perhaps, but not so late that the peer has given up and asked for the same again. */
+  /** Sends through the stream throttle. The answer is dropped if it waits until the peer has given up. */
   #send(from: string, rows: readonly OutgoingRow[], message: SegmentRowsFound, gone: () => void): void {
     const { clock, throttle, reply } = this.#deps
     const untilMs = clock.monotonicMs() + limits.exchangeAnswerMs
@@ -177,7 +177,7 @@ export class ExchangeResponder {
     return this.#deps.membership.own.incomplete
   }
 
-  /** Why nothing can be said of these partitions now. */
+  /** The status to refuse with, if these partitions cannot be compared now. */
   #refusal(ring: Digest64, partitions: readonly number[]): ReplicaStatus | undefined {
     const { membership, guard, trees } = this.#deps
     if (!sameDigest(ring, membership.ring.holdersDigest)) return ReplicaStatus.stale

@@ -1,6 +1,7 @@
 /**
- * Lists the rows of some segments of the hash trees, a bounded piece at a time and as fast as the governor grants: for this node's own exchanges and for
- * its peers'. A scan costs far more than a row of it, so segments with few rows between them are read in one, and those rows are passed over.
+ * Lists the rows in segments of the hash trees, for this node's exchanges and its peers'. It reads bounded pages
+ * within the background rate limit. Starting a scan costs far more than reading a row, so nearby segments share one
+ * scan that skips the rows between them.
  */
 import { rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -11,16 +12,19 @@ import type { ScannedRow, ScanPage, StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** What a scan costs by itself: its tables are looked through, an iterator is made, and both visit the thread pool. Its rows cost as those of a tree's scan. */
+/**
+ * The fixed cost of a scan: checking its tables and creating an iterator, both on the thread pool. Rows cost the same
+ * as in a tree scan.
+ */
 const SCAN_UNITS = 1
 const ROWS_PER_UNIT = 64
-/** So many rows that nobody asked for are read rather than another scan begun. */
+/** Reading up to this many unwanted rows is cheaper than starting another scan. */
 const MAX_SKIPPED_ROWS = 8
 
 /** Neighbouring ranges of row keys: one scan. */
 interface Run {
   readonly from: Uint8Array
-  /** Excluded; undefined = the last row. */
+  /** Exclusive; undefined = to the end. */
   readonly to: Uint8Array | undefined
 }
 
@@ -38,7 +42,7 @@ export class SegmentLister {
   readonly #guard: StorageGuard
   readonly #trees: Trees
   readonly #governor: Pick<Governor, 'may' | 'spend'>
-  /** Scans that wait until they are granted: one for each exchange of this node, and for each peer that conducts one. */
+  /** Scans waiting for the rate limit: at most one per exchange, ours or a peer's. */
   #held: (() => void)[] = []
 
   constructor(guard: StorageGuard, trees: Trees, governor: Pick<Governor, 'may' | 'spend'>) {
@@ -47,17 +51,16 @@ export class SegmentLister {
     this.#governor = governor
   }
 
-  /** Something is asked for that has not been granted yet. */
   get isWaiting(): boolean {
     return this.#held.length > 0
   }
 
-  /** Call often: what has been granted since goes on. */
+  /** Starts the waiting scans that the rate limit now allows. Call often. */
   tick(): void {
     while (this.#held.length > 0 && this.#governor.may('exchange')) this.#held.shift()!()
   }
 
-  /** `done` is never called within the call. Segments that are none give nothing. */
+  /** `done` is always called asynchronously. Invalid segment numbers are ignored. */
   list(request: ListSegments, done: (listed: Listed) => void): void {
     const wanted = new Set(request.segments.filter((segment) => segment < 2 ** RING_BITS))
     const runs = runsOf(wanted, (range) => this.#skippableRanges(range))
@@ -67,7 +70,7 @@ export class SegmentLister {
     )
   }
 
-  /** Ranges behind this one that hold so few rows that they may be passed over. */
+  /** How many ranges after this one a scan may skip, going by the partition's row density. */
   #skippableRanges(range: number): number {
     const { shape } = this.#trees
     const rows = this.#trees.rowsOf(shape.partitionOf(startOfRange(range)!))
@@ -80,7 +83,7 @@ export class SegmentLister {
     else this.#held.push(scan)
   }
 
-  /** From the row key on, or from where the next run begins. */
+  /** Scans from the cursor, or from the start of the next run if that is later. */
   #scan(listing: Listing, cursor: Uint8Array): void {
     const { runs, request } = listing
     while (runs[0]?.to !== undefined && Buffer.compare(runs[0].to, cursor) <= 0) runs.shift()
@@ -89,7 +92,7 @@ export class SegmentLister {
     const isOver = run === undefined || (request.to.length > 0 && Buffer.compare(from, request.to) >= 0)
     const to = isOver ? from : (earlier(run.to, request.to) ?? undefined)
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
-    // Even when nothing is left to read: so that the answer comes in another turn.
+    // Scan even an empty range, so that the answer comes in a later turn.
     this.#guard.scan(to === undefined ? range : { ...range, to }, (page) => {
       if (isOver) listing.done({ kind: 'listed', failed: false, rows: listing.rows, next: NOTHING })
       else this.#guard.slices.run('exchange', () => this.#found(listing, page))
@@ -128,14 +131,14 @@ function listed({ rowKey, row }: ScannedRow): ListedRow {
   return { rowKey, object: row === 'unreadable' ? undefined : rowObject(row) }
 }
 
-/** The earlier of two ends, where no bytes, or none at all, are the last row. */
+/** The lower of two upper bounds. Empty or undefined means unbounded. */
 function earlier(one: Uint8Array | undefined, other: Uint8Array): Uint8Array | undefined {
   if (other.length === 0) return one
   if (one === undefined) return other
   return Buffer.compare(one, other) < 0 ? one : other
 }
 
-/** `skippable`: so many ranges behind a range may lie within a run that nobody asked for. */
+/** Groups segments into scans. `skippable` gives the largest gap, in ranges, that a scan may cross after a range. */
 function runsOf(segments: ReadonlySet<number>, skippable: (range: number) => number): Run[] {
   const ranges = [...new Set([...segments].map(rangeOfSegment))].sort((left, right) => left - right)
   const runs: Run[] = []

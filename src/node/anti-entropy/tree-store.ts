@@ -1,9 +1,9 @@
 /**
- * Keeps the hash trees over restarts, and builds those that are not right.
+ * Saves and loads the hash trees, and rebuilds stale ones.
  *
- * They are written at a clean stop, when no row can be committed any more: pages first, then a mark in a commit of its own, which names that
- * commit. They are good if nothing at all was committed after it but the mark of the next start; else nobody knows what they miss,
- * and they are built anew by scanning, a page at a time, beside everything else.
+ * A clean stop writes them after the last row: first the pages, then a mark in a commit of its own that records that
+ * commit's number. They are valid if the only later commit is the next start's boot record. Otherwise they may miss
+ * rows, and a background scan rebuilds them page by page.
  */
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -17,29 +17,32 @@ import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
 import type { Tombstones } from '../tombstone-gc/tombstones.js'
 
-/** 2 had rows by tree, which cannot be told apart when it is split: such trees are built anew. */
+/** Version 2 counted rows per tree, and a split cannot divide that count. Such trees are rebuilt. */
 const VERSION = 3
 /** Pages read by one call: some 4 MiB. */
 const PAGES_AT_ONCE = 64
-/** Pages in one batch, and their bytes. */
+/** Limits of one batch of pages. */
 const BATCH_BYTES = 1024 * 1024
 const BATCH_PAGES = 512
 const RETRY_MS = 1_000
-/** So many scans that fail one after the other are no accident. */
+/** This many failed scans in a row indicate lasting damage. */
 const FAILURES = 3
-/** What a page of a scan costs: some two milliseconds of checksums. */
+/** The cost of a scanned page: about two milliseconds of checksums. */
 const UNITS = 8
 
-/** In the place of the mark: index rows may be missing, and trees are to be built, and the index rows written as the rows go by. */
+/**
+ * Stored in place of the mark when index rows may be missing. The trees are then rebuilt, and that scan rewrites the
+ * index.
+ */
 export const INDEX_HAS_GAPS = Uint8Array.of(0)
 
 export function saysIndexHasGaps(record: RowRead): boolean {
   return isBytes(record) && Buffer.compare(record, INDEX_HAS_GAPS) === 0
 }
 
-/** What a clean stop says of the pages that it wrote. */
+/** Describes the pages that a clean stop wrote. */
 interface Mark {
-  /** The commit before the first page: pages of another save name another. */
+  /** The commit before the first page. It tells the pages of this save from older ones. */
   readonly base: number
   /** The commit that holds the mark. */
   readonly commit: number
@@ -47,7 +50,10 @@ interface Mark {
   readonly pages: number
 }
 
-/** The trees as the last clean stop left them; else those of no rows, or stale ones. `record`: the node's own record of that name. */
+/**
+ * Loads the trees of the last clean stop. If there are no valid ones, gives stale trees, or empty ones for an empty
+ * database. `record` is the system record `trees`.
+ */
 export function loadTrees(
   guard: StorageGuard,
   log: Log,
@@ -63,7 +69,7 @@ export function loadTrees(
     done(new Trees(partitions, !report.hasRows))
     return
   }
-  // A split may have been recorded when they were written already.
+  // The ring may have been split after the trees were saved.
   const trees = new Trees(mark.partitions, !report.hasRows)
   readPages(guard, trees.pageStarts, mark, (pages) => {
     const kept = pages.length === mark.pages && trees.restore(pages)
@@ -73,7 +79,7 @@ export function loadTrees(
   })
 }
 
-/** Were `after` partitions so many before they were split, or are they the same? */
+/** True if `after` partitions can result from splitting `before`, or the two are equal. */
 function isSplitOf(before: number, after: number): boolean {
   return before > 0 && before <= after && (before & (before - 1)) === 0
 }
@@ -106,7 +112,7 @@ export interface TreeStoreDeps {
   readonly guard: StorageGuard
   readonly trees: Trees
   readonly governor: Governor
-  /** Reads along when trees are built, and keeps what it knows with them. */
+  /** Observes the rebuild scan, and saves its state with the trees. */
   readonly tombstones: Pick<Tombstones, 'observeScan' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Index rows may have been lost, while their rows were not. */
@@ -118,11 +124,11 @@ export class TreeStore {
   #scanning = false
   #stopped = false
   #retryAtMs = 0
-  /** Scans that failed, one after the other. */
+  /** Failed scans in a row. */
   #failures = 0
   #building = false
   #indexHasGaps: boolean
-  /** The next tree to be built anew for its age, and when. */
+  /** The partition whose periodic rebuild is next. */
   #oldest = 0
   #rebuildMs: number
 
@@ -141,12 +147,11 @@ export class TreeStore {
     return this.#deps.trees
   }
 
-  /** Some trees are not right yet. */
   get isBuilding(): boolean {
     return this.#building
   }
 
-  /** The rows here cannot be scanned, and so trees cannot be built: a table is damaged. */
+  /** True if a damaged table prevents scans, and so the building of trees. */
   get cannotScan(): boolean {
     return this.#failures >= FAILURES
   }
@@ -162,7 +167,7 @@ export class TreeStore {
     if (!this.#scanning && nowMs >= this.#retryAtMs) this.#scan()
   }
 
-  /** There are so many partitions now. */
+  /** Splits the trees to this number of partitions. */
   split(partitions: number): void {
     const { guard, trees } = this.#deps
     if (partitions === trees.shape.partitions) return
@@ -170,7 +175,7 @@ export class TreeStore {
     guard.slices.run('trees', () => trees.split(partitions))
   }
 
-  /** What was committed is not all there any more; `index`: of index rows, too, whose rows are there. */
+  /** Storage has lost committed rows. `index`: index rows of surviving rows may be lost too. */
   lost(index: boolean): void {
     const { guard, trees } = this.#deps
     if (index) this.#indexHasGaps = true
@@ -178,13 +183,13 @@ export class TreeStore {
     guard.slices.run('trees', () => trees.invalidateAll())
   }
 
-  /** No row is committed from now on but those that wait already. `done` when the trees are on the disk, or cannot be. */
+  /** Saves the trees. No further row may be submitted. Calls `done` when they are on disk or cannot be saved. */
   save(done: () => void): void {
     this.#stopped = true
     const { guard, trees } = this.#deps
-    // What the record says meanwhile must outlive this stop.
+    // INDEX_HAS_GAPS must survive this stop.
     if (guard.state !== 'open' || this.#indexHasGaps) return done()
-    // Behind all that waits; and the last mark goes.
+    // This write removes the old mark, and completes after all queued rows.
     guard.write([{ type: 'system', name: RECORDS.trees, value: undefined }], (fault) => {
       if (fault === undefined && trees.stale === 0) this.#write(trees.pages(), guard.lastCommit, 0, done)
       else done()
@@ -209,7 +214,7 @@ export class TreeStore {
       })
   }
 
-  /** Where tombstones are goes with it, as it is good for as long. */
+  /** Saves the tombstone ranges with the mark, since both are valid under the same condition. */
   #writeMark(base: number, pages: number, done: () => void): void {
     const { guard, trees, tombstones } = this.#deps
     const commit = guard.lastCommit + 1
@@ -229,20 +234,20 @@ export class TreeStore {
   }
 
   /**
-   * Writes the index rows of these rows, whether they are there or not. (One whose row is dropped just now may be left over: listings look at the row of each key,
-   * and so it names nothing.)
+   * Rewrites the index rows of these rows. A concurrent drop may leave one orphaned, which is harmless: listings check
+   * each key's row.
    */
   #index(rows: readonly ScannedRow[]): void {
     const indexed = rows.map(({ rowKey }) => ({ type: 'index', rowKey }) as const)
     if (indexed.length > 0) this.#deps.guard.write(indexed, (fault) => this.#indexed(fault === undefined))
   }
 
-  /** What was not written, another pass writes. */
+  /** A failed write causes another pass. */
   #indexed(isWritten: boolean): void {
     if (!isWritten) this.lost(true)
   }
 
-  /** All rows have gone by since it was known. */
+  /** Called once all rows have been scanned since the gaps were found. */
   #indexRepaired(): void {
     this.#indexHasGaps = false
     this.#deps.guard.write([{ type: 'system', name: RECORDS.trees, value: undefined }], (fault) => {
@@ -250,7 +255,7 @@ export class TreeStore {
     })
   }
 
-  /** One page after the other, as fast as is granted. */
+  /** Scans page after page, as fast as the rate limit allows. */
   #scan(): void {
     const { guard, trees, governor, tombstones, expiryIndex, clock } = this.#deps
     if (this.#stopped || guard.state !== 'open') return
@@ -262,7 +267,7 @@ export class TreeStore {
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
     guard.scan(to === undefined ? range : { ...range, to }, ({ rows, next, failed }) => {
       this.#scanning = false
-      // What was read while the storage was fenced may lack a row that is there afterwards.
+      // A page read while storage was fenced may lack a row that exists afterwards.
       const good = !failed && guard.stats.fences === fences && guard.state === 'open'
       guard.slices.run('trees', () => {
         const scanned = trees.scanned(good ? { rows, next } : undefined)
@@ -277,7 +282,7 @@ export class TreeStore {
   }
 }
 
-/** Under which a page is kept: its first segment. */
+/** A page is stored under the number of its first segment. */
 function pageKey(first: number): Uint8Array {
   const key = Buffer.allocUnsafe(4)
   key.writeUInt32BE(first)
@@ -310,7 +315,7 @@ function decodePage(reader: ByteReader): { base: number; packed: Uint8Array } {
   return { base: reader.u53(), packed: reader.bytes() }
 }
 
-/** What cannot be read is as good as not there: trees can be built anew. */
+/** Treats a malformed record as absent, since trees can be rebuilt. */
 function decoded<T>(bytes: Uint8Array, decode: (reader: ByteReader) => T): T | undefined {
   try {
     const reader = new ByteReader(bytes)

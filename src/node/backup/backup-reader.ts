@@ -1,6 +1,6 @@
 /**
- * What this node shows of its rows to whoever takes a backup: a page of a range of its own rows, or of what it keeps for others. A backup puts the pages of all owners
- * together (src/cli/backup/), as a coordinator does with the answers to a read.
+ * Reads pages of this node's rows, or of its fallback rows, for a backup. The backup command merges the pages of all
+ * owners, as a coordinator merges the answers to a read.
  */
 import { digestOf, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -17,7 +17,7 @@ import type { Replica } from '../replica/replica.js'
 import type { Failure } from '../requests.js'
 import type { ScannedRow, StorageGuard } from '../storage/index.js'
 
-/** What a page costs: a scan, and of each row that it is read and its checksum verified. */
+/** The fixed cost of a page's scan. Each row adds its read and checksum. */
 const PAGE_UNITS = 1
 const ROWS_PER_UNIT = 64
 const RETRY_MS = 25
@@ -41,7 +41,6 @@ export interface BackupReaderDeps {
 
 type Done = (outcome: CopiedRange | Failure) => void
 
-/** What of a scan goes into a page. */
 interface Found {
   readonly rows: CopiedRow[]
   readonly next: Uint8Array | undefined
@@ -59,7 +58,7 @@ export class BackupReader {
     this.#deps = deps
   }
 
-  /** A page, when the governor grants it. */
+  /** Reads a page as soon as the rate limit allows. */
   begin(request: CopyRequest, done: Done): void {
     if (this.#open >= limits.backupPagesAtOnce) return done(OVERLOADED)
     this.#open++
@@ -71,7 +70,7 @@ export class BackupReader {
 
   #wait(request: CopyRequest, done: Done): void {
     const { governor, clock, scheduler, replica } = this.#deps
-    // Most nodes keep nothing for others, and look for nothing then.
+    // Most nodes hold no hints, and can skip the scan.
     if (request.of === 'kept' && replica.hints.isEmpty) this.#sendPage(request, EMPTY_PAGE, done)
     else if (governor.may('backup')) this.#scan(request, done)
     else if (clock.monotonicMs() >= request.deadlineMs) done(OVERLOADED)
@@ -90,7 +89,7 @@ export class BackupReader {
     guard.scan(range, ({ rows, next, damaged, failed }) => {
       this.#spend(rows.length)
       if (failed) return done(UNREADABLE)
-      // Rows were read under one table or another: which of them counts nobody could say.
+      // The ring changed during the scan, so the page belongs to neither ring. Read it again.
       if (digestText(membership.ring.digest) !== ring) return this.#wait(request, done)
       const incomplete = membership.own.incomplete || damaged || rows.some(isIncomplete)
       const intact = rows.flatMap(({ rowKey, row }) =>
@@ -100,14 +99,13 @@ export class BackupReader {
     })
   }
 
-  /** What is kept for owners that are away. */
   #scanFallbacks(request: CopyRequest, done: Done): void {
     this.#deps.guard.scanRecords('fallback', rangeOf(request), ({ records, next, damaged, failed }) => {
       this.#spend(records.length)
       if (failed) return done(UNREADABLE)
       const kept = records.map(({ key, value }) => ({ rowKey: key, object: fallbackObject(value) }))
       const incomplete = damaged || kept.some(({ object }) => object === undefined)
-      // Of a row that is this node's own there is nothing in the record.
+      // An owner's record holds no row: its hints refer to its own.
       const rows = kept.flatMap(({ rowKey, object = NOTHING }) =>
         object.length > 0 ? [{ rowKey, object }] : [],
       )
@@ -139,12 +137,12 @@ function rangeOf({ from, to }: CopyRequest): { from: Uint8Array; to?: Uint8Array
   return { from, maxRows: limits.backupPageRows, ...(to === undefined ? {} : { to }) }
 }
 
-/** It cannot be read, or was written over one that could not. */
+/** True if the row is unreadable, or overwrote an unreadable one. */
 function isIncomplete({ row }: ScannedRow): boolean {
   return row === 'unreadable' || (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
 }
 
-/** The object in a fallback's record, empty where it holds none; undefined: it cannot be read. */
+/** The object in a fallback record: empty if it holds none, undefined if it is unreadable. */
 export function fallbackObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
   if (record === 'unreadable') return undefined
   try {

@@ -1,4 +1,7 @@
-/** What a node at work does for backups: shows pages of its rows, and takes rows of them back; and what is meant for another member it passes on. */
+/**
+ * The node's side of backup and restore. It serves pages of rows, accepts restored rows, and proxies requests that
+ * name another member.
+ */
 import { limits } from '../../limits.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
@@ -96,7 +99,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     else this.#forwardRows(other, request, done)
   }
 
-  /** To a request that another member passed on. */
+  /** Answers a request that another member proxied. */
   answer(request: MemberRequest, deadlineMs: number, done: Done<Answered>): void {
     if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
     if (this.#running.lacksMembership || this.#running.membership.isOut) return done(NO_MEMBER)
@@ -122,19 +125,19 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     return clusterView(this.#running, this.#condition)
   }
 
-  /** Who is meant, where it is not this node. */
+  /** The member to proxy to; undefined if the request is for this node. */
   #other(member: string | undefined): string | undefined {
     return member === this.#running.membership.self ? undefined : member
   }
 
-  /** By a member: who is none is asked in no round of reaping, and cannot tell what has gone. */
+  /** Only a member may restore. Other nodes take no part in GC rounds, and cannot tell which keys were collected. */
   #restore(request: RestoreRequest, done: Done<Restored>): void {
     const { confirmed, state, self } = this.#running.membership
     if (confirmed && presentMembers(state).some(({ id }) => id === self)) this.#restorer.begin(request, done)
     else done(NO_MEMBER)
   }
 
-  /** A piece after the other; with the first that fails, all that are left have. */
+  /** Sends the rows batch by batch. After a failure, all remaining rows count as failed. */
   #forwardRows(
     member: string,
     { rows, mark, allowReaped, deadlineMs }: RestoreRequest,
@@ -162,7 +165,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   }
 }
 
-/** What another member answered. */
+/** Decodes another member's answer. */
 function read<Outcome>(
   outcome: Answered | Failure,
   decode: (body: Uint8Array) => Outcome,
@@ -176,7 +179,7 @@ function read<Outcome>(
   }
 }
 
-/** Each as large as a page at most, or one larger row; and with keys that rise, as encoded rows have them. */
+/** Splits rows into batches of at most a page, or one larger row. Keys ascend within a batch, as the encoding requires. */
 function inBatches(rows: readonly CopiedRow[]): CopiedRow[][] {
   const pieces: CopiedRow[][] = []
   let bytes = 0

@@ -1,10 +1,11 @@
 /**
- * Takes rows of a backup into the cluster. A key of which nothing can have been let go of since the backup was taken is simply joined with what its owners hold.
- * Of any other the value may have been deleted and its tombstone be gone: there the owners are read first, and a row that would add a value is left out, and counted,
- * unless it was asked for.
+ * Writes the rows of a backup into the cluster. If tombstone GC cannot have touched a key since the backup, its row is
+ * simply merged. Otherwise the value may have been deleted and its tombstone collected. The owners are then read
+ * first, and a row that would add a value is held back and counted, unless the request allows it.
  *
- * Why the look at the history is enough (src/protocol/tombstone-gc/history.ts): the conversation that writes the row begins in the same turn, and spoils its key for every round of
- * reaping in which this member has not yet vouched. Where the owners were read, what they hold is part of what is written, so that it removes what they had removed.
+ * Checking the GC history (src/protocol/tombstone-gc/history.ts) is enough because the write starts in the same turn:
+ * it takes the key out of every round that this member has not yet confirmed. If the owners were read, their object is
+ * merged into the write, so versions that they had removed stay removed.
  */
 import { decodeObject, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -63,7 +64,7 @@ export class Restorer {
     this.#advance({ request, done, counts, next: 0, open: 0, waits: false })
   }
 
-  /** Begins as many rows as are granted, a slice at a time; those that the deadline keeps from beginning have failed. */
+  /** Starts as many rows as the rate limit allows, a slice at a time. Rows not started by the deadline count as failed. */
   #advance(batch: Batch): void {
     const { guard, governor, clock, scheduler } = this.#deps
     const { request, counts } = batch
@@ -97,7 +98,7 @@ export class Restorer {
   #ended(batch: Batch, outcome: RowOutcome): void {
     batch.open--
     batch.counts[outcome]++
-    // Half of what was under way is begun together: its messages go in one frame.
+    // Refill only when half the window is free, so that the messages share a frame.
     if (batch.next < batch.request.rows.length) {
       if (batch.open <= limits.restoredRowsAtOnce / 2) this.#advance(batch)
     } else this.#endIfDone(batch)
@@ -106,7 +107,7 @@ export class Restorer {
   #endIfDone({ open, counts, done, request }: Batch): void {
     const { written, known, held, failed } = counts
     if (open > 0 || written + known + held + failed < request.rows.length) return
-    // Once: a batch without rows, or the last row of another, comes here.
+    // Reached once per batch: after its last row, or at once if it has none.
     this.#batches--
     done({ status: 'ok', ...counts })
   }

@@ -42,7 +42,7 @@ export class ExpiredRows {
   readonly #clock: ExpiryClock
   #nextMs = 0
   #rewindMs = 0
-  /** The first owner has had its turn with entries that end by then. */
+  /** Any owner may propose entries that end by this time: the first owner has had its turn. */
   #anyOwnerUntilMs = 0
   /** How far the cursor had come at the last rewind. */
   #passedMs = 0
@@ -105,7 +105,7 @@ export class ExpiredRows {
     else this.pause()
   }
 
-  /** Nothing can be removed now. */
+  /** Backs off when nothing can be removed. */
   pause(): void {
     const nowMs = this.#deps.clock.monotonicMs()
     this.#nextMs = nowMs + this.#deps.everyMs

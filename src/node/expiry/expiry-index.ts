@@ -1,15 +1,15 @@
 /**
- * Reads the expiry index: this node's rows that have an end, in the order of their ends.
+ * Reads the expiry index: this node's rows that have an expiry, in the order of their ends.
  *
- * Entries are written and removed in the same batch as their rows (storage/format.ts). Rows without an end have none, and a node
- * without entries reads nothing. An entry only says where to look: the row decides.
+ * Entries are written and removed in the same batch as their rows (storage/format.ts). Rows without an expiry have
+ * none, and an empty index is read at most once per start. An entry only says where to look: the row decides.
  */
 import { rowEndMs } from '../../kernel/index.js'
 import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/format.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
 
 export interface ExpiryEntry {
-  /** In the index. */
+  /** The entry's key in the index. */
   readonly key: Uint8Array
   /** Wall milliseconds, rounded up to a second. */
   readonly endMs: number

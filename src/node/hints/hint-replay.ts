@@ -1,4 +1,4 @@
-/** Hints on their way to those they were kept for: performs what the handoff asks for, one conversation for each delivery. */
+/** The hint replay service. It performs the effects of `ReplayScheduler`, with one `HintReplayMachine` per hint. */
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import type { Governor } from '../../protocol/background/governor.js'
@@ -19,7 +19,7 @@ import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const REPLAY_TIMEOUT_MS = 10_000
-/** What a delivery costs: a read, a write of the target, and the removal. */
+/** The cost of one replay: a read, a write on the target, and the hint's removal. */
 const UNITS = 2
 const BYTES_PER_UNIT = 64 * 1024
 
@@ -52,12 +52,12 @@ export class HintReplay implements Service {
     return this.#scheduler.active
   }
 
-  /** There are hints for it, and it is being handed them. */
+  /** True if this node holds hints for the target and their replay is not stuck. */
   isReplayingTo(target: string): boolean {
     return this.#deps.replica.hints.count.hintsFor(target) > 0 && this.#scheduler.isReplayingTo(target)
   }
 
-  /** What is under way finishes; nothing new begins. */
+  /** Starts no more replays. Those in flight finish. */
   stop(): void {
     this.#stopped = true
   }
@@ -67,7 +67,7 @@ export class HintReplay implements Service {
     const { count } = replica.hints
     if (this.#stopped || count.hints === 0) return
     const out: ReplayEffect[] = []
-    // What is kept for one that is gone goes to those who own it now.
+    // Hints for a former member go to the key's present owners.
     const away = gone(this.#deps.membership.state)
     const isReady = (target: string) => peers.isUp(target) || away.has(target)
     this.#scheduler.tick(nowMs, count.targets, isReady, this.#chance(), out)

@@ -1,7 +1,7 @@
 /**
- * What this node keeps for owners that are away, and for whom: lanes above the guard, like the replica's. Everything about hints that
- * is in memory is counted from what is on the disk: how many for which target, their bytes, and a small map of where a
- * look-up may find anything, so that a node without hints pays nothing for them when it reads.
+ * Stores hints: the writes that this node keeps for owners that are down. Like the replica, it runs key queues on top
+ * of the storage guard. Its counters are derived from the disk: hints and bytes per target, and a small filter of key
+ * hashes that spares reads a look-up when there are no hints.
  */
 import { rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
@@ -45,24 +45,24 @@ const LOAD_RETRY_MS = 500
 const START = new Uint8Array(0)
 const MARK = Uint8Array.of(1)
 
-/** The record of a key, as it can be read now. */
+/** The result of reading a key's fallback record. */
 export type FallbackRead = FallbackRecord | undefined | 'unreadable' | 'damaged'
 
 export interface HintsDeps {
   readonly guard: StorageGuard
   readonly scheduler: Scheduler
   readonly log: Log
-  /** That may be kept. */
+  /** The capacity for hints. */
   readonly hintBytes: number
-  /** What the storage has lost of what it held. */
+  /** How much data storage found lost when it opened. */
   readonly lost: Lost
-  /** What is kept of this key is about to change. */
+  /** Called before a key's hints change. */
   readonly touched?: (rowKey: Uint8Array) => void
 }
 
 export interface HintsListener {
   hintEffect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void
-  /** Something is to be flushed at the end of this turn. */
+  /** Requests a flush at the end of this turn. */
   wake(): void
 }
 
@@ -72,12 +72,12 @@ export class Hints {
   readonly #listener: HintsListener
   readonly #queues: HintQueues
   readonly #effects: HintEffect[] = []
-  /** What is on the disk has not been counted yet: nothing is taken, and every look-up looks. */
+  /** True until the hints on disk are counted. Meanwhile new hints are refused and the filter is bypassed. */
   #loading = true
   #isRetired = false
   #draining = false
   #generation = 0
-  /** The node's own record says that there are hints: a start without it need not look for any. */
+  /** True if the system record `hints` is set. A start without it skips the scan for hints. */
   #marked = false
 
   constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
@@ -91,7 +91,7 @@ export class Hints {
     return this.#queues.size === 0
   }
 
-  /** From now on none is taken. */
+  /** Refuses all further hints. */
   retire(): void {
     this.#isRetired = true
   }
@@ -100,7 +100,7 @@ export class Hints {
     this.#queues.renew(actors)
   }
 
-  /** The storage was opened again: what it holds is counted anew. */
+  /** Recounts the hints after storage was reopened. */
   reopened(lost: Lost): void {
     this.#generation++
     this.#loading = true
@@ -109,19 +109,20 @@ export class Hints {
     this.#begin(lost)
   }
 
-  /** Certainly nothing is kept for anybody, and nothing is about to be. */
+  /** True if this node holds no hints and is writing none. */
   get isEmpty(): boolean {
     return !this.#loading && this.count.hints === 0 && this.isIdle
   }
 
-  /** May there be a row here that was kept for others? */
+  /** False if there is certainly no fallback row for this key. */
   mayHold(rowKey: Uint8Array): boolean {
     return this.#loading || this.count.mayHold(rowKey)
   }
 
   /**
-   * What a hint of so many bytes would be refused with now. `spare`: it will count for nothing, and must leave room for those that do.
-   * Asked before a dot is minted and before anything is promised: later, nothing is refused, and nothing is ever dropped.
+   * The reason to refuse a hint of this size, if any. A `spare` hint counts towards no quorum, and must leave capacity
+   * for those that do. Call this before minting a dot or acknowledging: an accepted hint is never refused or evicted
+   * later.
    */
   refusal(bytes: number, spare: boolean): LocalFault | undefined {
     const capBytes = spare ? this.#deps.hintBytes / 2 : this.#deps.hintBytes
@@ -132,12 +133,12 @@ export class Hints {
     return fault
   }
 
-  /** What is kept of this key is being changed. */
+  /** True while this key's hints are being changed. */
   isBusy(rowKey: Uint8Array): boolean {
     return this.#queues.has(rowKey)
   }
 
-  /** Is anything of this key kept, or may it be? `done` at once where there are no hints at all. */
+  /** Tells whether this key has hints, or may have. Calls `done` synchronously if there are no hints at all. */
   holds(rowKey: Uint8Array, done: (holds: boolean) => void): void {
     if (this.#loading) done(true)
     else if (this.count.hints === 0) done(false)
@@ -160,7 +161,7 @@ export class Hints {
     })
   }
 
-  /** The object kept here for others, as a replica's row would be shown. */
+  /** Reads the object of a key's fallback row, in the same form as a replica's. */
   readObject(rowKey: Uint8Array, done: (object: RecordRead) => void): void {
     this.read(rowKey, (record) => {
       if (record === undefined || record === 'unreadable' || record === 'damaged') done(record)
@@ -215,7 +216,10 @@ export class Hints {
     if (this.#marked && isOver) this.#unmark()
   }
 
-  /** While what is there is being counted nobody knows whether this commit's record was: then all is counted anew. It comes to an end, since nothing new is taken meanwhile. */
+  /**
+   * Updates the counters. A running load may or may not have seen this commit, so it starts over. That terminates,
+   * because no new hints are accepted meanwhile.
+   */
   #counted({ rowKey, before, record }: HintCommit): void {
     if (!this.#loading) return this.count.replace(rowKey, before, record)
     this.#generation++
@@ -223,7 +227,7 @@ export class Hints {
     this.#load(START, this.#generation)
   }
 
-  /** The last hint has gone. Should this not be written, a later start looks once too often. */
+  /** Clears the mark after the last hint. If this write fails, the next start only scans needlessly. */
   #unmark(): void {
     this.#marked = false
     this.#deps.guard.write([{ type: 'system', name: RECORDS.hints, value: undefined }], () => {})
@@ -251,13 +255,13 @@ export class Hints {
     })
   }
 
-  /** What was kept in a damaged record is lost here; who else holds it will be found by repair. */
+  /** The contents of a damaged record are lost here. Repair spreads them from other nodes. */
   #reportDamaged(): void {
     this.count.damaged++
     this.#deps.log.error('hint-damaged', { total: this.count.damaged })
   }
 
-  /** A scan makes the engine verify all its tables: only where there is something to be found. */
+  /** Scans only if there may be hints, because a scan makes the engine verify all its tables. */
   #begin(lost: Lost): void {
     const generation = this.#generation
     this.#deps.guard.readSystem(RECORDS.hints, (mark) => {
@@ -268,7 +272,7 @@ export class Hints {
     })
   }
 
-  /** Goes through all hints, a page at a time. A later life, of the storage or of the count, begins a load of its own. */
+  /** Counts all hints, page by page. Stops if a reopen or a recount has started a newer generation. */
   #load(from: Uint8Array, generation: number): void {
     this.#deps.guard.scanRecords('hint', { from, maxRows: PAGE_ROWS }, (page) => {
       if (generation !== this.#generation) return
@@ -292,7 +296,7 @@ export class Hints {
   }
 }
 
-/** Hints whose key tells what they are; one whose value is damaged is still a hint. */
+/** The hints on a page whose keys can be parsed. One with a damaged value still counts. */
 function entries(
   page: RecordPage,
 ): readonly (HintRef & { readonly target: string; readonly holdsRow: boolean })[] {
@@ -318,25 +322,23 @@ function attempt<T>(decode: () => T): T | undefined {
   }
 }
 
-/** How much is kept for whom. Follows what is durable: counted once from the disk, then kept up with every commit. */
-
 interface Held {
   hints: number
   bytes: number
 }
 
+/** Counts durable hints per target. It is loaded from the disk once, then updated with every commit. */
 class HintCount {
   hints = 0
-  /** Of records, once for each target. */
+  /** Bytes of fallback records, counted once per target. */
   bytes = 0
   replayed = 0
   refused = 0
   damaged = 0
   readonly #targets = new Map<string, Held>()
-  /** How many hints whose record holds a row there are for each value of a row key's first two bytes, its hash. */
+  /** The number of hints whose record holds a row, by the row key's two bytes of hash. */
   readonly #hashPrefixes = new Map<number, number>()
 
-  /** Those for whom something is kept. */
   get targets(): Iterable<string> {
     return this.#targets.keys()
   }
@@ -349,13 +351,12 @@ class HintCount {
     return this.#hashPrefixes.size > 0 && this.#hashPrefixes.has(hashPrefixOf(rowKey))
   }
 
-  /** One key's record has become another. */
   replace(rowKey: Uint8Array, before: FallbackRecord | undefined, after: FallbackRecord | undefined): void {
     if (before !== undefined) this.#count(rowKey, before, -1)
     if (after !== undefined) this.#count(rowKey, after, 1)
   }
 
-  /** One hint, of a record of so many bytes, by 1 or −1. */
+  /** Adds or subtracts one hint whose record has `bytes`. */
   add(target: string, rowKey: Uint8Array, holdsRow: boolean, bytes: number, by: 1 | -1): void {
     this.hints += by
     this.bytes += by * bytes

@@ -1,4 +1,7 @@
-/** What this node does for rounds of reaping that a member conducts, its own among them: watches keys, looks at them, flushes, lets go of rows. */
+/**
+ * A member's side of tombstone GC rounds, including this node's own. It watches the keys, checks its rows and hints,
+ * flushes its connections, and drops rows when told to.
+ */
 import { digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -28,13 +31,13 @@ export interface GcResponderDeps {
   readonly replica: Replica
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
-  /** Where it is written down for which keys this node has vouched; undefined: nowhere. */
+  /** The record of keys that this node has confirmed; undefined if it keeps none. */
   history(): GcHistory | undefined
   now(): number
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
   reply(to: string, message: GcMessage): void
-  /** Everything that was sent until now has arrived at all members; false: that is not certain. */
+  /** Waits until all messages sent so far have arrived at all members. `complete` is false if that is uncertain. */
   flush(done: (complete: boolean) => void): void
 }
 
@@ -54,11 +57,11 @@ export class GcResponder {
     this.#deps = deps
   }
 
-  /** Watches first and looks then: what happens between the two spoils the key. */
+  /** Phase one. Starts watching before it reads, so that a change in between disqualifies the key. */
   ask(from: string, { id, state, keys }: GcAsk | ExpiryAsk): void {
     const pastMs = this.#deps.pastMs()
     const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
-    // Refused as a whole, so that the asker waits for this clock and does not go on to even later ends.
+    // Refuse the whole round, so that the coordinator waits for this clock and does not move on to later ends.
     const isTooEarly = early.length > 0 && early.length === keys.length
     const refused = keys.length > limits.gcKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)
     if (refused !== undefined) {
@@ -74,7 +77,7 @@ export class GcResponder {
     reads.after(() => this.#checkRows(keys, () => this.#flush(from, id)))
   }
 
-  /** After every member was clean: has anything happened here since? What may go because of the answer is written down before it is given. */
+  /** Phase two: confirms the keys that are still untouched. They are saved in the GC history before the answer is sent. */
   agree(from: string, { id, clean }: GcAgree): void {
     const history = this.#deps.history()
     const found = this.#deps.replica.gcWatchList.cleanOf(from, id, clean)
@@ -87,14 +90,13 @@ export class GcResponder {
       return
     }
     history.recordRound(confirmedKeys.map((index) => found!.keys[index]!.rowKey))
-    // Looked at anew behind the write: a key that was touched meanwhile is no longer vouched for.
+    // Check again after the write: a key touched meanwhile is no longer confirmed.
     this.saveHistory(history, (isSaved) => {
       if (isSaved) this.#answer(from, id, clean)
       else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
     })
   }
 
-  /** Writes it down. */
   saveHistory(history: GcHistory, done: (isSaved: boolean) => void): void {
     const { bytes, buckets, written } = history.record()
     const record = { type: 'system', name: RECORDS.gcHistory, value: bytes } as const
@@ -129,7 +131,7 @@ export class GcResponder {
     guard.slices.each('reaping', asked.length, submit, () => {})
   }
 
-  /** A row went, durably, or had gone already; or it is not as it was agreed upon any more. */
+  /** `gone`: the row is durably dropped or was absent. False if it no longer matches the agreed state. */
   dropFinished(ticket: number, gone: boolean): void {
     const found = this.#dropping.get(ticket)
     if (found === undefined) return
@@ -197,7 +199,7 @@ export class GcResponder {
     })
   }
 
-  /** Why this node can vouch for nothing now. One that lost rows may hold again what it had let go of. */
+  /** The reason why this node can confirm nothing now, if any. A node that lost rows may hold collected ones again. */
   #refusal(state: Uint8Array): ReplicaStatus | undefined {
     const { membership, guard } = this.#deps
     if (Buffer.compare(state, membership.digest) !== 0) return ReplicaStatus.stale
@@ -206,7 +208,7 @@ export class GcResponder {
   }
 }
 
-/** Nothing here, or at an owner just what was asked about, whether that is a tombstone or a value under a crowded clock. */
+/** True if this node has no row, or is an owner with exactly the proposed object, be it a tombstone or a live value. */
 function isAgreed({ object, known, incomplete }: LocalRow, { digest }: GcKey, isOwner: boolean): boolean {
   if (!known || incomplete) return false
   if (object === undefined) return true

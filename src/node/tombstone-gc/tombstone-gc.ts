@@ -1,6 +1,7 @@
 /**
- * Reaping of this node: conducts rounds for the tombstones whose first owner it is, as fast as the governor grants; answers those of others, and says who
- * stops it. Rounds that remove expired values (expiry/expired-rows.ts) take turns with them.
+ * The tombstone GC service. It runs rounds for the keys whose first owner this node is, within the background rate
+ * limit. It also answers other members' rounds and reports the members that block GC. Rounds that remove expired
+ * values (expiry/expired-rows.ts) alternate with the others.
  */
 import { decodeClock, digestOf, objectClock, siblingCount } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -29,14 +30,14 @@ import type { ReopenReport } from '../storage/index.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 import type { Tombstone } from './tombstones.js'
 
-/** What a page of the scan for tombstones costs: as a page of a tree's scan. */
+/** A page of the tombstone scan costs as much as one of a tree scan. */
 const SCAN_UNITS = 8
-/** What each member reads for a round, and what its owners write at its end: a put is one write on each of them, too. */
+/** A round costs reads on every member and drops on the owners. For scale, a put is one write on each owner. */
 const READS_PER_UNIT = 8
 const DROPS_PER_UNIT = 2
-/** Keys of a round under the least grant: a look at more of them would be felt. */
+/** Keys per round at the lowest rate limit. Reading more at once would slow clients. */
 const MIN_KEYS = 32
-/** So much of a second's grant may go into one round. */
+/** One round may use this share of a second's rate limit. */
 const SHARE_OF_RATE_LIMIT = 1 / 8
 
 export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' | 'pastMs' | 'history'> {
@@ -46,22 +47,22 @@ export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' |
   readonly peers: { isUp(id: string): boolean }
   readonly governor: Governor
   readonly trees: Pick<Trees, 'stale'>
-  /** Between two rounds, about; 0 = this node conducts none. */
+  /** The mean interval between rounds; 0 = this node starts none. */
   readonly everyMs: number
-  /** So long a tombstone is left alone. */
+  /** The least age of a tombstone before it is collected. */
   readonly afterMs: number
-  /** And so long a value whose clock has too much to spare. */
+  /** How long a live row must be unchanged before its version vector is pruned. */
   readonly pruneAfterMs: number
   /** See `limits.expiryGraceMs`. */
   readonly expiryGraceMs: number
   /** True if all members can take part in removing expired values. */
   hasExpiry(): boolean
-  /** What is known of rounds so far; undefined: none are remembered. */
+  /** The GC history at start; undefined if this node keeps none. */
   readonly begun: GcHistory | undefined
   perform(effect: Extract<Effect, { kind: 'send' }>): void
 }
 
-/** A member because of which tombstones stay, and why. */
+/** A member that blocks tombstone GC, and why. */
 export interface StoppedBy {
   readonly member: string
   readonly reason: 'away' | 'silent' | 'rebuilding' | 'restarted' | 'unavailable'
@@ -69,7 +70,7 @@ export interface StoppedBy {
 
 export class TombstoneGc implements Service {
   readonly task = 'reaping'
-  /** What those ask who conduct a round, this node among them. */
+  /** Requests from the coordinator of a round, which may be this node. */
   readonly handlers: MessageHandlers = {
     gcAsk: (from, message) => this.#responder.ask(from, message),
     expiryAsk: (from, message) => this.#responder.ask(from, message),
@@ -81,11 +82,10 @@ export class TombstoneGc implements Service {
   readonly #deps: TombstoneGcDeps
   readonly #responder: GcResponder
   #round: GcRound | undefined
-  /** Candidates are being read. */
   #readingCandidates = false
   #flush: FlushBarrier | undefined
   #flushing: ((complete: boolean) => void)[] = []
-  /** Asked for while a flush was under way, which may have left already. */
+  /** Callers that came during a flush. Their messages may be behind it, so they need the next one. */
   #flushNext: ((complete: boolean) => void)[] = []
   #nextMs = 0
   /** Expired values wait for a round. */
@@ -115,12 +115,12 @@ export class TombstoneGc implements Service {
     if (this.#history !== undefined) this.#responder.saveHistory(this.#history, () => {})
   }
 
-  /** For which keys this node has vouched; undefined: that is not remembered. */
+  /** The record of keys that this node has confirmed; undefined if it keeps none. */
   get history(): GcHistory | undefined {
     return this.#history
   }
 
-  /** With rows, what was written down of rounds may have gone: what is known from now on has another name. */
+  /** If storage lost rows it may have lost part of the GC history, so a new history starts under a new name. */
   reopened({ lost }: ReopenReport): void {
     const { replica, random } = this.#deps
     replica.tombstones.restart()
@@ -130,7 +130,7 @@ export class TombstoneGc implements Service {
     this.#responder.saveHistory(this.#history, () => {})
   }
 
-  /** Who keeps this node's tombstones from being reaped, as the last attempt found. */
+  /** The members that blocked the last attempt to collect this node's tombstones. */
   get stoppedBy(): readonly StoppedBy[] {
     return this.#deps.replica.tombstones.count > 0 ? this.#stoppedBy : []
   }
@@ -155,12 +155,11 @@ export class TombstoneGc implements Service {
     if (flush !== undefined) this.#runFlush((out) => flush.step(input, out))
   }
 
-  /** What became of a row that was to go. */
   dropFinished(ticket: number, gone: boolean): void {
     this.#responder.dropFinished(ticket, gone)
   }
 
-  /** Whoever has answered has answered under the old membership. */
+  /** Abandons the round, whose answers were given under the old membership. */
   adopted(): void {
     const round = this.#round
     if (round !== undefined) this.#run((out) => round.abandon(out))
@@ -178,12 +177,12 @@ export class TombstoneGc implements Service {
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
     const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.prunable > 0
-    // Expiry makes tombstones. Once their table is half full they go first: what it cannot hold is searched on the disk.
+    // Expiry makes tombstones. They go first once their table is half full, because an overflow costs a disk scan.
     const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isHalfFull)
     this.#wasExpiry = this.#hasExpired && !yields
     if (this.#wasExpiry) return this.#beginExpiry()
     if (!hasTombstones) return
-    // Drawn only where there is something to do, and never in step with the others.
+    // Jitter keeps members out of step. It is drawn only when there is work.
     this.#nextMs = nowMs + everyMs * (0.5 + random.below(1024) / 1024)
     this.#begin()
   }
@@ -194,7 +193,7 @@ export class TombstoneGc implements Service {
     this.#stoppedBy = this.#absent()
     if (this.#stoppedBy.length > 0) return
     const { ring, self } = membership
-    // What is on its way to other owners waits until it is there.
+    // Keys of a moving partition wait until the move is over.
     const isMine = (rowKey: Uint8Array) =>
       ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
     const due = replica.tombstones.due({ afterMs, pruneAfterMs, maxKeys: this.#keysPerRound }, isMine)
@@ -233,7 +232,7 @@ export class TombstoneGc implements Service {
     return Math.min(limits.gcKeys, Math.max(MIN_KEYS, this.#deps.governor.rateLimit * SHARE_OF_RATE_LIMIT))
   }
 
-  /** Members that a round need not even be begun without. */
+  /** Members that are down or rebuilding, and would stop any round. */
   #absent(): StoppedBy[] {
     const { membership, peers } = this.#deps
     return presentMembers(membership.state).flatMap(({ id, incomplete }) => {
@@ -309,7 +308,7 @@ export class TombstoneGc implements Service {
     }
   }
 
-  /** One flush at a time; whoever asks while it is under way gets the next one. */
+  /** Runs one flush at a time. A caller that comes during a flush waits for the next one. */
   #flushAll(done: (complete: boolean) => void): void {
     if (this.#flush !== undefined) {
       this.#flushNext.push(done)
@@ -352,7 +351,7 @@ function isOnlyVersionExpired(object: Uint8Array): boolean {
 
 function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
   if (refusal === 'away' || refusal === 'silent') return refusal
-  // It knows nothing of the round that it was part of.
+  // `missing` means that the member has forgotten the round.
   return refusal === 'missing' ? 'restarted' : 'unavailable'
 }
 

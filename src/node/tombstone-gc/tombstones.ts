@@ -1,7 +1,7 @@
 /**
- * Which rows here hold nothing but tombstones, or a clock that names many actors of whom nothing is left: known from every commit, from the rows that go by when hash
- * trees are built, and from a slow scan of the ranges where an earlier start may have left some (tombstones.ts). So a node whose rows are all alive and young spends
- * nothing on reaping.
+ * Tracks the candidates for tombstone GC: rows with only tombstones, and rows whose version vector has many actors
+ * without a sibling. It learns of them from commits, from the scans that build hash trees, and from a slow scan of the
+ * ranges where an earlier run may have left some. A node without such rows spends nothing on GC.
  */
 import { clockActors, isLiveRow, liveCount, rowObject, unusedEntries } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -11,18 +11,18 @@ import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 1_000
-/** Looked at by one call of `due`, whether or not they are. */
+/** The most entries that one call of `due` examines. */
 const MAX_VISITS = 4_096
 
-/** What one takes in memory beside its key. */
+/** Memory per entry, not counting its key. */
 const ENTRY_BYTES = 128
 
 export class Tombstone {
-  /** It holds a value, too: only what its clock has to spare is to go. */
+  /** The row holds a value, so only its version vector is pruned. */
   readonly isLive: boolean
-  /** When it was written, or last looked at in vain; on the monotonic clock, to within a tick. */
+  /** When it was written or last proposed, on the monotonic clock and to within a tick. */
   sinceMs: number
-  /** A string, which it shares with the table that it is in: there may be very many. */
+  /** The row key as a string, shared with the map to save memory. */
   readonly #text: string
 
   constructor(text: string, isLive: boolean, sinceMs: number) {
@@ -37,9 +37,9 @@ export class Tombstone {
 }
 
 export interface DueRows {
-  /** So long a tombstone is left alone. */
+  /** The least age of a tombstone. */
   readonly afterMs: number
-  /** And so long a value whose clock has too much to spare. */
+  /** The least age of a live row with a prunable version vector. */
   readonly pruneAfterMs: number
   readonly maxKeys: number
 }
@@ -51,21 +51,21 @@ export class Tombstones {
   readonly #spareEntries: number
   readonly #maxBytes: number
   readonly #found = new Map<string, Tombstone>()
-  /** What they take, about. */
+  /** Approximate memory of the entries. */
   #bytes = 0
-  /** Those of them that hold a value. */
+  /** The number of entries that hold a value. */
   #live = 0
   readonly #unseen: UnseenRanges
-  /** The ranges that are being scanned, and where that goes on. */
+  /** The ranges being scanned, and the position in them. */
   #run: (RangeRun & { readonly cursor: Uint8Array }) | undefined
-  /** Rows committed while a page is under way: what the page shows of them is out of date. */
+  /** Keys committed while a page is being read. The page is out of date for them. */
   #since: Set<string> | undefined
   #nextMs = 0
-  /** Through those found; it sees what comes and goes meanwhile. */
+  /** A live iterator over `#found`: it sees insertions and deletions. */
   #walk: Iterator<Tombstone, undefined> | undefined
   #generation = 0
 
-  /** `unusedEntries`: so many of a clock are left alone. `maxBytes`: of memory for those that are known. */
+  /** `spareEntries`: version-vector entries without a sibling that are tolerated. `maxBytes`: the memory limit. */
   constructor(guard: StorageGuard, unseen: UnseenRanges, unusedEntries: number, maxBytes: number) {
     this.#guard = guard
     this.#unseen = unseen
@@ -78,7 +78,7 @@ export class Tombstones {
     return this.#found.size - this.#live
   }
 
-  /** Rows known to hold a value under a clock that has too many entries to spare. */
+  /** Live rows known to have too many spare version-vector entries. */
   get prunable(): number {
     return this.#live
   }
@@ -87,13 +87,13 @@ export class Tombstones {
     return !this.#hasCapacity(1 / 2)
   }
 
-  /** What a row that holds this is to be looked after for; undefined: nothing. */
+  /** Why this object is a candidate for GC; undefined if it is not. */
   kindOf(object: Uint8Array): 'tombstone' | 'prunable' | undefined {
     if (liveCount(object) === 0) return 'tombstone'
     return unusedEntries(object) > this.#spareEntries ? 'prunable' : undefined
   }
 
-  /** Every row has been looked at that may be one. */
+  /** True once every range that may hold a candidate has been scanned. */
   get isComplete(): boolean {
     return this.#unseen.unseen + this.#unseen.deferred === 0
   }
@@ -104,17 +104,17 @@ export class Tombstones {
     this.#saw(rowKey, row)
   }
 
-  /** It is none any more, as a look at it has shown. */
+  /** Removes a row that a read has shown to be no candidate. */
   forget(rowKey: Uint8Array): void {
     this.#forget(textOf(rowKey))
   }
 
-  /** Not all that are known have been looked at since the last time that they were: `due` goes on where it was. */
+  /** True if `due` is part way through the entries. Its next call continues there. */
   get isWalking(): boolean {
     return this.#walk !== undefined
   }
 
-  /** The next of those that have been as they are for so long; at most so many, and so many bytes of their keys. */
+  /** The next entries that are old enough, up to `maxKeys` and `limits.gcKeyBytes`. */
   due(
     { afterMs, pruneAfterMs, maxKeys }: DueRows,
     isMine: (rowKey: Uint8Array) => boolean,
@@ -139,26 +139,32 @@ export class Tombstones {
     return due
   }
 
-  /** Rows went by that were read for hash trees, and all of some partitions, of so many. */
+  /** Takes a page of a hash tree scan, and marks the partitions that it completed as seen. */
   observeScan({ rows, ready }: Scanned, partitions: number): void {
     for (const { rowKey, row } of rows) this.#saw(rowKey, row)
     for (const partition of ready) this.#unseen.saw(rangesOf(partition, partitions))
   }
 
-  /** What the next start is to know, which comes after this commit. */
+  /** Encodes the state for a start that directly follows this commit. */
   record(commit: number): Uint8Array {
     const known = [...this.#found.values()].map(({ rowKey }) => rowKey)
     return this.#unseen.record(commit, known)
   }
 
-  /** The storage was open anew: a page under way may show what is not there. Rows of which it is not known what became of them are read along with their trees. */
+  /**
+   * Discards the page in flight after storage was reopened: it may show lost rows. Rows whose commit has an unknown
+   * outcome are seen when their trees are rebuilt.
+   */
   restart(): void {
     this.#generation++
     this.#since = undefined
     this.#run = undefined
   }
 
-  /** Looks at the next page, now and then, where `isAllowed` says that it may: never while trees are built, as then `observeScan` sees the rows. */
+  /**
+   * Scans the next page if one is due and `isAllowed`. That is never while trees are built, since `observeScan` sees
+   * the rows then.
+   */
   tick(nowMs: number, isAllowed: () => boolean): void {
     this.nowMs = nowMs
     const canResumeDeferred = this.#unseen.deferred > 0 && this.#hasCapacity(1 / 2)
@@ -167,7 +173,7 @@ export class Tombstones {
     if (this.#guard.state !== 'open' || !isAllowed()) return
     if (canResumeDeferred) {
       this.#unseen.resumeDeferred()
-      // From the beginning of its range, of which some may have been left.
+      // Restart the current range too: some of its rows may have been deferred.
       this.#run = undefined
     }
     this.#scan()
@@ -196,7 +202,7 @@ export class Tombstones {
     })
   }
 
-  /** The one under way, unless its rows have gone by otherwise; else the next one. */
+  /** The current run, unless a tree scan has covered it; otherwise the next one. */
   #nextRun(): RangeRun & { readonly cursor: Uint8Array } {
     const run = this.#run
     if (run !== undefined && this.#unseen.has(run.first)) return run
@@ -217,7 +223,7 @@ export class Tombstones {
     } else this.#unseen.defer(rowKey)
   }
 
-  /** Asked of every row that is committed: nearly always one byte says no. */
+  /** Called for every committed row. One byte nearly always decides it. */
   #needsPruning(row: Uint8Array): boolean {
     return clockActors(row) > this.#spareEntries && this.kindOf(rowObject(row)) === 'prunable'
   }
@@ -227,7 +233,7 @@ export class Tombstones {
     if (this.#found.delete(text)) this.#bytes -= ENTRY_BYTES + text.length
   }
 
-  /** Less than such a share of what may be known is. */
+  /** True if the table is below this share of its limits. */
   #hasCapacity(share: number): boolean {
     return this.#found.size < limits.tombstones * share && this.#bytes < this.#maxBytes * share
   }
@@ -238,16 +244,9 @@ function textOf(rowKey: Uint8Array): string {
 }
 
 /**
- * Where rows may be that the search for tombstones has not looked at: the key space in 65,536 ranges, by the first two bytes of row keys, which are hash.
- *
- *     range    0  1  2  3  4  5  6  7  8 …
- *     state    ·  ·  u  u  u  ·  l  ·  ·          u: unseen, one run of three     l: a tombstone was seen there, and left for want of room
- *
- * A clean stop writes down which ranges hold tombstones, in the same commit as the mark of the hash trees (tree-store.ts) and good under the same condition. So
- * the next start looks at those alone. After any other end all rows are read anyway, for the trees, and the search reads along.
+ * The version of the saved ranges. Raise it if `Tombstones.kindOf` comes to match more rows, also through a lower
+ * limit of spare entries: older records lack those.
  */
-
-/** To be raised when more rows are looked for than those that `Tombstones.kindOf` names now, or with fewer spare entries: the ranges of earlier stops lack them. */
 const VERSION = 1
 const RANGES = 2 ** 16
 
@@ -255,15 +254,26 @@ const SEEN = 0
 const UNSEEN = 1
 const DEFERRED = 2
 
-/** Ranges from `first` up to `end`, which is not one of them. */
+/** Ranges from `first` to `end`, exclusive. */
 export interface RangeRun {
   readonly first: number
   readonly end: number
 }
 
+/**
+ * Tracks where the tombstone scan still has to look. The key space has 65,536 ranges, by the two bytes of hash that
+ * begin a row key.
+ *
+ *     range    0  1  2  3  4  5  6  7  8 …
+ *     state    ·  ·  u  u  u  ·  d  ·  ·      u: unseen (a run of three)    d: deferred, the table was full
+ *
+ * A clean stop saves the ranges that hold tombstones, and the next start scans only those. The record shares its
+ * commit and its validity with the mark of the hash trees (tree-store.ts). After any other stop, rebuilding the trees
+ * reads all rows anyway.
+ */
 export class UnseenRanges {
   readonly #states = new Uint8Array(RANGES)
-  /** Of each state. */
+  /** The number of ranges in each state. */
   readonly #counts = [RANGES, 0, 0]
 
   /** `isEmpty`: there is no row. */
@@ -271,37 +281,36 @@ export class UnseenRanges {
     if (!isEmpty) this.#setAll(SEEN, UNSEEN)
   }
 
-  /** Ranges to be looked at now. */
+  /** The number of ranges to scan now. */
   get unseen(): number {
     return this.#counts[UNSEEN]!
   }
 
-  /** Ranges that are to be looked at once there is room. */
+  /** The number of ranges to scan once the table has capacity. */
   get deferred(): number {
     return this.#counts[DEFERRED]!
   }
 
-  /** This one is to be looked at now. */
+  /** True if this range is unseen. */
   has(range: number): boolean {
     return this.#states[range] === UNSEEN
   }
 
-  /** All rows of these ranges have gone by. */
+  /** Marks these ranges as fully scanned. */
   saw({ first, end }: RangeRun): void {
     for (let range = first; range < end; range++) if (this.#states[range] === UNSEEN) this.#set(range, SEEN)
   }
 
-  /** One was seen here and is not remembered. */
+  /** Notes that a candidate in this key's range did not fit into the table. */
   defer(rowKey: Uint8Array): void {
     this.#set(rangeOf(rowKey), DEFERRED)
   }
 
-  /** There is room for those that were left. */
   resumeDeferred(): void {
     this.#setAll(DEFERRED, UNSEEN)
   }
 
-  /** The first ones to be looked at, as many as lie together. */
+  /** The first run of adjacent unseen ranges. */
   firstRun(): RangeRun | undefined {
     const first = this.#states.indexOf(UNSEEN)
     if (first < 0) return undefined
@@ -310,7 +319,6 @@ export class UnseenRanges {
     return { first, end }
   }
 
-  /** All that are in one state come into the other. */
   #setAll(from: number, to: number): void {
     for (let range = 0; range < RANGES; range++) if (this.#states[range] === from) this.#set(range, to)
   }
@@ -321,7 +329,7 @@ export class UnseenRanges {
     this.#states[range] = state
   }
 
-  /** For the next start, which comes after this commit: what is to be looked at, and where the tombstones are that are known now. */
+  /** Encodes the ranges that are not scanned yet or hold `known` keys, for a start that directly follows this commit. */
   record(commit: number, known: Iterable<Uint8Array>): Uint8Array {
     const bits = new Uint8Array(RANGES / 8)
     const add = (range: number) => {
@@ -336,7 +344,10 @@ export class UnseenRanges {
     return writer.take()
   }
 
-  /** As the last stop wrote it, if nothing was committed since but the mark of this start; else all ranges that may hold rows. */
+  /**
+   * Loads the saved ranges if only this start's boot record was committed since. Otherwise all ranges that may hold
+   * rows are unseen.
+   */
   static resume(record: RowRead, { lastCommit, clean, lost, hasRows }: OpenReport): UnseenRanges {
     const isGood = clean && lost === 'nothing' && isBytes(record)
     const bits = isGood ? bitsOf(record, lastCommit - 1) : undefined
@@ -348,7 +359,7 @@ export class UnseenRanges {
   }
 }
 
-/** Undefined where the record is of another commit, or cannot be read: it only saves work. */
+/** Undefined if the record is malformed or from another commit. That is safe: it only saves work. */
 function bitsOf(record: Uint8Array, commit: number): Uint8Array | undefined {
   try {
     const reader = new ByteReader(record)
@@ -362,12 +373,11 @@ function bitsOf(record: Uint8Array, commit: number): Uint8Array | undefined {
   }
 }
 
-/** The one in which a row lies. */
 export function rangeOf(rowKey: Uint8Array): number {
   return (rowKey[0]! << 8) | rowKey[1]!
 }
 
-/** The ranges of one of so many partitions. */
+/** The ranges of one partition in a ring of `partitions`. */
 export function rangesOf(partition: number, partitions: number): RangeRun {
   const each = RANGES / partitions
   return { first: partition * each, end: (partition + 1) * each }

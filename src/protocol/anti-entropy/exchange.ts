@@ -1,23 +1,23 @@
 /**
- * One exchange of two replicas: find the rows in which they differ by talking about few others, and bring both to the join (paper 4.7).
+ * One anti-entropy exchange: two replicas find the rows in which they differ, and merge them (paper 4.7).
  *
  *     this node                                      the peer
  *     digest over the roots of a chunk     ──▶
- *                                          ◀──       same (that was all), or its roots
- *     which nodes are below these?         ──▶       … level by level, only below what differs
+ *                                          ◀──       "same" (the end), or its roots
+ *     children of these tree nodes?        ──▶       … level by level, only below differences
  *     keys of these segments?              ──▶
  *                                          ◀──       keys with the digests of their objects
- *     rows of the keys that differ, with   ──▶
- *     the skeletons of this node's own     ◀──       the object, where this node lacks something; "yours", where the peer does
- *     rows that the peer lacks             ──▶       merged there; this node has merged the others meanwhile
+ *     differing keys, with our metadata    ──▶
+ *                                          ◀──       objects that we lack, and which of ours it wants
+ *     rows that the peer lacks             ──▶       merges them
  *
- * Nothing is ever put in the place of anything: a row goes through the key's lane on either side, which joins it to what is there then,
- * seen by this exchange or not. So what was compared may be out of date, and often is: the worst that comes of it is a row sent for nothing.
- * The peer answers each question for itself and remembers none; an exchange that ends anywhere has only repaired less.
+ * Rows are never overwritten: on both sides the key queue merges them with the present row. The comparison is often
+ * out of date, which at worst sends a row needlessly. The peer keeps no state between requests, so an exchange can
+ * stop at any point.
  *
- * One question is under way at a time, and each has a number of its own: what answers an earlier one, and comes twice or late, would lead down another
- * branch of the tree, where nothing differs. Nodes that differ are taken from the end of their list, so that the list stays short however
- * much differs: it grows by eight for each node taken, level below level, and segments are dealt with as soon as a message is full of them.
+ * One request is in flight at a time, each with its own id. A late or duplicate answer would otherwise lead down the
+ * wrong branch. Differing tree nodes are visited depth first, which keeps their list short: each adds at most eight,
+ * and segments are processed as soon as they fill a message.
  */
 import { compareMetadata, metadataOf, objectDigest, RELATION } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -36,19 +36,19 @@ const NODE_BYTES = 16
 const NOTHING = new Uint8Array(0)
 
 export interface ExchangeTask {
-  /** The number of the exchange, and of its first question. */
+  /** The id of the exchange and of its first request. */
   readonly id: number
-  /** Numbers for its other questions. */
+  /** Gives the ids of further requests. */
   nextId(): number
   readonly peer: string
-  /** Of what anybody holds. */
+  /** The digest of all partitions' holders. */
   readonly ring: Digest64
-  /** What a write of this row is sent under. */
+  /** The ring digest to send with a write of this row. */
   ringOf(rowKey: Uint8Array): Digest64
   readonly chunk: number
-  /** Partitions of the chunk, rising; the peer counts them likewise. */
+  /** The chunk's partitions, ascending. The peer computes the same list. */
   readonly partitions: readonly number[]
-  /** In which order they are gone through, where they differ: the lowest first, and of equal ones the last. */
+  /** Orders differing partitions: the lowest rank first, and among equals the last partition. */
   rankOf(partition: number): number
   readonly deadlineMs: number
 }
@@ -58,7 +58,7 @@ export interface ListSegments {
   readonly segments: readonly number[]
   /** Empty = the first row. */
   readonly from: Uint8Array
-  /** Excluded; empty = the last row. */
+  /** Exclusive; empty = to the end. */
   readonly to: Uint8Array
 }
 
@@ -79,8 +79,8 @@ export type ExchangeEffect =
 
 export interface ExchangeOutcome {
   /**
-   * `same`: one digest told that nothing differs. `repaired`: all that differed was exchanged. Else why it was broken off: `late`, the time was up;
-   * `silent`, `lost`, `storage`; or what the peer said.
+   * `same`: the root digests matched. `repaired`: all differences were exchanged. Any other result is why it stopped
+   * early: `late` (its deadline), `silent`, `lost`, `storage`, or the peer's status.
    */
   readonly result: 'same' | 'repaired' | 'late' | 'silent' | 'lost' | 'storage' | keyof typeof ReplicaStatus
   /** Partitions whose roots differed. */
@@ -88,9 +88,9 @@ export interface ExchangeOutcome {
   /** Rows taken from the peer, and sent to it. */
   readonly pulled: number
   readonly pushed: number
-  /** Segments that differed while all their keys agreed: rows on their way, or a tree that is wrong. */
+  /** Segments that differed although all their keys agreed, because of writes in flight or a wrong tree. */
   readonly falseAlarms: number
-  /** The peer may lack rows, or could not read some that were compared: it does not tell what a replica that lost rows has to know. */
+  /** The peer may lack rows or could not read some, so a refill cannot rely on this exchange. */
   readonly doubtful: boolean
 }
 
@@ -103,19 +103,18 @@ interface Round {
 
 export class Exchange {
   readonly task: ExchangeTask
-  /** The number of the question under way. */
+  /** The id of the request in flight. */
   question: number
   readonly #trees: Trees
-  /** Nodes above the segments that differ. */
+  /** Inner tree nodes that differ. */
   #nodes: TreePosition[] = []
   /** Segments that differ, counted over the ring. */
   #segments: number[] = []
   #round: Round | undefined
   #theirs: { readonly keys: readonly FoundKey[]; readonly next: Uint8Array } | undefined
-  /** To be asked for, and to be sent. */
   #toPull: Difference[] = []
   #toPush: Difference[] = []
-  /** What the question under way is about. */
+  /** The subjects of the request in flight. */
   #askedNodes: readonly TreePosition[] = []
   #askedRows: readonly Difference[] = []
   #merging = 0
@@ -128,7 +127,7 @@ export class Exchange {
   #pushed = 0
   #falseAlarms = 0
   #doubtful = false
-  /** A tree here told nothing any more: what is below it was left out. */
+  /** A local tree became stale, so part of it was skipped. */
   #stale = false
 
   constructor(task: ExchangeTask, trees: Trees) {
@@ -169,7 +168,7 @@ export class Exchange {
     if (!this.#ended && nowMs >= this.#untilMs) this.#end('silent', out)
   }
 
-  /** Rows that it gives wait here for their turn: the peer is not to be blamed for what it has not been sent. */
+  /** Call while rows wait in the stream throttle, so that the peer is not timed out for rows that it never got. */
   extendTimeout(nowMs: number): void {
     this.#untilMs = nowMs + limits.exchangeAnswerMs
   }
@@ -231,7 +230,7 @@ export class Exchange {
     this.#next(nowMs, out)
   }
 
-  /** What is to be done next, the last things of the chain first. */
+  /** Picks the next step. Later stages go first. */
   #next(nowMs: number, out: ExchangeEffect[]): void {
     if (nowMs >= this.task.deadlineMs) this.#end('late', out)
     else if (this.#toPush.length > 0) this.#push(nowMs, out)
@@ -292,7 +291,7 @@ export class Exchange {
     )
   }
 
-  /** Now the same keys here: up to where the peer's list ends. */
+  /** Lists the same segments locally, up to the end of the peer's list. */
   #keysFound(keys: readonly FoundKey[], next: Uint8Array, nowMs: number, out: ExchangeEffect[]): void {
     const { segments, from } = this.#round!
     const goesOn = next.length === 0 || Buffer.compare(next, from) > 0
@@ -351,7 +350,7 @@ export class Exchange {
     if (--this.#merging === 0) this.#next(nowMs, out)
   }
 
-  /** As many as may be on their way; each is answered when it is durable there. */
+  /** Sends one batch of rows. The peer answers each when it is durable. */
   #push(nowMs: number, out: ExchangeEffect[]): void {
     const { peer: to, ringOf } = this.task
     const id = this.#nextQuestion()
@@ -396,7 +395,7 @@ export class Exchange {
   }
 }
 
-/** How a comparison ends that is not begun: a tree of the chunk is being built. */
+/** The outcome of an exchange that could not start because one of its trees is being built. */
 export const NOT_BEGUN: ExchangeOutcome = {
   result: 'unavailable',
   differing: 0,
@@ -406,11 +405,9 @@ export const NOT_BEGUN: ExchangeOutcome = {
   doubtful: false,
 }
 
-/** Which keys of some segments differ between two replicas, and which of the two lacks something. */
-
 const DIGEST_BYTES = 16
 
-/** A row of a segment as it is here; `object` undefined: unreadable. */
+/** A local row of a segment. `object` is undefined if it is unreadable. */
 export interface ListedRow {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array | undefined
@@ -422,7 +419,7 @@ export interface FoundKey {
   readonly digest: Uint8Array
 }
 
-/** A key that differs, with what this node holds. */
+/** A key that differs, with the local object. */
 export interface Difference {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array | undefined
@@ -435,7 +432,7 @@ export interface Differences {
   readonly gives: readonly Difference[]
 }
 
-/** Two lists of the same segments, rising, up to `end` (no bytes: all). */
+/** Compares two ascending lists of the same segments up to `end` (empty = all), and tells which side may lack each key. */
 export function differences(
   mine: readonly ListedRow[],
   theirs: readonly FoundKey[],
@@ -477,13 +474,13 @@ function hasDigest(object: Uint8Array, digest: Uint8Array): boolean {
   return Buffer.compare(scratch, digest) === 0
 }
 
-/** The earlier of two ends; no bytes are behind the last row. */
+/** The lower of two upper bounds. Empty means unbounded. */
 export function earlierEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
   if (one.length === 0 || other.length === 0) return one.length === 0 ? other : one
   return Buffer.compare(one, other) < 0 ? one : other
 }
 
-/** Rising, and none before `from`. */
+/** True if the keys ascend and none is before `from`. */
 export function isSorted(keys: readonly FoundKey[], from: Uint8Array): boolean {
   return keys.every(({ rowKey }, index) => {
     const before = keys[index - 1]?.rowKey
@@ -491,7 +488,7 @@ export function isSorted(keys: readonly FoundKey[], from: Uint8Array): boolean {
   })
 }
 
-/** What an answerer that holds `object` has to say to an asker that holds the object of `metadata` (no bytes: none). */
+/** Compares the responder's object with the requester's metadata (empty = no row), and decides which side sends. */
 export function relate(
   object: Uint8Array | undefined,
   metadata: Uint8Array,
@@ -504,7 +501,7 @@ export function relate(
     case RELATION.SECOND_NEWER:
       return { wants: true, object: NOTHING }
     default:
-      // Each has something, or the same versions lie in other bytes: both join both.
+      // Concurrent, or the same versions in different bytes: both sides merge.
       return { wants: true, object }
   }
 }

@@ -1,16 +1,17 @@
 /**
- * A replica that lost the end of its log is filled again by comparing trees: it conducts an exchange with other owners for everything that it shares with them, and
- * only what differs moves. (One that lost everything scans them: src/protocol/replica/rebuild.ts.)
+ * Refills a replica that lost the end of its log. It runs exchanges with the other owners of all its partitions, so
+ * only differing rows move. A replica that lost everything scans them instead (src/protocol/replica/rebuild.ts).
  *
- * It does not count towards R until each of its partitions has been exchanged with a majority of the other owners: any acknowledged write is on at least one
- * of them. An owner that may lack rows itself is doubtful; those count only where all the others have been exchanged with: when all doubt, they go on.
- * An exchange is doubtful too if the peer could not read some row of it.
+ * The replica does not count towards R until each partition has been exchanged with a majority of the other owners, at
+ * least one of which has any acknowledged write. An exchange is doubtful if the peer may lack rows itself or could not
+ * read one. Doubtful exchanges count only once all other owners have had one, so that the refill ends even if all are
+ * doubtful.
  */
 import { quorum } from '../coordinator/quorum.js'
 import type { ExchangeOutcome } from './exchange.js'
 import { type Chunk, chunkOf, chunksOf, isWhole } from './schedule.js'
 
-/** Before a chunk is tried again that failed, or that was doubtful. */
+/** Delays before a failed or a doubtful chunk is retried. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
 
@@ -25,7 +26,7 @@ interface Covered {
   readonly exchanged: ReadonlySet<string>
 }
 
-/** Enough of the other owners of one partition have been heard for this node to count there again. */
+/** True if this node has exchanged with enough other owners of a partition to count for it again. */
 export function isCovered(owners: readonly string[], self: string, { sound, exchanged }: Covered): boolean {
   const others = owners.filter((owner) => owner !== self)
   const heard = others.filter((owner) => sound.has(owner)).length
@@ -40,11 +41,14 @@ export class TreeRefill {
   readonly #exchanged: readonly Set<string>[]
   /** Partitions of this node that are not covered yet. */
   readonly #left = new Set<number>()
-  /** Those in which something is left to be learned from the peer. */
+  /** Chunks whose peer may still have something that this node needs. */
   #chunks: readonly Chunk[]
   readonly #running = new Set<Chunk>()
 
-  /** Of all partitions of the ring those who are read, and those who hold them; `shared`: the partitions shared with each other holder, rising. */
+  /**
+   * `owners` serve the reads of each partition and `holders` store it. `shared`: the partitions shared with each other
+   * holder, ascending.
+   */
   constructor(
     self: string,
     { owners, holders = owners }: Lists,
@@ -70,7 +74,7 @@ export class TreeRefill {
     return this.#left.size === 0
   }
 
-  /** What is to be exchanged next, of those peers that can be asked now; it is under way until `ended`. */
+  /** The next chunk to exchange with a free peer. It counts as running until `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     const chunk = this.#chunks.find(
       (one) => one.dueMs <= nowMs && !this.#running.has(one) && isFree(one.peer),

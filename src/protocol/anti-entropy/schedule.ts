@@ -1,16 +1,16 @@
 /**
- * Who compares what with whom, and when.
+ * Schedules anti-entropy exchanges.
  *
- * The partitions that two nodes both own are counted in their order and compared in chunks; both count alike, as they work under one
- * table. Of the two the one with the lower id asks, so that a pair never has two exchanges of one thing. Each chunk comes up once in
- * a while, jittered; soon after the peer came back; and soon again where an exchange was broken off.
+ * The partitions that two nodes share are compared in chunks. Both number the chunks alike, since they use the same
+ * ring. The node with the lower id starts the exchange, so a pair never runs it twice. A chunk is due periodically
+ * with jitter, soon after the peer returns, and soon after an interrupted exchange.
  */
 import { limits } from '../../limits.js'
 import type { ExchangeOutcome } from './exchange.js'
 
-/** After a peer came back, and after an exchange whose time was up: there is work. */
+/** The delay when differences are likely: the peer has returned, or an exchange ran out of time. */
 const SOON_MS = 1_000
-/** After one that failed: doubled each time, up to the usual. */
+/** The delay after a failure. It doubles each time, up to the normal interval. */
 const RETRY_MS = 2_000
 
 export interface Chunk {
@@ -21,7 +21,7 @@ export interface Chunk {
   failures: number
 }
 
-/** For each other owner the partitions that it shares with this node, rising. */
+/** The partitions that each other owner shares with this node, ascending. */
 export function sharedPartitions(
   owners: readonly (readonly string[])[],
   self: string,
@@ -53,12 +53,12 @@ export class Schedule {
   readonly #everyMs: number
   #chunks: Chunk[] = []
 
-  /** `everyMs`: between two exchanges of one chunk, about. */
+  /** `everyMs`: the mean interval between exchanges of one chunk. */
   constructor(everyMs: number) {
     this.#everyMs = everyMs
   }
 
-  /** Another table is in force; `shared` are the partitions shared with each other owner. `chance`: 0 … 1. */
+  /** Plans for a new ring. `shared`: the partitions shared with each other owner. `chance` returns 0 to 1. */
   plan(
     self: string,
     shared: ReadonlyMap<string, readonly number[]>,
@@ -74,7 +74,6 @@ export class Schedule {
     }
   }
 
-  /** A peer came back. */
   peerUp(peer: string, nowMs: number, chance: () => number): void {
     for (const chunk of this.#chunks) {
       if (chunk.peer !== peer) continue
@@ -83,7 +82,7 @@ export class Schedule {
     }
   }
 
-  /** What is due longest, of what can be asked now. */
+  /** The most overdue chunk that `isFree` accepts. */
   due(nowMs: number, isFree: (chunk: Chunk) => boolean): Chunk | undefined {
     let found: Chunk | undefined
     for (const chunk of this.#chunks) {
@@ -109,7 +108,7 @@ export class Schedule {
       case 'same':
         return this.#roundMs
       case 'repaired':
-        // Whether that was all is soon told by one digest.
+        // Check again soon: one digest tells whether that was all.
         return pulled + pushed > 0 ? Math.min(this.#roundMs, RETRY_MS) : this.#roundMs
       case 'late':
         return SOON_MS
@@ -119,7 +118,7 @@ export class Schedule {
   }
 }
 
-/** All that differed when it began has been exchanged. */
+/** True if the exchange repaired every difference that existed when it began. */
 export function isWhole({ result }: ExchangeOutcome): boolean {
   return result === 'same' || result === 'repaired'
 }

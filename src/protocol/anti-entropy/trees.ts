@@ -1,30 +1,29 @@
 /**
- * The hash trees of this node's rows (paper 4.7), kept current with every row that is committed.
+ * The hash trees (Merkle trees) of this node's rows: their shape, their updates and their rebuilding (paper 4.7).
  *
- * A tree is a sum over rows, so a commit takes the digest of the row before out and puts that of the new one in, and nothing is
- * read. All rests on one thing: *what is taken out is what was put in*. So who knows, for every commit, which row it replaces?
+ * A tree is a sum over rows. A commit subtracts the old row's digest and adds the new one's, without reading anything.
+ * So every commit must know exactly which row it replaces:
  *
- * - The key's lane does, and nobody else writes rows. It reads the row once, and from then on each flush replaces what the flush before
- *   has written, durable by then or not: batches land in the order of the flushes. Hence `before` of a lane's commit. Merges, repairs
- *   and handoffs are commits like any other; two flushes of a lane under way are two commits, in order.
- * - A tree changes when its commit has landed, not before: a row that fails is in no tree. After a failure the flushes behind it fail too, and
- *   the lanes with them; new ones read what is on the disk.
- * - Of the one batch that failed nobody knows whether it is there (the fence lets the guard find out later). Its partitions' trees are
- *   *stale* from then on. So are all of them where the reopened database has lost rows, and the one of a row that was unreadable when it was
- *   written over: what it had put in is unknown.
- * - A drop is a commit without a row after it.
+ * - Only the key queue writes rows. It reads the row once, and each flush then replaces the row of the previous flush,
+ *   durable or not, since batches land in order. That is `before` of its commit. Merges, repairs and replayed hints
+ *   are ordinary commits, and two flushes in flight are two commits in order.
+ * - A tree changes only after the commit has landed, so a failed row is in no tree. A failure also fails the later
+ *   flushes and their key queues. New queues read from the disk.
+ * - The failed batch may or may not be on disk (the guard finds out after the fence), so the trees of its partitions
+ *   become *stale*. So do all trees if the reopened database has lost rows, and the tree of an unreadable row that is
+ *   overwritten, whose digest is unknown.
+ * - A drop is a commit without a new row.
  *
- * A stale tree is emptied and built anew by scanning, page after page, while commits go on:
+ * A stale tree is emptied and rebuilt by a scan, page by page, while commits go on:
  *
- *     rows in key order    [ scanned, in the tree ] cursor [ page under way ][ not yet ]
- *     a commit here          replaces in the tree          is remembered       is nothing: the scan will see it
+ *     rows in key order    [ scanned, in the tree ] cursor [ page in flight ][ not scanned yet ]
+ *     a commit here          updates the tree                is remembered     is left to the scan
  *
- * A page shows the database as of some moment while it was under way. So of rows that were committed in that time, what the commit left
- * counts, not what the page shows; then the cursor moves on. The guard shows no row of a batch that has not landed, and tells of
- * a landed batch before it shows a page that waited for it.
+ * A page shows the database at some moment during its read. For rows committed in that time, the commit overrides the
+ * page. The guard never shows a row of a batch that has not landed, and reports a landed batch before any page that
+ * waited for it.
  *
- * A scan that leaves a row out would make a tree wrong for as long as that row lives, and no commit would heal it: so every tree is
- * built anew now and then, whether or not anything is known against it.
+ * If a scan ever missed a row, no commit would correct the tree. Every tree is therefore also rebuilt periodically.
  */
 import {
   digestOf,
@@ -55,18 +54,18 @@ const NOTHING = new Uint8Array(0)
 /** Segments of one page on the disk: 72 KiB when all hold rows. */
 const PAGE_SEGMENTS = 4096
 
-/** Some segments of one tree, as they are kept over a restart. */
+/** Some segments of one tree, as they are saved on disk. */
 export interface TreePage {
   /** The number of its first segment, counted over the whole ring. */
   readonly first: number
   readonly packed: Uint8Array
 }
 
-/** What a page has brought. */
+/** The result of one scanned page. */
 export interface Scanned {
-  /** The rows on it that went into trees, as they are now. */
+  /** The rows that were added to trees, in their present state. */
   readonly rows: readonly ScannedRow[]
-  /** Partitions that are ready with it: all of their rows have gone by. */
+  /** Partitions that this page completed. */
   readonly ready: readonly number[]
 }
 
@@ -74,13 +73,13 @@ const NOTHING_SCANNED: Scanned = { rows: [], ready: [] }
 
 export class Trees {
   #shape: RingShape
-  /** Updates that did not fit: there is a mistake somewhere, and everything was built anew. */
+  /** Updates that the kernel rejected. Each indicates a bug, and caused a rebuild of all trees. */
   faults = 0
   /** Kernel handles by partition; a tree that never held a row is not there. */
   readonly #handles = new Map<number, number>()
   #states: Uint8Array
   #stale: number
-  /** By partition, each with a number of its own. */
+  /** Partitions with unreadable rows, each with a serial number. */
   #unreadableMarks = new Map<number, number>()
   #lastMark = 0
   #scan: TreeScan | undefined
@@ -102,8 +101,8 @@ export class Trees {
   }
 
   /**
-   * There are more partitions now: each tree becomes those of the parts of its own. No row is read, and a scan goes on where it is. Whatever was asked by
-   * the number of a partition has to be over by then.
+   * Splits each tree for a larger number of partitions. No row is read, and a running scan continues. Work that refers
+   * to old partition numbers must have ended.
    */
   split(partitions: number): void {
     const bits = Math.log2(partitions) - this.shape.partitionBits
@@ -128,7 +127,7 @@ export class Trees {
     this.#scan?.split(parts)
   }
 
-  /** Partitions whose trees are not right now. */
+  /** The number of partitions whose trees are stale or being built. */
   get stale(): number {
     return this.#stale
   }
@@ -137,17 +136,17 @@ export class Trees {
     return this.#states[partition] === READY
   }
 
-  /** A row of it could not be read when its tree was built: the tree does not tell all that is, or was, here. */
+  /** True if a row was unreadable when this tree was built, so the tree is incomplete. */
   hasUnreadableRows(partition: number): boolean {
     return this.#unreadableMarks.has(partition)
   }
 
-  /** The number of that hole: another one is found with every scan that meets a row which it cannot read. */
+  /** A number that changes whenever a scan finds an unreadable row in this partition. */
   unreadableMarkOf(partition: number): number | undefined {
     return this.#unreadableMarks.get(partition)
   }
 
-  /** Nobody else has anything of what this hole hides: the tree tells all that there is to know, until it is built anew. */
+  /** Call if no other node has anything of the unreadable rows. The tree counts as complete until its next rebuild. */
   clearUnreadableMark(partition: number, mark: number): void {
     if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.delete(partition)
   }
@@ -166,7 +165,7 @@ export class Trees {
     else this.#update(partition, rowKey, before ?? NOTHING, after ?? NOTHING)
   }
 
-  /** It is not known what a commit of this row has left. */
+  /** Marks a row's tree as stale, as when the outcome of its commit is unknown. */
   invalidate(rowKey: Uint8Array): void {
     this.invalidatePartition(this.shape.partitionOf(rowKey))
   }
@@ -184,7 +183,7 @@ export class Trees {
       this.invalidatePartition(partition)
   }
 
-  /** Puts all commits told so far into the trees: one native call. Before every look at a tree, and at the end of a turn. */
+  /** Applies all pending commits in one native call. Runs before any read of a tree, and at the end of a turn. */
   flush(): void {
     if (this.#waiting === 0) return
     const [places, rows] = [this.#places.subarray(0, this.#waiting), this.#rows]
@@ -246,13 +245,13 @@ export class Trees {
     return tree === undefined ? 0 : merkleBytes(tree)
   }
 
-  /** The page to scan next, if there is a tree to build. Then `scanned`, before the next one is asked for. */
+  /** The next page to scan, if a tree needs building. Call `scanned` before asking again. */
   nextScan(): ScanRequest | undefined {
     if (this.#scan === undefined) this.#beginScan()
     return this.#scan?.nextPage()
   }
 
-  /** What was found on the page; undefined: it could not be read, and is to be asked for again. */
+  /** Takes the requested page. Undefined means that the read failed and the page will be requested again. */
   scanned(page: ScannedPage | undefined): Scanned {
     const scan = this.#scan
     if (scan === undefined) return NOTHING_SCANNED
@@ -260,14 +259,17 @@ export class Trees {
     const { rows, unreadable } = scan.take(page)
     for (const rowKey of unreadable)
       this.#unreadableMarks.set(this.shape.partitionOf(rowKey), ++this.#lastMark)
-    // Of a partition that was doubted meanwhile no commits are noted: all its rows come again.
+    // Skip partitions invalidated meanwhile: their commits are not tracked, and they will be scanned again.
     const built = rows.filter(({ rowKey }) => this.#states[this.shape.partitionOf(rowKey)] === BUILDING)
     for (const { rowKey, row } of built) this.#update(this.shape.partitionOf(rowKey), rowKey, NOTHING, row)
     this.flush()
     return { rows: built, ready: this.#finish(scan) }
   }
 
-  /** What is to be kept over a clean stop; nothing unless all trees are ready. A page's bytes are good until the next one is taken. */
+  /**
+   * The pages to save at a clean stop; none unless all trees are ready. A page's bytes are valid until the next is
+   * taken.
+   */
   *pages(): Generator<TreePage> {
     this.flush()
     if (this.#stale > 0) return
@@ -289,7 +291,7 @@ export class Trees {
     return numbers(0, total / step).map((index) => index * step)
   }
 
-  /** All trees are as these pages say, unless they are none that `pages` gave: then all are stale. Before the first commit. */
+  /** Loads saved pages, before the first commit. If they are malformed it returns false and all trees stay stale. */
   restore(pages: readonly TreePage[]): boolean {
     try {
       for (const { first, packed } of pages) {
@@ -338,7 +340,7 @@ export class Trees {
     this.#scan = new TreeScan(first, end, this.shape.startOf(first)!, this.shape.startOf(end))
   }
 
-  /** Trees behind the cursor are ready; those that were not before. */
+  /** Marks the trees that the cursor has passed as ready, and returns their partitions. */
   #finish(scan: TreeScan): number[] {
     const ready: number[] = []
     const end = scan.cursor === undefined ? scan.end : this.shape.partitionOf(scan.cursor)
@@ -357,7 +359,7 @@ function numbers(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, index) => first + index)
 }
 
-/** The handles that a map holds when they are asked for; keeps the map alive, and not whoever has it. */
+/** A live view of a map's handles. It keeps the map alive, but not the map's owner. */
 class HandleValues implements Iterable<number> {
   readonly #handles: ReadonlyMap<number, number>
 
@@ -375,12 +377,10 @@ export function digestOfRoots(roots: Uint8Array): Buffer {
   return Buffer.from(digestOf(roots).buffer)
 }
 
-/** One pass over the rows of neighbouring partitions whose trees are being built (see trees.ts for why it may run beside commits). */
-
 /** A page of rows to be read, in order of their keys. */
 export interface ScanRequest {
   readonly from: Uint8Array
-  /** Excluded; undefined = the end. */
+  /** Exclusive; undefined = to the end. */
   readonly to: Uint8Array | undefined
 }
 
@@ -390,19 +390,20 @@ export interface ScannedPage {
   readonly next: Uint8Array | undefined
 }
 
-/** One that could be read. */
+/** A readable row. */
 export interface ScannedRow {
   readonly rowKey: Uint8Array
   readonly row: Uint8Array
 }
 
+/** One scan over adjacent partitions whose trees are being built. The head of this file explains why commits may go on. */
 class TreeScan {
   /** The first partition that is not behind the cursor, and the one after the last. */
   first: number
   end: number
   readonly #to: Uint8Array | undefined
   #cursor: Uint8Array | undefined
-  /** What commits have left since the page under way was asked for (undefined: a drop), by row key as text; undefined: none is under way. */
+  /** Rows committed or dropped since the page in flight was requested, by key. Undefined if no page is in flight. */
   #since: Map<string, { readonly rowKey: Uint8Array; readonly row: Uint8Array | undefined }> | undefined
 
   constructor(first: number, end: number, from: Uint8Array, to: Uint8Array | undefined) {
@@ -426,11 +427,11 @@ class TreeScan {
     const since = this.#since
     if (since === undefined) return
     since.set(Buffer.from(rowKey).toString('latin1'), { rowKey, row })
-    // More than a page takes: this one is given up, and asked for again.
+    // Too many to remember: discard this page and request it again.
     if (since.size > limits.treeUpdates) this.#since = undefined
   }
 
-  /** Each partition is so many now; where the rows are has not changed. */
+  /** Each partition has become `parts` partitions. Row keys are unchanged. */
   split(parts: number): void {
     this.first *= parts
     this.end *= parts
@@ -442,7 +443,7 @@ class TreeScan {
     return { from: this.#cursor, to: this.#to }
   }
 
-  /** The rows that are now to be put into trees, and the keys of those that cannot be read; the cursor moves on behind them. */
+  /** Returns the rows to add to trees and the unreadable keys, and moves the cursor past them. */
   take(page: ScannedPage | undefined): {
     readonly rows: readonly ScannedRow[]
     readonly unreadable: readonly Uint8Array[]
@@ -465,23 +466,22 @@ class TreeScan {
   }
 }
 
-/**
- * How the trees of a ring are cut. The bits of the key hash that make partition and segment together belong to the ring: with
- * twice the partitions each tree is half of the one before, segment for segment.
- *
- *     20 bits of hash   [ partition, log2 Q ][ segment ]        a million segments, whatever Q is
- *
- * One level divides a node by eight. Finding one row costs eight nodes of 16 bytes on each level: with Q = 256 four levels, 512 bytes. A
- * fan of 16 would cost 768, one of 4 as many round trips again.
- */
-
 export const RING_BITS = 20
 export const FAN_BITS = 3
 
-/** Bits of hash in front of a row key: rows of one value lie together, in as many segments as there are bits left. */
+/** Hash bits at the start of a row key. Rows with the same prefix are adjacent; the remaining bits pick their segments. */
 const ROW_KEY_BITS = 16
 const SEGMENTS_PER_RANGE = 2 ** (RING_BITS - ROW_KEY_BITS)
 
+/**
+ * The shape of a ring's trees. Partition and segment share a fixed number of hash bits, so doubling the partitions
+ * halves each tree, segment for segment.
+ *
+ *     20 bits of hash   [ partition, log2 Q ][ segment ]        a million segments, whatever Q is
+ *
+ * The fan-out is eight. Finding one row costs eight nodes of 16 bytes per level: with Q = 256, four levels and 512
+ * bytes. A fan-out of 16 would cost 768 bytes, and one of 4 more round trips.
+ */
 export class RingShape {
   readonly partitions: number
   readonly partitionBits: number
@@ -536,7 +536,7 @@ export class RingShape {
   }
 }
 
-/** All rows of a segment lie in one range, with those of its neighbours: the range's number. */
+/** The range of row keys that holds a segment's rows, mixed with those of its neighbours. */
 export function rangeOfSegment(ringSegment: number): number {
   return Math.floor(ringSegment / SEGMENTS_PER_RANGE)
 }

@@ -1,25 +1,24 @@
 /**
- * How many bytes of rows a second leave this node at most so that others have them, where an operator has set that. It stands beside the governor, which
- * knows what clients leave room for, but nothing of a network that others use as well.
+ * A token bucket for the bytes of rows that this node streams to others, if an operator has set a limit. It
+ * complements the governor, which watches client latency but knows nothing of a shared network.
  *
- *     tokens, one for each byte      fill at the rate, up to a quarter second's worth
- *     whatever leaves                is paid for as a whole, and may leave a debt that is paid off before anything else goes
+ * Tokens fill at the rate, up to a quarter second's worth. A send is paid for whole, and may leave a debt that delays
+ * the next. So even the largest row goes, and t seconds carry at most rate × (t + ¼) bytes plus one send.
  *
- * So the largest row goes too, and within t seconds there leave at most rate × (t + ¼) bytes and one departure. What has to wait does so in lanes, one for each
- * kind of work, and the lanes take turns: thousands of rows that this node gives cannot keep the answer waiting for which a peer has only so much patience.
- * Within a lane the order stays. Without a rate everything leaves at once. No clock, no timers: time comes with `tick`.
+ * Each kind of stream has a FIFO queue, and the queues take turns: thousands of pushed rows cannot delay an answer
+ * until its peer times out. Without a rate, everything is sent at once. Time comes only from `tick`.
  */
 
-/** What is filled: by rows that this node gives, that a peer has asked for, by pages of whole ranges, and by rows that this node lets go of. */
+/** Rows that this node pushes, rows that a peer asked for, pages of whole ranges, and rows sent by cleanup. */
 export const STREAMS = ['given', 'asked', 'pages', 'cleanup'] as const
 export type StreamKind = (typeof STREAMS)[number]
 
 export interface PendingSend {
-  /** It is its turn, and paid for. */
+  /** Sends it. Its bytes are paid for. */
   leave(): void
-  /** Asked before it leaves: somebody still waits for it. Without, it always leaves. */
+  /** Checked before sending. Default: true. */
   isWanted?(): boolean
-  /** In the place of `leave`, when nobody does. */
+  /** Called instead of `leave` if it is no longer wanted. */
   drop?(): void
 }
 
@@ -28,9 +27,9 @@ interface Waiting {
   readonly pending: PendingSend
 }
 
-/** What is not used is kept for this long. */
+/** Unused tokens accumulate for this long. */
 const BURST_MS = 250
-/** What is gathered before it leaves in one piece is worth so long, so that many peers can be answered within their patience. */
+/** One piece holds this much time's worth of bytes, so that many peers are answered before they time out. */
 const PIECE_MS = 125
 
 export class ByteRate {
@@ -38,15 +37,15 @@ export class ByteRate {
   readonly pieceBytes: number
   readonly #perMs: number | undefined
   readonly #queues = new Map<StreamKind, Waiting[]>(STREAMS.map((stream) => [stream, []]))
-  /** Lanes to which a turn was given that they have not taken yet. */
+  /** Streams that were given a turn and have not used it yet. */
   readonly #turns = new Set<StreamKind>()
   readonly #asking = new Set<StreamKind>()
-  /** Of the lane whose turn it is. */
+  /** The index of the stream whose turn is next. */
   #next = 0
   #tokens: number
   #tickedMs: number
 
-  /** `perSecond`: undefined = as fast as anybody likes. */
+  /** `perSecond`: undefined = unlimited. */
   constructor(nowMs: number, perSecond: number | undefined) {
     this.#perMs = perSecond === undefined ? undefined : perSecond / 1_000
     this.pieceBytes = perSecond === undefined ? Number.POSITIVE_INFINITY : (perSecond * PIECE_MS) / 1_000
@@ -58,14 +57,17 @@ export class ByteRate {
     return [...this.#queues.values()].some((stream) => stream.length > 0)
   }
 
-  /** Leaves within this call, or later within a `tick`. The lane's user bounds how much waits in it. */
+  /** Sends now or in a later `tick`. The caller must bound how much it queues. */
   send(stream: StreamKind, bytes: number, pending: PendingSend): void {
     if (this.#perMs === undefined) pending.leave()
     else if (this.#tokens > 0 && !this.isWaiting) this.#leave({ bytes, pending })
     else this.#queues.get(stream)!.push({ bytes, pending })
   }
 
-  /** For work that finds out only later how many bytes leave: may it begin? It says so with `spend`. If not, it waits for its turn: ask again. */
+  /**
+   * For work whose size is known only afterwards, and then reported with `spend`. True if it may start; otherwise it
+   * is queued for a turn and should ask again.
+   */
   turn(stream: StreamKind): boolean {
     if (this.#turns.delete(stream)) return true
     if (this.#asking.has(stream)) return false
@@ -78,7 +80,6 @@ export class ByteRate {
     return this.#turns.delete(stream)
   }
 
-  /** So many bytes have left. */
   spend(bytes: number): void {
     if (this.#perMs !== undefined) this.#tokens -= bytes
   }
@@ -96,7 +97,7 @@ export class ByteRate {
     }
   }
 
-  /** The first of the next lane in turn in which somebody waits. */
+  /** Takes the first entry of the next non-empty queue. */
   #take(): Waiting | undefined {
     for (let looked = 0; looked < STREAMS.length; looked++) {
       const stream = this.#queues.get(STREAMS[this.#next]!)!

@@ -1,58 +1,67 @@
 /**
- * How fast background work may go (paper 6.5): by a feedback loop on the 99th percentile of clients' latency. While nobody asks for anything it goes as fast as
- * it can; while it makes clients slower than half as much again as they are without it, it slows down, though never below a rate at which it ends.
+ * The background rate limit (paper 6.5): a feedback loop on the p99 of client latency. Without clients, background
+ * work runs as fast as it can. When it makes them more than 1.5 times slower it backs off, but never below a rate at
+ * which it finishes.
  *
- *     a window of answers:   p99 ≤ 1.25 × quiet      the grant grows by a quarter
- *                            p99 > 1.5 × quiet       it shrinks as much as that was missed, to a quarter at most
- *                            hardly any answers      it grows fourfold
- *                            nobody used it          it goes back to where it starts: work that begins anew begins gently
+ *     after each window:   p99 ≤ 1.25 × quiet     the limit grows by a quarter
+ *                          p99 > 1.5 × quiet      it shrinks in proportion, at most to a quarter
+ *                          hardly any requests    it grows fourfold
+ *                          limit not used         it returns to its start, so new work begins gently
  *
- * The quiet p99 is learned from windows in which background work did next to nothing. Where it has not been quiet for long, one window in thirty is made
- * so: what is quiet at noon is not what was quiet at night. At the least grant it is one in ten, for then clients may be slow by themselves. A window
- * that only happened to be quiet raises what was learned by little: a peer's work may be what is heard in it.
+ * The quiet p99 is learned from windows with almost no background work. It changes over the day, so after thirty
+ * windows without a quiet one, a probe pauses background work for a window. At the lowest limit that happens after
+ * ten, since clients may then be slow for other reasons. A window that is quiet by chance raises the estimate only a
+ * little: a peer's work may have slowed it.
  *
- * The grant is counted in units a second, for each task by itself, so that no task can starve another. A unit is about the work of one client's request. A
- * task asks whether it may go on, and says what it spent; a step that costs more than there was is paid off before the next. No clock, no timers: time comes with `tick`.
+ * The limit is in units per second and applies to each task separately, so none can starve another. A unit is about
+ * the work of one client request. A task asks whether it may go on and reports its cost. Any debt is paid off before
+ * its next step. Time comes only from `tick`.
  */
 
 export const TASKS = ['handoff', 'exchange', 'rebuild', 'trees', 'reaping', 'backup', 'restore'] as const
 export type BackgroundTask = (typeof TASKS)[number]
 
-/** What a page of a refill costs whoever asks for it and whoever is asked: up to 64 rows to be read there, and here joined, written and synced. */
+/**
+ * The cost of a refill page on each side: up to 64 rows, read by the sender and merged, written and synced by the
+ * receiver.
+ */
 export const REFILL_PAGE_UNITS = 32
 
-/** What a page of rows costs that go to others and are let go of here: up to 64 rows, each a write of all its owners and a drop here. */
+/** The cost of a cleanup page: up to 64 rows, each written to all its owners and dropped here. */
 export const CLEANUP_UNITS = 64
 
 export interface GovernorOptions {
-  /** Units a second: what a task always gets, and what it gets at most. */
+  /** The lowest and highest rate limit of a task, in units per second. */
   readonly least: number
   readonly most: number
-  /** A window is this long, and longer until it holds enough answers; with too few of them after `longestMs`, nobody is there to be slowed down. */
+  /** A window lasts this long, or until it has enough samples. It ends after `longestMs` even with too few. */
   readonly windowMs: number
   readonly longestMs: number
 }
 
-/** Answers from which a p99 can be told. */
+/** Samples needed for a p99. */
 const MIN_SAMPLES = 100
-/** Fewer a window than this: nobody is there. */
+/** The node counts as idle with fewer samples per window. */
 const IDLE_SAMPLES = 8
 const TOO_SLOW = 1.5
 const FAST_ENOUGH = 1.25
 const GROWTH = 1.25
 const LARGEST_CUT = 0.25
-/** Where a grant starts, in the least: where nobody is there to be slowed down, and where clients keep the node busy. */
+/** The starting limit as a multiple of the lowest: on an idle node, and on a busy one. */
 const START = 8
 const START_BESIDE_CLIENTS = 2
-/** Windows without a quiet one after which one is made. */
+/** Windows without a quiet one before a probe. */
 const PROBE_EVERY = 30
 const PROBE_EVERY_AT_MIN_RATE = 10
-/** Weight of a new quiet window; of the first ones, their share. And of one that only happened to be quiet and was slower. */
+/**
+ * Weights in the quiet p99: of a new quiet window, and of a slower one that was no probe. The first windows are simply
+ * averaged.
+ */
 const WEIGHT = 1 / 8
 const WEIGHT_OF_SLOWER = 1 / 32
-/** What may be spent in a quiet window, in parts of what a task always gets. */
+/** A window is quiet if background work used at most this share of the lowest limit. */
 const QUIET_SHARE = 1 / 2
-/** What is not spent is kept for this long. */
+/** Unused tokens accumulate for this long. */
 const BURST_MS = 100
 
 export class Governor {
@@ -63,7 +72,7 @@ export class Governor {
   #noisyWindows = 0
   readonly #tokens = new Map<BackgroundTask, number>()
   readonly #spentBy = new Map<BackgroundTask, number>()
-  /** Of this window's answers. */
+  /** Client latencies in this window. */
   readonly #latencies = new DurationHistogram()
   #spent = 0
   #beganMs: number
@@ -92,12 +101,12 @@ export class Governor {
     return this.#quietMs
   }
 
-  /** That of the last window that had enough answers. */
+  /** The p99 of the last window that had enough samples. */
   get p99Ms(): number {
     return this.#p99Ms
   }
 
-  /** A client's request was served after so long. Cheap: called for each. */
+  /** Records a client request's latency. Cheap enough to call for each. */
   served(tookMs: number): void {
     this.#latencies.add(tookMs)
   }
@@ -112,21 +121,20 @@ export class Governor {
     return this.#tokens.get(task)! > 0
   }
 
-  /** It took one, of so many units. */
   spend(task: BackgroundTask, units: number): void {
     this.#tokens.set(task, this.#tokens.get(task)! - units)
     this.#spentBy.set(task, this.spentBy(task) + units)
     this.#spent += units
   }
 
-  /** Both of them. */
+  /** `may`, and if so `spend`. */
   take(task: BackgroundTask, units: number): boolean {
     if (!this.may(task)) return false
     this.spend(task, units)
     return true
   }
 
-  /** Call it often, at the least before background work is looked after. */
+  /** Call often, and always before running background work. */
   tick(nowMs: number): void {
     const passedMs = Math.max(0, nowMs - this.#tickedMs)
     this.#tickedMs = nowMs
@@ -138,7 +146,7 @@ export class Governor {
     this.#refill(passedMs)
   }
 
-  /** What was kept under a larger grant goes: a window in which nothing is to be heard begins at once. */
+  /** Also discards tokens saved under a higher limit, so that a probe is quiet from its start. */
   #refill(passedMs: number): void {
     const { rateLimit } = this
     const most = this.#probing ? 0 : Math.max(1, (rateLimit * BURST_MS) / 1_000)
@@ -163,7 +171,7 @@ export class Governor {
     else if (isIdle) this.#set(this.#rateLimit * 4)
     else if (known && this.#p99Ms <= FAST_ENOUGH * this.#quietMs) this.#set(this.#rateLimit * GROWTH)
     const every = this.#rateLimit > this.#options.least ? PROBE_EVERY : PROBE_EVERY_AT_MIN_RATE
-    // Once, also when nothing was heard: with fewer requests than a p99 can be told from, every window would be spent listening, and no work would ever be done.
+    // Never probe twice in a row. With too few requests for a p99, probing would otherwise stop all work for good.
     this.#probing = !hasProbed && (this.#noisyWindows >= every || (known && this.#quietWindows === 0))
     this.#latencies.clear()
     this.#spent = 0
@@ -187,7 +195,7 @@ export class Governor {
     return this.#quietMs > 0 && this.#p99Ms > TOO_SLOW * this.#quietMs
   }
 
-  /** Below what was spent, too: a grant that is larger than what is asked for would be lowered without effect. */
+  /** Cuts from the actual rate if that is lower. Lowering an unused limit would have no effect. */
   #cut(spentUnits: number): void {
     const share = (FAST_ENOUGH * this.#quietMs) / this.#p99Ms
     this.#set(Math.min(this.#rateLimit, spentUnits) * Math.max(share, LARGEST_CUT))
@@ -198,11 +206,11 @@ export class Governor {
   }
 }
 
-/** Durations in buckets, eight to each doubling, from 1/16 ms on: any quantile to within a tenth, for an increment each. */
 const SMALLEST_MS = 1 / 16
 const STEPS = 8
 const BUCKETS = 24 * STEPS
 
+/** Eight buckets per doubling, from 1/16 ms up. It gives any quantile to within a tenth, for one increment per sample. */
 export class DurationHistogram {
   readonly #counts = new Uint32Array(BUCKETS)
   #total = 0
@@ -223,7 +231,7 @@ export class DurationHistogram {
     return this.#longestMs
   }
 
-  /** In ms, the upper edge of its bucket; 0 where there are none. */
+  /** The upper bound of the quantile's bucket in ms; 0 without samples. */
   quantile(fraction: number): number {
     if (this.#total === 0) return 0
     const rank = Math.ceil(this.#total * fraction)

@@ -1,6 +1,6 @@
 /**
- * Bulk for other nodes that must leave room on its link for what their clients ask: towards each so many bytes are on their way at a time, in order, and the next leaves when
- * there is room again. What is larger by itself goes alone.
+ * Limits the bulk bytes in flight to each peer, so that client requests still get through. Pieces are sent in order as
+ * the window frees up. A piece larger than the window goes alone.
  */
 interface Piece {
   readonly number: number
@@ -9,7 +9,7 @@ interface Piece {
 }
 
 interface PeerWindow {
-  /** Bytes by number. */
+  /** Bytes by piece number. */
   readonly inFlight: Map<number, number>
   bytes: number
   waiting: Piece[]
@@ -23,7 +23,7 @@ export class SendWindow {
     this.#maxBytes = maxBytes
   }
 
-  /** `leave` is called once there is room: now, or from within `release`. */
+  /** Calls the piece's `leave` when it fits: now, or from `release`. */
   send(to: string, piece: Piece): void {
     const window: PeerWindow = this.#windows.get(to) ?? { inFlight: new Map(), bytes: 0, waiting: [] }
     this.#windows.set(to, window)
@@ -31,7 +31,7 @@ export class SendWindow {
     this.#sendWaiting(window)
   }
 
-  /** It has arrived, or will not be sent. */
+  /** Call when a piece has arrived or is cancelled. */
   release(to: string, number: number): void {
     const window = this.#windows.get(to)
     if (window === undefined) return
@@ -42,7 +42,7 @@ export class SendWindow {
     if (window.inFlight.size === 0 && window.waiting.length === 0) this.#windows.delete(to)
   }
 
-  /** The link has gone, and all that was on it. What waits is no longer wanted. */
+  /** The connection is lost: forgets the pieces in flight and those waiting. */
   lost(to: string): void {
     this.#windows.delete(to)
   }

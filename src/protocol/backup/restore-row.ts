@@ -1,15 +1,15 @@
 /**
- * One row of a backup on its way into the cluster: its object is given to all who hold the key, each of whom joins it with what it has, and it counts when a
- * quorum of every list in force has it on its disk. Giving it twice changes nothing.
+ * Restores one row of a backup. Its object is sent to all holders of the key, which merge it, so repeating it is
+ * harmless. It succeeds when a quorum of every list of owners, current and pending, has it on disk.
  *
- * It ends with the table under which it was begun. Whoever begins it has looked, in the same turn, whether the key may have been let go of since the backup was taken; under
- * another table that look may have been one at a member that is none any more.
+ * A ring change ends it. The caller has checked the GC history in the same turn, and under a new ring that history may
+ * belong to a node that is no longer a member.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import { QuorumTally, quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
-/** `moved`: another table is in force, and it is to be begun anew. */
+/** `moved`: the ring changed, and the row must be started again. */
 export type RowRestored = 'written' | 'moved' | 'failed'
 
 export interface RestoreRowTask {
@@ -71,7 +71,7 @@ export class RestoreRowMachine implements StateMachine {
       default:
         return
     }
-    // All are waited for: so no more is begun than all can take.
+    // Wait for all holders, so that the restore goes no faster than the slowest.
     if (this.#tally.allAnswered) this.#conclude(out)
   }
 

@@ -1,14 +1,15 @@
 /**
- * What this node keeps for owners that are away: for each key one record, whose row is merged like any row, and the owners that are to
- * get it. One lane for each key with work under way orders it, as in replica/key-queues.ts; here there is more to a key than its row:
+ * Orders the changes to hints. Each key has one fallback record, with a row that merges like any other and the owners
+ * (targets) that still need it. A key with work in progress has a queue, as in replica/key-queues.ts:
  *
  *     keep(object, for A)       row ∪ object, targets + A      a hint, from the node that coordinates the write
  *     write(fields, for A B C)  a dot minted into the row      this node coordinates: no owner can be reached
  *     release(A, number 7)      targets − A                    A holds durably what the record held when its number was 7
  *
- * A release that meets a later number releases nothing: the hint stays for what came after. No number is given twice in the life of a process, also
- * where a record is begun anew over one that went, or that went bad while it was being delivered. The record goes when its last target
- * goes. Record and hints of a key change in one batch; nothing is acknowledged before it.
+ * A release with an outdated number does nothing, so the hint stays for the newer write. A process never reuses a
+ * number, even for a record that replaces one that was removed, or was damaged during its replay. The record is
+ * removed with its last target. A key's record and hints change in one batch, and nothing is acknowledged before that
+ * commits.
  */
 import {
   applyWrite,
@@ -34,12 +35,12 @@ export interface HintWrite {
 
 export interface HintKeep {
   readonly kind: 'keep'
-  /** Who waits here (0: nobody), or … */
+  /** The local conversation that waits for it; 0 = none. */
   readonly conversation: number
-  /** … the peer that sent it ('' = none) under its message id. */
+  /** The peer that waits for it under `messageId`; '' = none. */
   readonly peer: string
   readonly messageId: number
-  /** Empty: this node is an owner, and what the targets are to get is its own row. */
+  /** Empty if this node is an owner: the targets then get its own row. */
   readonly object: Uint8Array
   readonly targets: readonly string[]
 }
@@ -57,7 +58,7 @@ export type HintOperation = HintWrite | HintKeep | HintRelease
 export interface HintCommit {
   readonly queue: HintQueue
   readonly rowKey: Uint8Array
-  /** What the commit before it left. */
+  /** The record as of the previous commit. */
   readonly before: FallbackRecord
   readonly record: FallbackRecord
   /** Targets whose hints go. */
@@ -91,16 +92,16 @@ export class HintQueue implements KeyQueueEntry<HintQueue> {
   record: FallbackRecord = EMPTY
   /** Targets taken out since the last flush. */
   gone = new Set<string>()
-  /** The last of them, where with it the record of the last flush went, and another has been begun since. */
+  /** Set if the flushed record was removed and a new one started since: the targets removed with the old one. */
   removedTargets: readonly string[] | undefined
   ready = false
   dirty = false
   commits = 0
-  /** Before the record is read. */
+  /** Operations waiting for the record to be read. */
   waiting: HintOperation[] = []
-  /** Applied, in the next flush. */
+  /** Operations that go into the next flush. */
   applied: HintOperation[] = []
-  /** Changed nothing, but rest on a flush under way. */
+  /** Operations that changed nothing, but depend on a commit in flight. */
   awaitingCommit: HintOperation[] = []
   broken = false
   held = false
@@ -115,14 +116,14 @@ export class HintQueues {
   readonly #queues = new KeyQueueTable<HintQueue>()
   readonly #dirty: HintQueue[] = []
   #actors: ActorSource
-  /** The highest that was met so far, of whatever key. */
+  /** The highest record number seen for any key. */
   #number = 0
 
   constructor(actors: ActorSource) {
     this.#actors = actors
   }
 
-  /** A record was read, here or by whoever delivers it, and has this number. */
+  /** Call for every record that is read, also for a replay, so that its number is not reused. */
   sawNumber(number: number): void {
     this.#number = Math.max(this.#number, number)
   }
@@ -135,7 +136,7 @@ export class HintQueues {
     return this.#queues.size
   }
 
-  /** Work on what is kept of this key is under way. */
+  /** True while this key has operations in progress. */
   has(rowKey: Uint8Array): boolean {
     return this.#queues.get(rowKey) !== undefined
   }
@@ -155,8 +156,8 @@ export class HintQueues {
   }
 
   /**
-   * The record asked for by `read-record`; undefined also for a damaged one, which is lost and is written over. Over one that cannot
-   * be read now nothing is written: it may be readable later.
+   * Takes the result of `read-record`. Pass undefined for a damaged record, which is then overwritten. An unreadable
+   * one is never overwritten, since it may be readable later.
    */
   recordRead(queue: HintQueue, record: FallbackRecord | undefined | 'unreadable', out: HintEffect[]): void {
     if (queue.broken) return
@@ -194,7 +195,7 @@ export class HintQueues {
     return commits
   }
 
-  /** A record that is begun anew in the same turn does not replace the one that went: that is two commits, one after the other. */
+  /** Commits a record's removal separately when a new record for the key was started in the same turn. */
   #end(queue: HintQueue, gone: readonly string[]): HintCommit {
     const { rowKey, flushed: before } = queue
     queue.flushed = EMPTY
@@ -262,7 +263,7 @@ export class HintQueues {
     else this.#change(queue, row, targets, operation)
   }
 
-  /** A hint that has no place in the record goes as well. */
+  /** Also removes a hint whose target the record does not list. */
   #releaseTarget(queue: HintQueue, operation: HintRelease, out: HintEffect[]): void {
     const { record } = queue
     const { target, number } = operation
@@ -295,7 +296,7 @@ export class HintQueues {
     queue.dirty = true
   }
 
-  /** Nothing to write, yet what it rests on may not be durable. */
+  /** For an operation that writes nothing: it completes once the state that it saw is durable. */
   #awaitCommit(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
     if (queue.dirty) queue.applied.push(operation)
     else if (queue.commits > 0) queue.awaitingCommit.push(operation)

@@ -1,12 +1,12 @@
 /**
- * What a node keeps for others, as bytes (see docs/storage-format.md):
+ * The disk format of hints (docs/storage-format.md):
  *
  *   a fallback's record, one for each key    u8 version, u64 number, u8 targets, 16 bytes each, row (may be empty)
  *   a hint, one for each key and target      u8 version, u8 flags (1: the record holds a row), u32 bytes
  *
- * The row is like any other, envelope and all, but sealed by the record around it. It is empty where the node is an owner
- * itself: then the row to be given on is its own. `number` goes up with every change, and is never one that was met before, so that an answer to an
- * earlier state does not remove a hint for a later one.
+ * The row is an ordinary one with its envelope, but is sealed by the record around it. It is empty if the node is an
+ * owner, which replays its own row. `number` rises with every change and is never reused, so that the acknowledgement
+ * of an older state cannot remove the hint for a newer one.
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
@@ -16,18 +16,18 @@ const ID_BYTES = 16
 
 export interface FallbackRecord {
   readonly number: number
-  /** Node ids (32 hex digits) of the owners that lack what is kept here, each once. */
+  /** The distinct node ids (32 hex digits) of the owners that still need the row. */
   readonly targets: readonly string[]
   readonly row: Uint8Array
 }
 
 export interface HintEntry {
   readonly holdsRow: boolean
-  /** Of the record that it belongs to. */
+  /** The size of its fallback record. */
   readonly bytes: number
 }
 
-/** Bytes of the record. */
+/** The encoded size of the record. */
 export function fallbackBytes({ targets, row }: FallbackRecord): number {
   return 10 + targets.length * ID_BYTES + row.length
 }
@@ -42,7 +42,7 @@ export function encodeFallback({ number, targets, row }: FallbackRecord): Uint8A
   return writer.take()
 }
 
-/** Total: throws WireError. The row is not copied. */
+/** Throws WireError for malformed bytes. The row is not copied. */
 export function decodeFallback(bytes: Uint8Array): FallbackRecord {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== VERSION) throw new WireError("the version of a fallback's record is unknown")
@@ -60,7 +60,7 @@ export function encodeHint({ holdsRow, bytes }: HintEntry): Uint8Array {
   return writer.take()
 }
 
-/** Total: throws WireError. */
+/** Throws WireError for malformed bytes. */
 export function decodeHint(bytes: Uint8Array): HintEntry {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== VERSION) throw new WireError('the version of a hint is unknown')
@@ -83,12 +83,12 @@ export function splitHintKey(key: Uint8Array): { readonly target: string; readon
   return { target, rowKey: key.subarray(ID_BYTES) }
 }
 
-/** Where the hints of a target begin. */
+/** The key prefix of a target's hints. */
 export function hintsOf(target: string): Uint8Array {
   return idBytes(target)
 }
 
-/** A node can be named in a hint: its id has the form of one. */
+/** True if the id has the form that a hint can store. */
 export function isNodeId(id: string): boolean {
   return /^[0-9a-f]{32}$/.test(id)
 }

@@ -1,16 +1,18 @@
 /**
- * One hint's delivery (paper 4.6): read what is kept for the target, send it as a replica write like any other, and remove the hint
- * when the target has answered that it holds it durably. Not before: until then the hint may be all that is left of a write
- * that was acknowledged. Whatever goes wrong leaves the hint where it is; giving it twice changes nothing.
+ * Hint replay (hinted handoff, paper 4.6): a state machine for one hint, and the scheduler that starts them.
  *
- * A target that owns the key no more, by the table in force, has no use for it: then all who own it get it, and all of them must have answered.
+ * A replay reads the hinted object and sends it as an ordinary replica write. The hint is removed only after the
+ * target has it durably, since it may be the last copy of an acknowledged write. Any failure leaves the hint in place,
+ * and replaying it twice is harmless.
+ *
+ * If the target no longer owns the key, the object goes to all present owners, and all must acknowledge it.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 /**
- * `delivered`: it is there, and the hint is gone, or stays for something newer. `gone`: there was nothing to deliver.
- * `unreadable`: what is kept cannot be read now. `failed`: the target did not take it.
+ * `replayed`: the target has it, and the hint is removed unless a newer write needs it. `gone`: there was nothing to
+ * send. `unreadable`: the record cannot be read now. `failed`: the target did not accept it.
  */
 export type ReplayOutcome = 'replayed' | 'gone' | 'unreadable' | 'failed'
 
@@ -22,7 +24,7 @@ export class HintReplayMachine implements StateMachine {
   #placement: Placement
   #kept: { readonly object: Uint8Array; readonly number: number } | undefined
   #releasing: 'replayed' | 'gone' | undefined
-  /** Those who have not answered yet that they hold it. */
+  /** Nodes that have not acknowledged yet. */
   readonly #missing = new Set<string>()
 
   constructor(id: number, rowKey: Uint8Array, target: string, placement: Placement, deadlineMs: number) {
@@ -124,27 +126,17 @@ export class HintReplayMachine implements StateMachine {
   }
 }
 
-/**
- * When which hints are delivered. For each target that answers: pages of its hints in the order of their keys, a few at a time, so
- * that a node that comes back is not knocked over by those who waited for it. After a failure the target is left alone for a
- * while that doubles, with jitter; then its hints are gone through from the start, which loses nothing, because what was delivered
- * is no longer there. For the same reason nothing need be remembered over a restart. How fast it goes beyond that, `mayReplay` says.
- *
- * Small hints go in batches, also where they may go slowly: a batch is one read here, one frame and one sync there, and one sync here again, and one by one each hint would take all of that
- * from clients.
- */
-
-/** Deliveries under way to one target, and the bytes that they hold. One larger than that goes alone. */
+/** Limits of replays in flight to one target. A larger hint goes alone. */
 const MAX_IN_FLIGHT = 32
 const MAX_BYTES_IN_FLIGHT = 4 * 1024 * 1024
-/** That begin together. One larger than that is a batch by itself. */
+/** Limits of one batch. A larger hint is a batch by itself. */
 const BATCH = 16
 const BATCH_BYTES = 64 * 1024
 const MIN_BACKOFF_MS = 250
 const MAX_BACKOFF_MS = 30_000
-/** A target that has just come back is given up to this time to breathe; each node draws its own. */
+/** Each node waits a random time up to this before it replays to a target that has just returned. */
 const RETURN_JITTER_MS = 500
-/** After a round through all hints of a target; it doubles with each round that has met one which cannot be read now. */
+/** The pause after a pass over a target's hints. It doubles with each pass that meets an unreadable one. */
 const PASS_PAUSE_MS = 1000
 
 export interface HintRef {
@@ -155,7 +147,7 @@ export interface HintRef {
 export type ReplayEffect =
   /** Give `page` the next hints of this target, from this key on; from the start where it is undefined. */
   | { readonly kind: 'scan'; readonly target: string; readonly from: Uint8Array | undefined }
-  /** Deliver, and tell `ended`. */
+  /** Replay this hint, then call `ended`. */
   | { readonly kind: 'replay'; readonly target: string; readonly hint: HintRef }
 
 interface Queue {
@@ -166,26 +158,34 @@ interface Queue {
   scanning: boolean
   inFlight: number
   bytes: number
-  /** Rounds in a row in which the target did not take what it was given. */
+  /** Passes in a row in which the target did not accept a hint. */
   failures: number
   failing: boolean
-  /** Hints of this round that could not be read, and rounds in a row that had some. */
+  /** Unreadable hints in this pass, and passes in a row that had any. */
   stuck: number
   stuckRounds: number
   pausedUntilMs: number
   away: boolean
 }
 
+/**
+ * Decides when to replay which hints. Each reachable target gets its hints in key order, a few at a time, so that a
+ * returning node is not flooded. A failure causes exponential backoff with jitter, and then a new pass from the start.
+ * Replayed hints are deleted, so no position needs to survive a failure or a restart.
+ *
+ * Small hints go in batches even at a low rate limit. A batch costs one read and one sync here, and one frame and one
+ * sync at the target. Single hints would each cost that much.
+ */
 export class ReplayScheduler {
   readonly #queues = new Map<string, Queue>()
   readonly #mayReplay: (hints: number, bytes: number) => boolean
 
-  /** `mayReplay`: may so many hints of so many bytes be delivered now? Asked once for each batch; one that may not waits for the next tick. */
+  /** `mayReplay` applies the rate limit, once per batch. A refused batch waits for the next tick. */
   constructor(mayReplay: (hints: number, bytes: number) => boolean = () => true) {
     this.#mayReplay = mayReplay
   }
 
-  /** Something is being read or delivered. */
+  /** True while hints are being scanned or replayed. */
   get active(): boolean {
     for (const { scanning, inFlight, hints } of this.#queues.values())
       if (scanning || inFlight > 0 || hints.length > 0) return true
@@ -193,15 +193,15 @@ export class ReplayScheduler {
   }
 
   /**
-   * What is kept for it is on its way or soon will be, if it is there: it took what it was given last, and nothing was left behind as unreadable. One that has been away may ask before
-   * the next tick has seen it come back.
+   * True unless the last replay failed or unreadable hints were skipped. It ignores whether the target is up: one that
+   * has just returned may ask before the next tick notices.
    */
   isReplayingTo(target: string): boolean {
     const queue = this.#queues.get(target)
     return queue === undefined || (!queue.failing && queue.stuckRounds === 0)
   }
 
-  /** Call often. `targets`: those who have hints here; `chance`: 0 to 1, anew each time. */
+  /** Call often. `targets`: the nodes that have hints here. `chance`: a fresh random number from 0 to 1. */
   tick(
     nowMs: number,
     targets: Iterable<string>,
@@ -237,7 +237,7 @@ export class ReplayScheduler {
     this.#replay(queue, out)
   }
 
-  /** `stuck`: what is kept cannot be read now; the others go on. `failed`: the target did not take it. */
+  /** `stuck`: this hint is unreadable now, and the others go on. `failed`: the target did not accept it. */
   ended(
     target: string,
     { bytes }: HintRef,
@@ -258,7 +258,7 @@ export class ReplayScheduler {
     this.#failed(queue, nowMs, chance)
   }
 
-  /** All that are under way may fail together: that is one failure. */
+  /** Replays that fail together count as one failure. */
   #failed(queue: Queue, nowMs: number, chance: number): void {
     queue.hints = []
     queue.next = undefined
@@ -328,7 +328,7 @@ export class ReplayScheduler {
   }
 }
 
-/** Its hints are the next `count`; none where there is no room for a whole one. */
+/** The size of the next batch; 0 if a full one would exceed the limit in flight. */
 function nextBatch({ hints, inFlight, bytes: bytesInFlight }: Queue): { count: number; bytes: number } {
   let count = 0
   let bytes = 0

@@ -1,19 +1,23 @@
 /**
- * What a member remembers of the rounds of reaping that it has vouched in: for each range of hashes the number of the last one in which a key of it was vouched for.
- * A backup is taken, keys are deleted, their tombstones go: nobody knows any more that the values of the backup were deleted. This tells at least that it may be so.
+ * A member's record of the GC rounds that it confirmed: for each hash range, the last round with a key in it. Once
+ * tombstones are collected, the cluster no longer knows that values in a backup were deleted. This history tells a
+ * restore which keys that may concern.
  *
- *     rounds   1     2     3     4           a backup notes "member m has vouched in 2 rounds"
- *     range a  ×           ×                 since then a key of a may have gone, and a value of it may be back with the backup
- *     range b        ×                       nothing of b has gone since, whoever was asked
+ *     rounds   1     2     3     4       a backup notes "member m has confirmed 2 rounds"
+ *     range a  ×           ×             a key of a may have been collected since: a restore could resurrect it
+ *     range b        ×                   no key of b was collected since, on any member
  *
- * The same is kept for buckets, by a hash of their names, and a key counts as maybe gone only if both its range and its bucket had a round.
- * Sessions and caches reach every range within minutes, and must not hold back the restore of other buckets.
+ * The same is kept for buckets, by a hash of their names. A key counts as possibly collected only if both its range
+ * and its bucket had a round. Sessions and caches reach every range within minutes, and must not hold back the restore
+ * of other buckets.
  *
- * What a backup notes has been written down before: were a number to be given twice because a crash took the first, the second round would pass for one that the
- * backup knew of. And each start of the node is written down, so that one without it (of an earlier build, that vouched and wrote nothing) leaves a gap that shows.
+ * A backup sees only round numbers that are on disk. If a crash let a number be reused, the second round would pass
+ * for one before the backup. Each boot is recorded too, so a run of an older build that kept no history leaves a
+ * visible gap.
  *
- * One member's word is enough: nobody lets go of anything before every member has vouched, twice, and each writes this down before it says so the second time. So
- * it must have been a member all the while, under one name: a history has a name of its own, made with it, and another one once rows were lost.
+ * One member's history is enough: nothing is collected until every member has confirmed twice, and each saves its
+ * history before the second time. It must have been a member throughout, so each history has a unique name, and a
+ * member that loses rows starts a new one.
  */
 import { crc32c, splitRowKey } from '../../kernel/index.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
@@ -25,7 +29,7 @@ const NAME_BYTES = 8
 const RANGES = 4096
 const ENTRY_BYTES = 10
 
-/** How far a member's history had come. */
+/** A position in a member's history. */
 export interface HistoryMark {
   /** 16 hex digits. */
   readonly history: string
@@ -44,11 +48,11 @@ export function runOf({
 }
 
 export class GcHistory {
-  /** 16 hex digits, never used for another one. */
+  /** 16 hex digits, unique to this history. */
   readonly name: string
-  /** It has vouched, or would have had to, in all rounds since the cluster was founded. */
+  /** True if it covers all rounds since the cluster was founded. */
   readonly fromFoundation: boolean
-  /** The start of the node that it belongs to. */
+  /** The node's present boot number. */
   readonly boot: number
   readonly #last = new Float64Array(RANGES)
   readonly #lastOfBucket = new Float64Array(RANGES)
@@ -63,12 +67,12 @@ export class GcHistory {
     this.boot = boot
   }
 
-  /** Rounds in which this member has vouched for at least one key, the second time, as far as its disk knows of them. */
+  /** The number of rounds on disk in which this member gave its second confirmation for at least one key. */
   get rounds(): number {
     return this.#written
   }
 
-  /** It is about to vouch for these. */
+  /** Call before confirming these keys. */
   recordRound(rowKeys: Iterable<Uint8Array>): void {
     this.#rounds++
     for (const rowKey of rowKeys) {
@@ -77,13 +81,16 @@ export class GcHistory {
     }
   }
 
-  /** The number of rounds after which a key may have gone without its being in a backup with this mark; undefined: all that happened may be later. */
+  /**
+   * The last round known to precede a backup with this mark; undefined if this history does not reach back to the
+   * backup.
+   */
   since(mark: HistoryMark | undefined): number | undefined {
     if (mark?.history === this.name) return mark.rounds
     return this.fromFoundation ? 0 : undefined
   }
 
-  /** May this key have been let go of in a round after so many? */
+  /** True if this key may have been collected in a round after `since`. */
   hasGone(rowKey: Uint8Array, since: number | undefined): boolean {
     const ofBucket = Math.max(this.#anyBucketUntil, this.#lastOfBucket[bucketSlotOf(rowKey)]!)
     return since === undefined || (this.#last[rangeOf(rowKey)]! > since && ofBucket > since)
@@ -118,7 +125,10 @@ export class GcHistory {
     return writer.take()
   }
 
-  /** As of this start; undefined where the one before did not keep it. Total: throws WireError. */
+  /**
+   * Loads the history for this boot; undefined if the previous boot did not keep it. Throws WireError for malformed
+   * bytes.
+   */
   static resume(bytes: Uint8Array, boot: number, buckets?: Uint8Array): GcHistory | undefined {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== VERSION) throw new WireError('the version of a history of tombstone GC is unknown')

@@ -1,29 +1,30 @@
 /**
- * One round of reaping: tombstones go for good, once it is certain that nothing can bring back what they cover.
+ * One round of tombstone GC, with its flush barrier and key sets. Tombstones are removed only once nothing can bring
+ * back the versions that they cover.
  *
- *     this node, first owner          every member, this one too            owners
- *     "nothing of these but this?" ─▶ watches these keys from now on;
- *                                     looks; flushes all its connections
- *                                 ◀── clean of …
- *     ── the cut: now nobody holds anything older, and nothing older is on its way ──
- *     "heard nothing since?"      ─▶ clean of …, still
- *                                 ◀──
- *     "let go of these"           ─────────────────────────────────────▶ drops each row that is as agreed
- *                                                                    ◀──
- *     lets go itself
+ *     coordinator (first owner)       every member, this one too            owners
+ *     "only this state of these?" ─▶  starts watching the keys, checks
+ *                                     them, flushes its connections
+ *                                 ◀── the clean keys
+ *     ── the cut: no node holds an older state, and none is in flight ──
+ *     "still untouched?"          ─▶
+ *                                 ◀── the keys that are still clean
+ *     "drop these"                ───────────────────────────────────────▶  drop each row that is as agreed
+ *                                                                      ◀──
+ *     drops its own rows
  *
- * Why the first answers alone are not enough: they were given one after the other, and what one member had sent before its answer may have reached
- * another after that one's. The flush says that what a member sent before its look has arrived, and so it lies in what the second answers
- * vouch for: whoever has touched a key since its own look takes its word back. docs/correctness.md has the whole argument.
+ * The first answers are not enough, because they come at different times: one member's message may reach another that
+ * has already answered. The flush ensures that such messages arrive before the second question, and a member then
+ * withdraws any key touched since its check. docs/correctness.md has the whole argument.
  *
- * Any member that does not answer stops the round; nothing is lost by that, and the next one begins anew. Riak reaps when its owners are up
- * (riak_kv#1094): a tombstone that was left on a fallback came back and killed a key that had been made anew.
+ * A member that does not answer stops the round. Nothing is lost, and the next round starts over. Riak asks only the
+ * owners (riak_kv#1094): there a tombstone left on a fallback came back and deleted a recreated key.
  */
 import { type GcKey, type Message, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input } from '../effects.js'
 
 export interface GcCandidate extends GcKey {
-  /** It holds a value: only what its clock has to spare, or what has expired, is to go. */
+  /** The row holds a value, so only spare version-vector entries or expired versions are removed. */
   readonly isLive: boolean
   /** Node ids; this node is one of them. */
   readonly owners: readonly string[]
@@ -41,13 +42,13 @@ export interface GcTask {
 }
 
 export interface GcOutcome {
-  /** Numbers of the keys that have no row here any more. */
+  /** Indexes of the keys that were collected. */
   readonly collected: readonly number[]
-  /** Members that did not answer, or could not say, and why. */
+  /** Members that did not answer or refused, and why. */
   readonly stoppedBy: readonly { readonly member: string; readonly reason: GcRefusal }[]
 }
 
-/** `silent`: no answer in time. `away`: it could not be reached. Else what it said. */
+/** `silent`: no answer in time. `away`: unreachable. Otherwise the member's status. */
 export type GcRefusal = 'silent' | 'away' | keyof typeof ReplicaStatus
 
 export type GcEffect =
@@ -59,9 +60,9 @@ type Phase = 'asking' | 'agreeing' | 'dropping' | 'dropping-own' | 'ended'
 export class GcRound {
   readonly task: GcTask
   #phase: Phase = 'asking'
-  /** Keys of which nobody has said otherwise. */
+  /** Keys that no member has objected to. */
   #clean: KeySet
-  /** Those whose answer is awaited. */
+  /** Members that have not answered yet. */
   #waiting = new Set<string>()
 
   constructor(task: GcTask) {
@@ -95,7 +96,7 @@ export class GcRound {
       this.#stop([...this.#waiting], 'silent', out)
   }
 
-  /** Another membership is in force. */
+  /** Call when the membership changes. */
   abandon(out: GcEffect[]): void {
     if (this.#phase !== 'ended') this.#end([], [], out)
   }
@@ -112,7 +113,7 @@ export class GcRound {
     if (this.#waiting.size === 0) this.#next(out)
   }
 
-  /** An owner speaks of its own keys only. */
+  /** Adds the keys that this owner does not own, since it reports only on its own. */
   #orNotTheirs(owner: string, dropped: KeySet): KeySet {
     const { keys } = this.task
     const said = noKeys(keys.length)
@@ -140,7 +141,7 @@ export class GcRound {
         if (this.#waiting.size === 0) this.#next(out)
         return
       case 'dropping':
-        // Last of all: as long as the row is here, what another owner has kept will be asked for again.
+        // The coordinator drops last: while it has the row, it will propose the key again for owners that kept theirs.
         this.#phase = 'dropping-own'
         this.#dropAt([self], out)
         return
@@ -197,16 +198,15 @@ function nameOf(status: ReplicaStatus): GcRefusal {
   return names.find((name) => ReplicaStatus[name] === status)!
 }
 
-/**
- * A flush: one message to every other member that overtakes nothing, and is answered at once. When all have answered, everything that this
- * node had sent to anybody before has arrived and was taken in, but for requests that will be refused (replica-handler.ts). A connection that broke meanwhile has lost what it has lost: what was sent on it
- * arrives no more, because nobody reads it any more once the new one stands.
- */
-
 export type FlushEffect =
   | Extract<Effect, { kind: 'send' }>
   | { readonly kind: 'flushed'; readonly complete: boolean }
 
+/**
+ * Sends every other member a message that overtakes nothing and is answered at once. When all have answered, this
+ * node's earlier messages have been processed, except for requests that will be refused as too early. Messages on a
+ * broken connection cannot arrive later: it is not read once its replacement is open.
+ */
 export class FlushBarrier {
   readonly id: number
   readonly #deadlineMs: number
@@ -252,8 +252,7 @@ export class FlushBarrier {
   }
 }
 
-/** Which keys of a round: one bit for each, the lowest of the first byte first. Sets of peers may be shorter or longer than they should be. */
-
+/** A subset of a round's keys, one bit each, starting at the lowest bit. A peer's set may have the wrong length. */
 export type KeySet = Uint8Array
 
 export function noKeys(count: number): KeySet {
@@ -278,12 +277,12 @@ export function removeKey(keys: KeySet, index: number): void {
   keys[index >> 3]! &= ~(1 << (index & 7))
 }
 
-/** Keys of both. */
+/** The intersection. */
 export function bothKeys(one: KeySet, other: KeySet): KeySet {
   return one.map((bits, index) => bits & (other[index] ?? 0))
 }
 
-/** The numbers of the keys in it, rising. */
+/** The indexes in the set, ascending. */
 export function keysIn(keys: KeySet, count: number): number[] {
   return Array.from({ length: count }, (_, index) => index).filter((index) => hasKey(keys, index))
 }

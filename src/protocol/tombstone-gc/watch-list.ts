@@ -1,17 +1,20 @@
 /**
- * What a member watches over for rounds of reaping: the keys it was asked about, from the asking on. Whatever touches one of them spoils it for that
- * round: a write, a merge, a hint, a conversation that begins. For keys that it was told to let go, the state that all had agreed upon is
- * remembered for a while: a replica that has no row any more need not take it back from one that still has.
+ * The keys that a member watches during GC rounds. Any write, merge, hint or new conversation for a key takes it out
+ * of its round. The state of a collected key is remembered for a while, so that a replica that has dropped the row
+ * does not get it back from one that has not yet.
  */
 import { digestOf } from '../../kernel/index.js'
 import type { GcKey } from '../../wire/messages.js'
 import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 
-/** A round that has not come to its end by then never will. */
+/** An unfinished round is forgotten after this time. */
 const ROUND_MS = 60_000
-/** As long as an owner may take to let go of what another has let go of. Beyond it the tombstone comes back, and goes in a later round. */
+/**
+ * How long the other owners may take to drop a row. After that the tombstone can return, and a later round collects
+ * it.
+ */
 const COLLECTED_MS = 30_000
-/** States remembered; beyond it the oldest go. */
+/** The most collected states to remember. The oldest are evicted. */
 const COLLECTED_KEYS = 16_384
 
 interface Round {
@@ -28,9 +31,9 @@ interface Collected {
 }
 
 export class GcWatchList {
-  /** By the node that conducts it: one round for each. */
+  /** One round per coordinator. */
   readonly #rounds = new Map<string, Round>()
-  /** Which rounds, and which of their keys, a key stands for. */
+  /** The rounds that watch each key, with its index in them. */
   readonly #watched = new Map<string, { readonly round: Round; readonly index: number }[]>()
   readonly #collected = new Map<string, Collected>()
 
@@ -47,13 +50,13 @@ export class GcWatchList {
     })
   }
 
-  /** A key that is not as it should be, or has been touched. Cheap where nothing is watched. */
+  /** Takes a changed or mismatching key out of its rounds. Cheap if nothing is watched. */
   touched(rowKey: Uint8Array): void {
     if (this.#watched.size === 0) return
     for (const { round, index } of this.#watched.get(nameOf(rowKey)) ?? []) removeKey(round.clean, index)
   }
 
-  /** Its keys that nothing has touched, with the membership that they were agreed under; undefined where this round is not known. */
+  /** The round's untouched keys and its membership digest; undefined for an unknown round. */
   cleanOf(
     coordinator: string,
     id: number,
@@ -65,7 +68,7 @@ export class GcWatchList {
     return { clean: round.clean, state: round.state, keys: round.keys }
   }
 
-  /** It is certain: gives the keys to let go of, by their numbers; their states need not be taken back from now on. */
+  /** Returns the keys to drop with their indexes, and remembers their states as collected. */
   collect(
     coordinator: string,
     id: number,
@@ -86,7 +89,7 @@ export class GcWatchList {
     })
   }
 
-  /** This very state of the key has been let go of by agreement of all. */
+  /** True if exactly this state of the key was recently collected. */
   isCollected(rowKey: Uint8Array, object: Uint8Array): boolean {
     if (this.#collected.size === 0) return false
     const collected = this.#collected.get(nameOf(rowKey))
