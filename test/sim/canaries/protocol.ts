@@ -137,7 +137,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, largeValues: true, only: ['partition-single', 'reset'] },
     patches: [
       {
-        file: `${COORDINATOR}/unseen-objects.js`,
+        file: `${COORDINATOR}/read.js`,
         find: 'if (relation === RELATION.SECOND_NEWER || relation === RELATION.CONCURRENT)',
         replace: 'if (false)',
       },
@@ -161,7 +161,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     breaks: ['A3'],
     patches: [
       {
-        file: `${COORDINATOR}/delete.js`,
+        file: `${COORDINATOR}/read-then-write.js`,
         find: 'context: context ?? readContext(object) };',
         replace: 'context: new Uint8Array(0) };',
       },
@@ -175,7 +175,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: { ...CROWD, deletes: 0.3, only: ['partition-halves', 'reset', 'slow-disk'] },
     patches: [
       {
-        file: `${COORDINATOR}/delete.js`,
+        file: `${COORDINATOR}/read-then-write.js`,
         find: "return { kind: 'keep', object };",
         replace: 'return undefined;',
       },
@@ -189,7 +189,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: `${COORDINATOR}/replace.js`,
+        file: `${COORDINATOR}/read-then-write.js`,
         find: 'context: readContext(object) };',
         replace: 'context: NOTHING };',
       },
@@ -268,7 +268,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/forward.js`,
-        find: 'if (this.#isHandedOver)\n',
+        find: 'if (this.#isWriteSent)\n',
         replace: 'if (false)\n',
       },
     ],
