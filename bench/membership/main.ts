@@ -45,7 +45,7 @@ function facts(number: number): MemberFacts {
 }
 
 /** So many members, and nothing on its way. */
-function current(): ClusterState {
+function balancedState(): ClusterState {
   const numbers = Array.from({ length: MEMBERS }, (_, i) => i + 1)
   const changes: Change[] = numbers.map((stamp) => ({
     ...{
@@ -118,7 +118,7 @@ function took(work: () => void): number {
   return performance.now() - beganMs
 }
 
-const state = current()
+const state = balancedState()
 tableOf(state.birth, state.changes)
 const node = new Node(state)
 const acts: Act[] = [

@@ -41,7 +41,7 @@ export class Member {
   readonly #peerMonitor: PeerMonitor
   readonly #services: Services
   readonly #outbox: Outbox
-  readonly #everybody: ReadonlyMap<string, Member>
+  readonly #membersById: ReadonlyMap<string, Member>
   #hearing: Member | undefined
   #woken = false
 
@@ -51,12 +51,12 @@ export class Member {
     timeline: Timeline,
     mesh: Mesh,
     prng: Prng,
-    allIds: ReadonlyMap<string, Member>,
+    membersById: ReadonlyMap<string, Member>,
   ) {
     this.id = id
     this.#timeline = timeline
     this.#prng = prng
-    this.#everybody = allIds
+    this.#membersById = membersById
     this.membership = new Membership(state, factsOf(state, id)!)
     const network = mesh.join(id, (from, _, frame) => this.#frame(from, frame))
     this.#outbox = new Outbox({ network, unsent: () => {}, isOpen: () => true, wake: () => {} })
@@ -99,7 +99,7 @@ export class Member {
     if (this.frozen) return
     const nowMs = this.#peerMonitor.enter(this.#timeline.nowMs)
     this.peers.heard(from, nowMs)
-    this.#hearing = this.#everybody.get(from)
+    this.#hearing = this.#membersById.get(from)
     decodeBatch(frame, (message) => this.#take(from, message, nowMs))
     this.#hearing = undefined
   }

@@ -86,10 +86,10 @@ export class Cluster {
     this.timeline = new Timeline(prng.split('order'), new Trace(false))
     this.mesh = new Mesh(this.timeline, prng.split('network'))
     const state = settledCluster(size)
-    const allIds = new Map<string, Member>()
+    const membersById = new Map<string, Member>()
     for (const { id } of state.facts)
-      allIds.set(id, new Member(id, state, this.timeline, this.mesh, prng.split(id), allIds))
-    this.members = [...allIds.values()]
+      membersById.set(id, new Member(id, state, this.timeline, this.mesh, prng.split(id), membersById))
+    this.members = [...membersById.values()]
     const hellos = state.facts.map(({ id }) => helloOf(state, id))
     for (const member of this.members) member.begin(hellos)
   }

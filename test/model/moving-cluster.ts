@@ -95,12 +95,12 @@ export class MovingCluster {
   }
 
   /** Everybody hears everything and does what is left to do. False: it does not come to an end. */
-  promote(): boolean {
+  converge(): boolean {
     for (let round = 0; round < 60; round++) {
       const alive = this.nodes.filter((node) => node !== this.#dead)
       const all = alive.map(({ state }) => state).reduce(mergeStates)
       for (const node of alive) this.#adopt(node, all)
-      if (this.#dead !== undefined && !departedFor({ ...this.#dead, state: all })) this.#bury(alive[0]!)
+      if (this.#dead !== undefined && !departedFor({ ...this.#dead, state: all })) this.#removeDead(alive[0]!)
       else if (alive.every(({ ring }) => ring.moving.size === 0)) return true
       for (const node of alive) this.#doDuty(node)
     }
@@ -196,7 +196,7 @@ export class MovingCluster {
       const due = nextTransferStep(node.id, partition, lists, state.moves?.transfers ?? [])
       const list = lists.pending.at(-1)!.list
       if (due === 'ackCutover') cutoverAcked.add(partition)
-      else if (due === 'transfer' && this.#handOver(node, partition, list)) transferred.set(partition, list)
+      else if (due === 'transfer' && this.#transfer(node, partition, list)) transferred.set(partition, list)
     }
     if (transferred.size + cutoverAcked.size === 0) return
     const { level, name: table } = ring.table
@@ -208,7 +208,7 @@ export class MovingCluster {
   }
 
   /** An exchange with each: it needs both sides to know the same holders. */
-  #handOver(node: ModelNode, partition: number, list: readonly string[]): boolean {
+  #transfer(node: ModelNode, partition: number, list: readonly string[]): boolean {
     const peers = list.map((id) => this.#node(id))
     const isReady = (peer: ModelNode | undefined): peer is ModelNode =>
       peer !== undefined &&
@@ -226,7 +226,7 @@ export class MovingCluster {
     const node = this.#someone()
     const { state } = node
     if (departedFor(node) || node === this.#dead || state.changes.length > 9) return
-    if (this.#dead !== undefined && !removed(state).includes(this.#dead.id)) return this.#bury(node)
+    if (this.#dead !== undefined && !removed(state).includes(this.#dead.id)) return this.#removeDead(node)
     if (this.#dead === undefined && this.#mayDie && this.#chance(3) === 0) {
       const dies = this.#someone()
       if (presentMembers(state).length > 2 && !departed(dies.state).has(dies.id)) this.#die(dies)
@@ -255,7 +255,7 @@ export class MovingCluster {
   }
 
   /** It is removed, or replaced by a newcomer. */
-  #bury(node: ModelNode): void {
+  #removeDead(node: ModelNode): void {
     const dead = this.#dead!.id
     if (this.#chance(2) === 0) this.#record(node, { kind: 'remove', member: dead, weight: 1, zone: '' })
     else this.#join(node, dead)

@@ -39,7 +39,7 @@ test('with any number of concurrent joins, leaves, splits and changes of N no ac
       const broken = cluster.step()
       if (broken !== undefined) return t.fail(`history ${seed}, step ${step}: ${broken}`)
     }
-    if (!cluster.promote()) return t.fail(`history ${seed} does not settle`)
+    if (!cluster.converge()) return t.fail(`history ${seed} does not settle`)
     const lost = cluster.lost()
     if (lost !== undefined) return t.fail(`history ${seed}: ${lost}`)
     counts.acknowledged += cluster.acknowledged
@@ -57,7 +57,7 @@ test('nor where one of them dies for ever and is removed or replaced meanwhile',
       const broken = cluster.step()
       if (broken !== undefined) return t.fail(`history ${seed}, step ${step}: ${broken}`)
     }
-    if (!cluster.promote()) return t.fail(`history ${seed} does not settle`)
+    if (!cluster.converge()) return t.fail(`history ${seed} does not settle`)
     const lost = cluster.lost()
     if (lost !== undefined) return t.fail(`history ${seed}: ${lost}`)
     counts.acknowledged += cluster.acknowledged

@@ -8,7 +8,7 @@ const ALL = ['a:1', 'b:1', 'c:1']
 type Step = (birth: Bootstrap, out: BootstrapEffect[]) => void
 
 /** Nodes whose messages arrive as soon as all links stand. Ids are their names. */
-class Room {
+class Nodes {
   readonly #waiting: { readonly from: string; readonly to: string; readonly message: BootstrapMessage }[] = []
   readonly births = new Map<string, Bootstrap>()
   readonly begun: string[] = []
@@ -59,7 +59,7 @@ class Room {
 }
 
 test('the first of the list begins when all others are there, and not before', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   for (const name of ['c', 'b', 'a']) room.enter(name, ALL)
   room.connect('a', 'b')
   room.births.get('b')!.failed('c:1', 'unreachable: connect ECONNREFUSED')
@@ -73,7 +73,7 @@ test('the first of the list begins when all others are there, and not before', (
 })
 
 test('a node alone on its list begins at once, also where the list spells localhost', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   room.enter('a', ['A:1'])
   room.tick(0)
   t.deepEqual(room.begun, ['a'])
@@ -89,7 +89,7 @@ test('a node alone on its list begins at once, also where the list spells localh
 })
 
 test('an address that only leads to a node may be a balancer’s: nobody begins by it, and all say what to write', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   for (const name of ['a', 'b']) room.enter(name, [`${name}:1`, 'any:1'])
   room.connect('a', 'b')
   const [a, b] = [room.births.get('a')!, room.births.get('b')!]
@@ -103,7 +103,7 @@ test('an address that only leads to a node may be a balancer’s: nobody begins 
 })
 
 test('lists that name others: who is not on the list of somebody it needs waits, and says so', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   room.enter('a', ['a:1', 'b:1'])
   room.enter('b', ['b:1', 'c:1'])
   room.enter('c', ['b:1', 'c:1'])
@@ -115,7 +115,7 @@ test('lists that name others: who is not on the list of somebody it needs waits,
 })
 
 test('the list in another order: one of the two who stand first begins', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   room.enter('a', ['a:1', 'b:1'])
   room.enter('b', ['b:1', 'a:1'])
   room.connect('a', 'b')
@@ -124,7 +124,7 @@ test('the list in another order: one of the two who stand first begins', (t) => 
 })
 
 test('a node that is only told whom to join begins nothing, and holds nobody up', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   room.enter('b', ['a:1'])
   room.enter('c', ['a:1'])
   room.connect('b', 'c')
@@ -140,7 +140,7 @@ test('a node that is only told whom to join begins nothing, and holds nobody up'
 })
 
 test('an earlier build cannot be asked, and begins nothing where it has a list', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   room.enter('a', ALL, { births: false })
   for (const name of ['b', 'c']) room.enter(name, ALL)
   room.connect('b', 'c')
@@ -152,14 +152,14 @@ test('an earlier build cannot be asked, and begins nothing where it has a list',
 })
 
 test('a directory that lost its database begins nothing, and lets others', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   const unfit = 'this directory was used before'
   const lost = room.enter('a', ['a:1', 'b:1'], { unfit })
   room.enter('b', ['a:1', 'b:1'])
   room.tick(0)
   room.connect('a', 'b')
   t.deepEqual(room.begun, ['b'])
-  const alone = new Room()
+  const alone = new Nodes()
   t.is(alone.enter('a', ['a:1'], { unfit }).waitsFor, unfit)
   alone.tick(0)
   t.deepEqual(alone.begun, [])
@@ -167,7 +167,7 @@ test('a directory that lost its database begins nothing, and lets others', (t) =
 })
 
 test('while a member of a cluster is there nobody begins another one', (t) => {
-  const room = new Room()
+  const room = new Nodes()
   for (const name of ['a', 'b']) room.enter(name, ['a:1', 'b:1'])
   for (const name of ['a', 'b']) room.births.get(name)!.memberUp('c')
   room.connect('a', 'b')

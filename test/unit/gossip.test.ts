@@ -75,7 +75,7 @@ function afterActs(state: ClusterState, author: number, acts: readonly Act[]): C
 const text = (state: ClusterState) => Buffer.from(encodeState(state)).toString('hex')
 
 /** Two nodes and what they say to each other; a state is on the disk at once. */
-class Talk {
+class GossipPair {
   readonly nodes: readonly Membership[]
   readonly said: { readonly to: Membership; readonly message: Message }[] = []
   readonly types: string[] = []
@@ -102,7 +102,7 @@ class Talk {
   }
 
   /** Delivers until nobody says anything any more. */
-  settle(): void {
+  converge(): void {
     for (let count = 0; this.said.length > 0; count++) {
       if (count > 100) throw new Error('they do not come to an end')
       const { to, message } = this.said.shift()!
@@ -119,10 +119,10 @@ test('two copies that went apart end as one merges whole states, in summaries an
     (left, right) => {
       const base = clusterOf(6)
       const [a, b] = [afterActs(base, 1, left), afterActs(base, 2, right)]
-      const talk = new Talk(a, b)
+      const talk = new GossipPair(a, b)
       const [one, other] = talk.nodes as [Membership, Membership]
       talk.run(one, (out) => one.greet(other.self, out))
-      talk.settle()
+      talk.converge()
       const wanted = text(mergeStates(a, b))
       return (
         text(mergeStates(b, a)) === wanted &&
@@ -150,10 +150,10 @@ test('a member that lost its directory and recorded a change once more, at the s
       const [a, b] = [withChange(base, left), withChange(base, right)]
       t.is(text(mergeStates(a, b)), text(mergeStates(b, a)))
       t.is(mergeStates(a, b).changes.length, base.changes.length + 1)
-      const talk = new Talk(a, b)
+      const talk = new GossipPair(a, b)
       const [one, other] = talk.nodes as [Membership, Membership]
       talk.run(one, (out) => one.greet(other.self, out))
-      talk.settle()
+      talk.converge()
       t.is(text(one.state), text(other.state))
       t.is(one.ring.digest.low, other.ring.digest.low)
     }
@@ -164,11 +164,11 @@ test('what a node has adopted reaches one that knew as much, and one that knew l
   const base = clusterOf(6)
   for (const behind of [[], [['weight', 3, 4]], [['boot', 3, 4]]] as Act[][]) {
     const a = afterActs(base, 1, behind)
-    const talk = new Talk(a, base)
+    const talk = new GossipPair(a, base)
     const [one, other] = talk.nodes as [Membership, Membership]
     const next = afterAct(a, 1, ['join', 1, 2])
     talk.run(one, (out) => one.offer(next, out))
-    talk.settle()
+    talk.converge()
     t.is(text(one.state), text(next))
     t.true(summaryOf(other.state).words.every((word, at) => at >= 128 || word === summaryOf(next).words[at]))
     t.is(talk.types.includes('gossipSummary'), behind[0]?.[0] === 'weight')
@@ -177,10 +177,10 @@ test('what a node has adopted reaches one that knew as much, and one that knew l
 
 test('copies that are alike say one digest; one restart among two hundred members says little', (t) => {
   const base = clusterOf(200)
-  const same = new Talk(base, base)
+  const same = new GossipPair(base, base)
   const [one, other] = same.nodes as [Membership, Membership]
   same.run(one, (out) => one.greet(other.self, out))
-  same.settle()
+  same.converge()
   t.deepEqual(same.types.slice(0, 1), ['gossipDigest'])
   const later = withFacts(base, factsOf(77, 9))
   const told = deltaFor(later, decodeSummary(encodeSummary(summaryOf(base))))!
@@ -215,7 +215,7 @@ test('a change is told to who lacks it, though what is about to be known names i
 test('a later life of this node is noticed in news, too; and one that knows none confirms it', (t) => {
   const base = clusterOf(3)
   const later = withFacts(base, factsOf(1, 5))
-  const talk = new Talk(base, later)
+  const talk = new GossipPair(base, later)
   const [one, other] = talk.nodes as [Membership, Membership]
   const out: MembershipEffect[] = []
   one.message(
@@ -225,11 +225,11 @@ test('a later life of this node is noticed in news, too; and one that knows none
   )
   t.like(out, [{ kind: 'superseded', boot: 5 }])
 
-  const restarted = new Talk(base, withFacts(base, factsOf(3, 2)))
+  const restarted = new GossipPair(base, withFacts(base, factsOf(3, 2)))
   const [again, peer] = restarted.nodes as [Membership, Membership]
   t.false(again.confirmed)
   restarted.run(peer, (effects) => peer.greet(again.self, effects))
-  restarted.settle()
+  restarted.converge()
   t.true(again.confirmed)
 })
 

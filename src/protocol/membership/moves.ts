@@ -348,7 +348,7 @@ function internPending(record: TransferRecord, list: readonly string[]): Pending
 }
 
 /** Those of which anything was recorded, above this level. */
-export function pendingOf(partition: number, above: number, { tables }: RecordIndex): PendingOwners[] {
+function pendingOf(partition: number, above: number, { tables }: RecordIndex): PendingOwners[] {
   const found: PendingOwners[] = []
   for (const { level, by } of tables) {
     if (level <= above) continue
@@ -362,7 +362,7 @@ export function pendingOf(partition: number, above: number, { tables }: RecordIn
   return found
 }
 
-export function olderOwners(
+function olderOwners(
   current: readonly string[],
   all: readonly PendingOwners[],
   index: number,
@@ -374,7 +374,7 @@ export function olderOwners(
 }
 
 /** Have all of these, but those removed under the version's table, recorded this of the partition? */
-export function allRecorded(
+function allRecorded(
   what: 'transferred' | 'cutoverAcked',
   partition: number,
   candidate: PendingOwners,
