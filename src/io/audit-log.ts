@@ -1,9 +1,10 @@
 /**
- * The audit log: one line of JSON for each administrative act, in a file of its own, or in the node's log as the event `audit`.
+ * The audit log: one line of JSON for each administrative action, in its own file or as the log event `audit`.
  *
- *   - Each line opens the file anew. So it may be renamed, moved away or deleted at any time, and a new one takes its place; acts are rare enough for that.
- *   - Nothing waits for it. What the file does not take goes into the node's log instead, is counted, and is told.
- *   - Whoever is refused can try again as often as he likes, and must not fill the disk by it: refusals that are alike are counted for a minute, and so many kinds are told apart.
+ * - Each write reopens the file, so it can be rotated or deleted at any time. Actions are rare enough for that.
+ * - Callers never wait. Lines that cannot be written go to the node's log, and the failure is counted and logged.
+ * - Refused callers must not fill the disk: equal refusals are only counted for a minute, and the number of distinct
+ *   ones is limited.
  */
 import { appendFile } from 'node:fs/promises'
 import { limits } from '../limits.js'
@@ -22,11 +23,11 @@ export interface AuditLogOptions {
   readonly path: string | undefined
   readonly node: string
   readonly log: Log
-  /** For how long acts that are alike are counted. */
+  /** How long equal entries are counted instead of written. */
   readonly countedMs?: number
 }
 
-/** Others may not read who did what. */
+/** Only the node's user may read the file. */
 const MODE = 0o600
 const COUNTED_MS = 60_000
 
@@ -62,7 +63,7 @@ interface Line extends AuditEntry {
 
 interface Counted {
   readonly act: AuditEntry
-  /** Since its first line. */
+  /** Repeats since its first line. */
   more: number
 }
 
@@ -70,7 +71,7 @@ export class AuditLog implements Audit {
   readonly #options: AuditLogOptions
   readonly #counted = new Map<string, Counted>()
   #counting: NodeJS.Timeout | undefined
-  /** Kinds of refusals that had no place in `counted`. */
+  /** Refusals that did not fit into `#counted`. */
   #untold = 0
   #waiting: Line[] = []
   #writing: Promise<void> | undefined
@@ -91,7 +92,7 @@ export class AuditLog implements Audit {
       known.more++
       return
     }
-    // Strangers leave room for those who are known.
+    // Anonymous callers get only half the slots, so that they cannot crowd out known ones.
     const most = act.by === null ? limits.auditKinds / 2 : limits.auditKinds
     if (act.outcome !== 'done' && this.#counted.size >= most) {
       this.#untold++
@@ -102,7 +103,7 @@ export class AuditLog implements Audit {
     this.#add(act)
   }
 
-  /** Resolves when all is written, or after so long. */
+  /** Resolves when everything is written, or after `withinMs`. */
   async close(withinMs: number): Promise<void> {
     this.#tellCounted()
     clearInterval(this.#counting)
@@ -152,7 +153,7 @@ export class AuditLog implements Audit {
     }
   }
 
-  /** They are in the node's log, at least, which may be on another disk. */
+  /** Falls back to the node's log, which may be on another disk. */
   #lose(lines: readonly Line[], why: string): void {
     const { path, log } = this.#options
     this.notWritten += lines.length

@@ -1,6 +1,6 @@
 /**
- * The certificate by which clients know a node, with its key, as files of PEM give them: whether one belongs to the other and holds today is found out here, and not by
- * the first client.
+ * Loads, checks and reloads the PEM certificate and key that a node shows to clients. A wrong key or an expired
+ * certificate is caught here, and not by the first client.
  */
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
@@ -11,10 +11,10 @@ import { clearInterval, setInterval } from '../real-timers.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 
 export interface CertificateFiles {
-  /** The node's own certificate first, then those of the authorities between it and the one that clients know. */
+  /** The node's certificate, followed by its intermediate certificates. */
   readonly certificate: string
   readonly key: string
-  /** Whose certificates clients may show. */
+  /** The authorities that sign client certificates. */
   readonly clientAuthorities?: string | undefined
 }
 
@@ -27,9 +27,9 @@ export interface CertificateBytes {
 
 export interface Certificate {
   readonly options: SecureContextOptions
-  /** When the node's own ends, on the wall clock. */
+  /** When the node's certificate expires, in wall milliseconds. */
   readonly endsMs: number
-  /** When the last of the clients' authorities ends; undefined: clients are asked for no certificate. */
+  /** When the last client authority expires; undefined if clients are not asked for certificates. */
   readonly clientAuthoritiesEndMs: number | undefined
   /** Sentences for the log: what some clients may not like about it. */
   readonly warnings: readonly string[]
@@ -40,7 +40,7 @@ export class CertificateError extends Error {
   override name = 'CertificateError'
 }
 
-/** A chain has a few kilobytes; all authorities of a system, which somebody might name by mistake, a quarter of a megabyte. */
+/** A chain has a few kilobytes. A system's whole CA bundle, given by mistake, has a quarter of a megabyte. */
 export const LONGEST_PEM_BYTES = 128 * 1024
 
 const CERTIFICATES =
@@ -70,11 +70,11 @@ export function certificateOf(files: CertificateFiles, bytes: CertificateBytes, 
     const options: SecureContextOptions = {
       cert: chain.map(String).join(''),
       key: key.export({ type: 'pkcs8', format: 'pem' }),
-      // HTTP needs none, and each costs the server more than the client that asks for it.
+      // HTTP needs no renegotiation, and it costs the server more than the client.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
       // As Node's own servers do.
       honorCipherOrder: true,
-      // Whoever starts Node with --tls-min-v1.3 means it.
+      // Respect Node's --tls-min-v1.3.
       minVersion: DEFAULT_MIN_VERSION === 'TLSv1.3' ? 'TLSv1.3' : 'TLSv1.2',
       ...(authorities && { ca: authorities.map(String) }),
     }
@@ -96,7 +96,7 @@ function authoritiesOf(
   if (path === undefined || bytes === undefined) return undefined
   const about = `the file of clients' authorities ${path}`
   const found = chainOf(about, pemText(about, bytes), "--tls-client-ca names the authorities' certificates")
-  // Somebody may trust single clients, whose certificates are of nobody but themselves.
+  // Operators may also trust self-signed certificates of single clients.
   const other = found.findIndex((one) => !one.ca && !one.checkIssued(one))
   if (other !== -1)
     throw new CertificateError(
@@ -175,17 +175,12 @@ function day(date: string): string {
   return new Date(date).toISOString().slice(0, 10)
 }
 
-/** OpenSSL's `error:0A00018F:SSL routines::ee key too small`, without what says nothing to anybody. */
+/** Strips the codes from OpenSSL's `error:0A00018F:SSL routines::ee key too small`. */
 function reasonOf(error: unknown): string {
   return (error as Error).message.replace(/^.*:/, '')
 }
 
-/**
- * A node's certificate as its files have it now. They are replaced while the node runs: by certbot (links that are set anew, one file after the other), by Kubernetes (one
- * link to a whole directory), or by hand. So they are read again now and then, which works for all of them, where watching for changes would not.
- */
-
-/** Certificate and key are written one after the other: a pair that does not fit is only told of when it stays so. */
+/** Certificate and key are written one after the other, so a mismatch is logged only if it persists. */
 const LOOKS_UNTIL_TOLD = 2
 const DAY_MS = 24 * 3_600_000
 /** The doctor warns from the same day on. */
@@ -219,6 +214,10 @@ export async function checkCertificate(files: CertificateFiles): Promise<void> {
   certificateOf(files, await read(files), Date.now())
 }
 
+/**
+ * Reloads the certificate when its files change. Certbot swaps one link after another, Kubernetes swaps a link to the
+ * directory, and people copy by hand. Polling works for all of these; watching files would not.
+ */
 export class RenewedCertificate {
   readonly #files: CertificateFiles
   readonly #log: Log
@@ -244,7 +243,7 @@ export class RenewedCertificate {
   static async load(files: CertificateFiles, log: Log): Promise<RenewedCertificate> {
     const renewed = new RenewedCertificate(files, await read(files), log)
     const { mode } = await stat(files.key)
-    // A group may: on many systems there is one for all who serve with the machine's certificate.
+    // Group access is fine: many systems have a group for the services that use the host's certificate.
     if (process.platform !== 'win32' && (mode & 0o004) !== 0)
       log.warn('unsafe', {
         warning: `others may read the key file ${files.key}; run: chmod 600 ${files.key}`,
@@ -252,7 +251,7 @@ export class RenewedCertificate {
     return renewed
   }
 
-  /** Others than before once the files were renewed. */
+  /** Changes when the files are renewed. */
   get options(): Certificate['options'] {
     return this.#inForce.options
   }
@@ -265,12 +264,12 @@ export class RenewedCertificate {
     return this.#inForce.clientAuthoritiesEndMs
   }
 
-  /** Looks no more. */
+  /** Stops polling. */
   stop(): void {
     clearInterval(this.#timer)
   }
 
-  /** A disk or a network drive may take its time: the next look waits for the one before it. */
+  /** Polls never overlap, since a disk or network drive may be slow. */
   async #look(): Promise<void> {
     this.logEnds(Date.now())
     if (this.#isLooking) return
@@ -315,7 +314,7 @@ export class RenewedCertificate {
     this.logEnds(Date.now())
   }
 
-  /** Logs once a day from two weeks before an end, at the end itself, and daily after it. */
+  /** Logs daily from two weeks before expiry, at expiry, and daily after it. */
   logEnds(nowMs: number): void {
     const { certificate, clientAuthorities } = this.#files
     this.#logEnd(`the certificate in ${certificate}`, this.endsMs, nowMs)

@@ -1,9 +1,9 @@
+/** The real clock and scheduler. */
 import { performance } from 'node:perf_hooks'
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
 import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
-/** The machine's clocks. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),

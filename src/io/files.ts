@@ -1,3 +1,4 @@
+/** File system helpers: syncing, creating directories and mapping errors. */
 import { closeSync, fdatasync, fsync, fsyncSync, mkdirSync, openSync, statSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
@@ -18,7 +19,8 @@ export function syncData({ fd }: FileHandle): Promise<void> {
 /**
  * Makes new names in a directory durable: a file that was synced is gone after a power cut if its name was not.
  *
- * Nothing is done where nothing can be: Windows opens no directories, some file systems sync none, and some directories may be used but not read.
+ * Does nothing if that is unsupported: Windows cannot open directories, some file systems cannot sync them, and some
+ * directories are not readable.
  */
 export async function syncDirectory(directory: string): Promise<void> {
   try {
@@ -33,7 +35,7 @@ export async function syncDirectory(directory: string): Promise<void> {
   }
 }
 
-/** The same, at once. */
+/** The synchronous variant. */
 export function syncDirectoryNow(directory: string): void {
   try {
     const file = openSync(directory, 'r')
@@ -63,8 +65,8 @@ function isNotToBeHad(error: unknown): boolean {
 }
 
 /**
- * Has the drive write out what it holds in its own memory. On macOS that is more than an `fsync`, which only hands the drive what the system held: Node's sync asks for it
- * (F_FULLFSYNC) where the file system can, RocksDB's does not. It is asked by way of any file, for all that the drive was given before.
+ * Flushes the drive's write cache. On macOS `fsync` does not; F_FULLFSYNC does, which Node uses where supported and
+ * RocksDB does not. Syncing any one file flushes all earlier writes to the drive.
  */
 export async function flushDrive(path: string): Promise<void> {
   const file = await open(path, 'r')
@@ -75,14 +77,14 @@ export async function flushDrive(path: string): Promise<void> {
   }
 }
 
-/** Where a sync by anybody but Node needs it. */
+/** True if syncs made outside Node need `flushDrive`. */
 export const NEEDS_FLUSH = process.platform === 'darwin'
 
 /**
- * Makes a directory for this user alone, and those above it that are missing; each is on the disk when its parent was synced, and so is what is synced below it. Throws what mkdir throws; EEXIST where something else is in
- * its place.
+ * Creates a private directory and its missing parents, and syncs each parent to make them durable. Throws mkdir's
+ * errors; EEXIST if something else has the name.
  *
- * Not `mkdirSync` with `recursive`: where a directory can have no new ones and says ENOENT instead (/proc), that goes round in circles for ever.
+ * `mkdirSync` with `recursive` would loop for ever where mkdir always says ENOENT, as in /proc.
  */
 export function makeDirectory(path: string): void {
   const missing: string[] = []
@@ -145,7 +147,7 @@ export function fileError(cause: NodeJS.ErrnoException): EngineError {
   return new EngineError(CODES[cause.code ?? ''] ?? 'unknown', cause.message, { cause })
 }
 
-/** Gives the outcome of work on files to a completion, as an input of its own and never within the promise. */
+/** Passes a promise's result to a completion, in a turn of its own and outside the promise chain. */
 export function toCompletion<T>(work: Promise<T>, done: Completion<T>): void {
   work.then(
     (result) => setImmediate(done, undefined, result),

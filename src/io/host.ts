@@ -4,7 +4,7 @@ import { openFilesLimit } from '../kernel/index.js'
 import type { Host } from '../ports/host.js'
 import { processMemory, usableCores } from './resources.js'
 
-/** The machine on which this process runs. */
+/** The host on which this process runs. */
 export const systemHost: Host = {
   resources() {
     const openFiles = openFilesLimit()
@@ -19,7 +19,7 @@ export const systemHost: Host = {
   busyMs: () => performance.eventLoopUtilization().active,
 }
 
-/** Linux alone says it, in a file that is no file: reading it waits for no disk. */
+/** Only Linux reports it. Reading /proc never waits for a disk. */
 function swappedBytes(): number | undefined {
   if (process.platform !== 'linux') return undefined
   try {

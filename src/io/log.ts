@@ -22,9 +22,9 @@ export interface LineSink {
 }
 
 export interface ProcessLog extends Log {
-  /** Resolves when all is written out, or after so long where that cannot be. */
+  /** Resolves when everything is written, or after `withinMs`. */
   written(withinMs: number): Promise<void>
-  /** An error that is the last that the process has to say: written before this returns, whatever the threads of its pool do. */
+  /** Logs the process's final error synchronously, even if the thread pool is stuck. */
   last(event: LogEvent, fields?: Record<string, unknown>): void
 }
 

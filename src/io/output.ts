@@ -1,25 +1,25 @@
 /**
- * A standard stream as a place for lines that nobody may have to wait for. What it does not take now waits in memory, up to a bound; what
- * it cannot take, on a full disk or with no reader left, is lost, and a line in its place says how many were.
+ * Non-blocking line output to a standard stream. Lines wait in a bounded buffer. Those that cannot be written (full
+ * disk, closed pipe) are dropped, and a later line says how many.
  */
 import { write, writeSync } from 'node:fs'
 import { limits } from '../limits.js'
 import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
-/** A full pipe is tried again after so long. */
+/** The delay before a full pipe is tried again. */
 const AGAIN_MS = 100
 const NEWLINE = 10
 
 export interface OutputOptions {
   readonly fd: number
-  /** The line, with its newline, that stands for so many lost ones. */
+  /** Makes the line, with its newline, that reports lost lines. */
   readonly gap: (lines: number) => string
 }
 
 /** Lines on their way out in one piece. */
 interface Batch {
   readonly bytes: Buffer
-  /** So many bytes are written. */
+  /** Bytes written so far. */
   at: number
   /** Lines that are lost with it, those that its gaps stand for included. */
   readonly lines: number
@@ -34,7 +34,7 @@ export class Output {
   #batch: Batch | undefined
   /** The batch is with the thread pool, not waiting to be tried again. */
   #isBeingWritten = false
-  /** The last that was written is half a line: the disk became full. */
+  /** The output ends in half a line, because the disk became full. */
   #isTorn = false
   #emptied: (() => void)[] = []
 
@@ -62,7 +62,7 @@ export class Output {
     }
   }
 
-  /** Resolves when nothing waits any more, or after so long. */
+  /** Resolves when the buffer is empty, or after `withinMs`. */
   emptied(withinMs: number): Promise<void> {
     if (this.#isIdle) return Promise.resolve()
     return new Promise((resolve) => {
@@ -75,8 +75,8 @@ export class Output {
   }
 
   /**
-   * Writes what waits, and a last line, before it returns, whatever the threads of the pool do: for the moment before the process ends. A reader that
-   * stands still gets a second.
+   * Writes the buffer and a last line synchronously, just before exit, even if the thread pool is stuck. Waits up to a
+   * second for a stalled reader.
    */
   writeLast(line: string): void {
     const begun = this.#isBeingWritten ? undefined : this.#batch
@@ -128,7 +128,7 @@ export class Output {
   }
 }
 
-/** A pipe whose reader stands still: there is room again when it goes on. */
+/** The pipe is full until its reader continues. */
 function isForNow({ code }: NodeJS.ErrnoException): boolean {
   return code === 'EAGAIN' || code === 'EBUSY'
 }

@@ -19,7 +19,7 @@ function take(length: number): number {
   return start
 }
 
-/** The system's cryptographic generator, read in gulps. */
+/** The system's cryptographic generator, buffered. */
 export const systemRandom: Random = {
   below(bound) {
     if (!Number.isInteger(bound) || bound < 1 || bound > TWO_TO_THE_32) {

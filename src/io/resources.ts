@@ -1,3 +1,4 @@
+/** The memory and cores that this process may use, and how its memory is divided. */
 import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
@@ -5,17 +6,17 @@ import { limits } from '../limits.js'
 import type { EngineName } from '../ports/engine.js'
 
 /**
- * How a node's memory is divided, so that all that it may hold at a time fits into what its process can have: that is what the machine has or what its container is
- * given, whichever is less; and V8 ends the process when its own heap reaches a limit.
+ * The memory that a node's caches and buffers must fit into together: that of the host or container, whichever is
+ * less, and V8's heap limit.
  */
 export interface ProcessMemory {
   readonly totalBytes: number
-  /** At which V8 gives up. */
+  /** V8 ends the process at this heap size. */
   readonly heapBytes: number
 }
 
 export interface MemoryShares {
-  /** Rows that were read or written lately, where the operator has not said how much. Filled by use. */
+  /** The default size of the row cache, which fills with use. */
   cacheBytes(engine: EngineName): number
   /** Values of requests in flight, and of answers that their clients have not taken. */
   readonly requestBytes: number
@@ -26,16 +27,16 @@ export interface MemoryShares {
 
 const MiB = 1024 * 1024
 
-/** What a node takes that holds nothing: Node itself, the native core, hash trees, and some garbage. */
+/** The footprint of an empty node: Node itself, the native core, hash trees and some garbage. */
 const NODE_BYTES = 192 * MiB
 const LEAST_ENGINE_BYTES = 8 * MiB
 /** A row costs V8's heap little, but not nothing: much less than a quarter of what it takes outside of it. */
 const ENGINE_OF_HEAP = 4
 
-/** `processes`: that share the machine. */
+/** The share of one of `processes` processes on this host. */
 export function processMemory(processes = 1): ProcessMemory {
   const hostBytes = totalmem()
-  // 0 where it is not known, and more than any machine has where there is no constraint.
+  // 0 if unknown, and huge if there is no limit.
   const constrainedBytes = process.constrainedMemory()
   const isConstrained = constrainedBytes > 0 && constrainedBytes < hostBytes
   return {
@@ -57,7 +58,7 @@ export function memoryShares({ totalBytes, heapBytes }: ProcessMemory): MemorySh
   }
 }
 
-/** What an engine may take that keeps all rows in memory: a quarter, and in a small process half of what the rest leaves. */
+/** The budget of the memory engine: a quarter, or in a small process half of the remainder. */
 export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cacheBytes: number): number {
   const left = (totalBytes - NODE_BYTES - cacheBytes) / 2
   const most = Math.min(totalBytes / 4, left, ENGINE_OF_HEAP * heapBytes)
@@ -67,10 +68,7 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
 /** What each process of a member should have (docs/operations.md#sizes). */
 const MEMORY_BYTES = 1024 ** 3
 
-/**
- * Processor cores that a member can keep busy: fewer than the machine has where this process is bound to some, where its container has a quota, or where there is no memory for a
- * process for each.
- */
+/** The cores that a member can use, limited by CPU affinity, the container's quota, and memory for one process each. */
 export function usableCores(): number {
   const { totalBytes } = processMemory()
   return Math.max(
@@ -79,7 +77,7 @@ export function usableCores(): number {
   )
 }
 
-/** In cores; Linux alone has one. */
+/** The cgroup CPU quota in cores, on Linux. */
 function quota(): number {
   try {
     const [most, period] = readFileSync('/sys/fs/cgroup/cpu.max', 'latin1').trim().split(' ').map(Number)

@@ -175,7 +175,7 @@ export function ensureSecret(path: string): string {
   return path
 }
 
-/** Writes a whole file of mode 0600 that nobody ever sees half of. Where two processes do so at once, the first one's stays. */
+/** Creates the file atomically, with mode 0600. If two processes race, the first wins. */
 function createSecret(path: string, content: string): void {
   const draft = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
   try {
@@ -231,7 +231,7 @@ function canBeMade(directory: string): boolean {
   }
 }
 
-/** Where this user keeps what is configured; it may not be there yet. Undefined: the user has no home. */
+/** The user's configuration directory, which may not exist yet; undefined if the user has no home. */
 export function configurationDirectory(env: NodeJS.ProcessEnv): string | undefined {
   const base = process.platform === 'win32' ? env.APPDATA : env.XDG_CONFIG_HOME
   if (base) return join(base, 'rotunda')
@@ -244,7 +244,7 @@ function userMark(): string {
   return known(() => userInfo().username) ?? String(process.getuid?.())
 }
 
-/** What the system knows of this user, or undefined: it throws where there is no entry for it. */
+/** Returns undefined if the look-up throws, as it does for a user without a passwd entry. */
 function known(ask: () => string): string | undefined {
   try {
     return ask()
@@ -253,7 +253,7 @@ function known(ask: () => string): string | undefined {
   }
 }
 
-/** Also true where only the secret can be read that is there. */
+/** Also true for a read-only directory that has a readable secret. */
 function isWritableDirectory(path: string): boolean {
   const probe = join(path, `.probe-${process.pid}-${randomBytes(4).toString('hex')}`)
   try {

@@ -84,7 +84,7 @@ export class DiskSideFile implements SideFile {
   }
 }
 
-/** A length that cannot be gives whatever is there: the guard tells a damaged slot from one never written by its checksum. */
+/** An invalid length returns the bytes as they are: the guard's checksum tells a damaged slot from an unwritten one. */
 async function readSlot(file: FileHandle, slot: 0 | 1): Promise<Uint8Array | undefined> {
   const block = Buffer.alloc(HEAD_BYTES + MAX_CONTENT_BYTES)
   const { bytesRead } = await file.read(block, 0, block.length, slot * BLOCK_BYTES)

@@ -1,36 +1,36 @@
 /**
- * Connections go from the first process of a member to its others (core-address.ts), each with what has been read of it. Node passes the system's handle on, so nothing stands
- * between client and process afterwards.
+ * Passes connections, with the bytes already read, from a member's first process to its others (core-address.ts). Node
+ * sends the socket handle itself, so no proxy remains in between.
  */
 import type { ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 
-/** What goes with a connection. */
+/** Sent along with the socket. */
 export interface HandoffMessage {
-  /** Who listens where it came in. */
+  /** The port on which it arrived. */
   readonly door: 'clients' | 'peers'
   /** Its first bytes. */
   readonly begun: Uint8Array
 }
 
-/** What Node's types do not know. */
+/** Private fields of Node's Socket. */
 interface Inside {
   server?: unknown
   readonly _handle?: { readStop(): void } | null
 }
 
-/** The same of a process: what it has been sent, and has not yet said to have. */
+/** A private field of Node's ChildProcess: the handle that was sent and not yet acknowledged. */
 interface Receiving {
   readonly _pendingMessage?: { readonly handle: { close(): void } } | null
 }
 
-/** One that takes nothing for so long hangs. */
+/** A process that accepts nothing for this long counts as hung. */
 const HANGS_MS = 1_000
 
-/** The way to one other process. Node sends the next connection when the last has arrived there. */
+/** Sends sockets to one process. Node sends the next when the previous one has arrived. */
 export class HandoffChannel {
   readonly #to: ChildProcess
-  /** The first since when. */
+  /** The sockets in transit and when each was queued, oldest first. */
   readonly #waiting = new Map<Socket, number>()
 
   constructor(to: ChildProcess) {
@@ -46,7 +46,7 @@ export class HandoffChannel {
     const inside = socket as unknown as Inside
     // What comes from now on is for the other process to read.
     inside._handle?.readStop()
-    // Node would have this server wait for the connection's end, over there, before it closes.
+    // Otherwise closing this server would wait until the connection ends in the other process.
     inside.server = undefined
     this.#waiting.set(socket, performance.now())
     this.#to.send(handed, socket, () => {
@@ -55,7 +55,7 @@ export class HandoffChannel {
     })
   }
 
-  /** When the other process has ended. Node would leave open what had not arrived there, and those clients would wait for ever. */
+  /** Call it when the other process has ended. Node would leave sockets in transit open, and their clients would hang. */
   close(): void {
     for (const socket of this.#waiting.keys()) socket.destroy()
     this.#waiting.clear()
@@ -63,7 +63,7 @@ export class HandoffChannel {
   }
 }
 
-/** At the other end: as it would come from a server there. */
+/** Makes a received socket look like one that a local server accepted. */
 export function adoptSocket(socket: Socket, { begun }: HandoffMessage): Socket {
   socket.allowHalfOpen = true
   socket.unshift(Buffer.from(begun))

@@ -8,27 +8,26 @@ import { nextTurn } from '../real-timers.js'
 import { syncData, toCompletion } from './files.js'
 
 const CHUNK_BYTES = 1024 * 1024
-/** Blocks that are set aside in one call, which holds up everything. */
+/** Bytes preallocated in one call, which blocks the event loop. */
 const ALLOCATED_BYTES = 8 * CHUNK_BYTES
 
-/** How a file system says what is free. */
 export interface FileSystemCalls {
-  /** Blocks that this user may still write; and the size of one that it likes best, which need not be what it counts in. */
+  /** The blocks available to this user, and the preferred block size, which may not be their unit. */
   statfs(path: string): Promise<{ readonly bavail: number; readonly bsize: number }>
-  /** What it counts in; 0 = in those that it likes best. */
+  /** The unit of block counts; 0 means `bsize`. */
   fragmentBytes(path: string): number
-  /** Sets blocks aside without writing them; false where it cannot. */
+  /** Preallocates blocks; false if it cannot. */
   allocateBlocks(file: number, from: number, to: number): boolean
 }
 
-/** The room on the disk under a data directory, and the reserve: a file of blocks that hold nothing. */
+/** Measures free space under a data directory, and keeps the reserve file. */
 export class DiskSpace implements Space {
   readonly #path: string
   readonly #reserveBytes: number
   readonly #calls: FileSystemCalls
   #unitBytes: number | undefined
 
-  /** `reservePath` names the reserve file; the room is measured in its directory, which must exist by then. */
+  /** Free space is measured in the directory of `reservePath`, which must exist by then. */
   constructor(
     reservePath: string,
     reserveBytes: number,
@@ -43,7 +42,7 @@ export class DiskSpace implements Space {
     toCompletion(this.#measure(), done)
   }
 
-  /** The unit is asked for once, when the file system has just answered: that call holds up everything. */
+  /** `fragmentBytes` blocks, so it is called once, right after the file system has answered. */
   async #measure(): Promise<number> {
     const directory = dirname(this.#path)
     const { bavail, bsize } = await this.#calls.statfs(directory)
@@ -59,7 +58,7 @@ export class DiskSpace implements Space {
     toCompletion(rm(this.#path, { force: true }), done)
   }
 
-  /** Goes on where an earlier filling was cut off; a reserve that does not fit is taken away again. */
+  /** Resumes an interrupted fill. Deletes a reserve that does not fit. */
   async #fill(): Promise<void> {
     const file = await open(this.#path, 'a')
     try {
@@ -85,7 +84,7 @@ export class DiskSpace implements Space {
   }
 }
 
-/** Random bytes: a file system that compresses or leaves holes would set nothing aside for zeros. */
+/** Writes random bytes, since zeros would take no space in a compressed or sparse file. */
 async function append(file: FileHandle, bytes: number): Promise<void> {
   const chunk = randomFillSync(Buffer.allocUnsafe(Math.min(CHUNK_BYTES, bytes)))
   for (let left = bytes; left > 0; left -= chunk.length) {

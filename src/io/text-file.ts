@@ -1,6 +1,6 @@
 /**
- * Files that people write for us, from their bytes to text: UTF-8, with or without a byte-order mark, and UTF-16 with one, which is what editors
- * and shells of Windows save. Whatever else it is cannot be told from the bytes (a code page has no mark), so nothing is guessed.
+ * Decodes hand-written files: UTF-8 with or without a byte-order mark, and UTF-16 with one, as Windows editors and
+ * shells save it. Code pages have no mark and are not guessed.
  */
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
@@ -44,7 +44,7 @@ export function whyUnreadable({ code, message }: NodeJS.ErrnoException): string 
 
 const SAVE = 'save it as UTF-8'
 
-/** Throws TextFileError for what is no Unicode. */
+/** Throws TextFileError for invalid Unicode. */
 export function decodeText(bytes: Buffer): string {
   const begins = (...mark: number[]) => mark.every((byte, index) => bytes[index] === byte)
   if (begins(0xff, 0xfe, 0, 0) || begins(0, 0, 0xfe, 0xff)) throw new TextFileError(`is in UTF-32: ${SAVE}`)
@@ -74,7 +74,7 @@ function fromUtf8(bytes: Buffer): string {
   return bytes.toString('utf8')
 }
 
-/** Most of what people write are letters of ASCII, of which UTF-16 makes one byte that is 0 and one that is not. */
+/** Most text is ASCII, where every other byte of UTF-16 is 0. */
 function looksLikeUtf16(bytes: Buffer): boolean {
   let zeros = 0
   for (const byte of bytes) if (byte === 0) zeros++
@@ -91,7 +91,7 @@ function validBytes(bytes: Buffer): number {
   }
 }
 
-/** Where one is after this much of a text, as editors count: from 1, in characters. */
+/** The position after `before`, as editors count: from 1, in characters. */
 export function placeText(before: string): string {
   const lines = before.split(/\r\n|\r|\n/)
   return `line ${lines.length}, column ${[...lines.at(-1)!].length + 1}`

@@ -1,4 +1,7 @@
-/** The native core. The rest of src/kernel checks the arguments: the core takes -1 for 0 without a word. */
+/**
+ * Loads the native core, and holds what its wrappers share: result codes, errors and a byte reader. The wrappers must
+ * check their arguments, because the core silently turns -1 into 0.
+ */
 import { loadKernel } from '#native'
 import type * as Generated from '../../native/kernel/index.js'
 
@@ -14,10 +17,8 @@ export type Binding = {
   ) => ReturnType<Functions[Name]>
 }
 
-/** A plain object of its own: V8 keeps the exports of an addon as a dictionary, which every call would look its function up in. */
+/** Copied into a plain object: V8 keeps an addon's exports as a dictionary, which would cost a look-up for each call. */
 export const binding = { ...(loadKernel() as unknown as Binding) }
-
-/** Outcomes of the kernel as numbers, and its one error class. */
 
 /** Negative results. The first six are outcomes that a caller must expect; the others are mistakes and are thrown. */
 export const CODES = {
@@ -25,21 +26,21 @@ export const CODES = {
   ALREADY: -1,
   /** The write would leave more live values, or bytes of them, than the limits allow. */
   TOO_MANY_SIBLINGS: -2,
-  /** No row of a known version, or a damaged one. */
+  /** The row is damaged or of an unknown version. */
   BAD_ROW: -3,
-  /** No canonical clock. */
+  /** The bytes are not a canonical clock. */
   BAD_CONTEXT: -4,
   /** The actor's counter has reached 2^53 - 1. */
   EXHAUSTED: -5,
-  /** No canonical object. */
+  /** The bytes are not a canonical object. */
   BAD_OBJECT: -6,
   /** The output buffer is smaller than its bound, or shares memory with an input. */
   OUT_TOO_SMALL: -7,
   /** An argument does not fit its format. */
   BAD_WRITE: -8,
-  /** No valid set of membership changes. */
+  /** The packed membership changes are malformed. */
   BAD_CHANGES: -9,
-  /** No such tree (any more), or bytes that are no levels of one. */
+  /** The tree does not exist (any more), or its bytes are malformed. */
   BAD_TREE: -10,
 } as const
 
@@ -91,10 +92,9 @@ export function wholeNumber(name: string, value: number, min: number, max: numbe
   throw new KernelError('bad-argument', `${name} must be a whole number from ${min} to ${max}, not ${value}.`)
 }
 
-/** A cursor over bytes for the decoders in TypeScript; each read past the end throws the error that the cursor was made with. */
-
 const MAX_VARINT_BYTES = 8
 
+/** A cursor for the decoders in TypeScript. A read past the end throws a KernelError with the cursor's code. */
 export class Reader {
   #bytes: Uint8Array
   readonly #code: KernelErrorCode
@@ -108,7 +108,7 @@ export class Reader {
     this.#end = end
   }
 
-  /** Moves the cursor to other bytes: for those who look at little of many. */
+  /** Reuses the cursor for other bytes, to save an allocation. */
   over(bytes: Uint8Array, at = 0): this {
     this.#bytes = bytes
     this.#end = bytes.length

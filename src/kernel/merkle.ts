@@ -20,7 +20,7 @@ export interface MerkleShape {
 
 const MAX_U32 = 2 ** 32 - 1
 
-/** A tree without rows; its handle. */
+/** Creates an empty tree and returns its handle. */
 export function merkleCreate(shape: MerkleShape): number {
   return outcome(
     binding.merkleCreate(
@@ -40,7 +40,7 @@ const trees = new FinalizationRegistry<Iterable<number>>((handles) => {
   for (const tree of handles) binding.merkleFree(tree)
 })
 
-/** Frees these trees, whichever they are by then, when `owner` has been collected. */
+/** When `owner` is garbage-collected, frees the trees that `handles` holds at that time. */
 export function merkleFreeWith(owner: object, handles: Iterable<number>): void {
   trees.register(owner, handles)
 }
@@ -51,20 +51,23 @@ export function merkleClear(tree: number): void {
 }
 
 /**
- * Rows were committed, `rows.length / 3` of them: for each its row key, the row before and the row after (no bytes: none), into the
- * tree of its handle in `trees`. Of an object its clock counts, and the length and head of each sibling (the core's `tree_digest`); envelopes do not. Throws
- * `bad-tree` for the first that cannot be, like a row key of another partition: those before it are in.
+ * Applies committed rows to the trees with these handles. `rows` has three items for each: row key, old row and new
+ * row (empty if absent). Trees hash an object's clock and each sibling's length and head (`tree_digest`), not
+ * envelopes. Throws `bad-tree` at the first invalid row, such as one of another partition; earlier rows stay applied.
  */
 export function merkleCommit(trees: Uint32Array, rows: readonly Uint8Array[]): void {
   outcome(binding.merkleCommit(trees, rows as Uint8Array[]))
 }
 
-/** Bytes that merklePack may need for so many leaves. */
+/** The most bytes that merklePack needs for `leaves` leaves. */
 export function merklePackBound(leaves: number): number {
   return 4 + leaves * (4 + 2 * MERKLE_NODE_BYTES)
 }
 
-/** The segments of `first … first + count - 1` (at most 65,536) that hold rows, and how many, into `out`: what merkleUnpack makes a tree of. The length. */
+/**
+ * Writes the non-empty segments among `count` (at most 65,536) from `first` on, with their row counts, into `out` for
+ * merkleUnpack. Returns the length.
+ */
 export function merklePack(tree: number, first: number, count: number, out: Uint8Array): number {
   return outcome(
     binding.merklePack(handle(tree), whole32('first', first), wholeNumber('count', count, 0, 65_536), out),
@@ -87,8 +90,8 @@ export function merkleBytes(tree: number): number {
 }
 
 /**
- * Splits a partition's tree into those of the 2^bits partitions that have its place (1 to 16 bits, and no more than it has for segments). Those that hold rows, as
- * [number among them, handle], rising; no row is read. The tree is freed. Throws `bad-tree`, and changes nothing, where it cannot be split.
+ * Splits a tree into 2^bits trees and frees it, without reading rows. `bits` is 1 to 16, and at most its segment bits.
+ * Returns [index, handle] of each non-empty child, in order. Throws `bad-tree` without a change if it cannot be split.
  */
 export function merkleSplit(tree: number, bits: number): [number, number][] {
   const out = Buffer.allocUnsafe(8 * 2 ** wholeNumber('bits', bits, 1, 16))

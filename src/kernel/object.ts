@@ -1,7 +1,9 @@
-/** Objects: a clock and the siblings that survive (crates/kernel/src/object). Object bytes are the same on every replica. */
+/**
+ * Objects: a clock (an exact version vector) and the surviving siblings. Their bytes are the same on every replica.
+ * This file decodes clocks, objects and attributes, and wraps the core's merging, expiry and digests
+ * (crates/kernel/src: clock, object, digest.rs).
+ */
 import { binding, KernelError, outcome, pushVarint, Reader, wholeNumber } from './binding.js'
-
-/** Clocks (exact sets of dots) as bytes: read here for people and checks; the algebra is the core's (crates/kernel/src/clock). */
 
 /** Bytes of an actor: 8 of an incarnation, 6 that count up within it. */
 export const ACTOR_BYTES = 14
@@ -23,11 +25,11 @@ export interface ClockEntry {
   readonly actor: Uint8Array
   /** All counters from 1 to here are in the clock; 0 = not even the first. */
   readonly contiguous: number
-  /** What is in the clock beyond the first gap: spans in order, none touching the next. */
+  /** The counters after the first gap: sorted spans, none touching the next. */
   readonly beyond: readonly Span[]
 }
 
-/** One write: who minted it, and its number there (1, 2, 3 …). */
+/** The id of one write: its actor, and that actor's counter (1, 2, 3 …). */
 export interface Dot {
   readonly actor: Uint8Array
   readonly counter: number
@@ -83,7 +85,7 @@ export function entryContains(entry: ClockEntry | undefined, counter: number): b
   )
 }
 
-/** 0 for the one encoding of a clock, or for no bytes; else CODES.BAD_CONTEXT. */
+/** 0 for a canonical clock or empty bytes, else CODES.BAD_CONTEXT. */
 export function checkContext(bytes: Uint8Array): number {
   return outcome(binding.checkContext(bytes))
 }
@@ -134,20 +136,20 @@ export function mergeObjectsBound(a: Uint8Array, b: Uint8Array): number {
   return a.length + b.length
 }
 
-/** One of RELATION, by clock, surviving dots and their ends, or CODES.BAD_OBJECT. */
+/** Compares clocks, surviving dots and expiry times. Returns one of RELATION, or CODES.BAD_OBJECT. */
 export function compareObjects(a: Uint8Array, b: Uint8Array): number {
   return outcome(binding.compareObjects(a, b))
 }
 
 /**
- * Clock, surviving dots and their ends of an object without its values, into `out`, which has room for the object: enough for compareMetadata, and no
- * object to anybody else. Its length, or CODES.BAD_OBJECT.
+ * Writes an object's clock, surviving dots and expiry times, but no values, into `out`, which must fit the object.
+ * Only compareMetadata accepts the result. Returns its length, or CODES.BAD_OBJECT.
  */
 export function objectMetadata(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.objectMetadata(object, out))
 }
 
-/** The same in bytes of its own; no bytes where there is no object, or none that can be read. */
+/** The metadata in a new buffer; empty for a missing or unreadable object. */
 export function metadataOf(object: Uint8Array | undefined): Uint8Array {
   if (object === undefined) return NOTHING
   const metadata = Buffer.allocUnsafe(object.length)
@@ -155,18 +157,18 @@ export function metadataOf(object: Uint8Array | undefined): Uint8Array {
   return length > 0 ? metadata.subarray(0, length) : NOTHING
 }
 
-/** As compareObjects, with the skeleton of the second object in its place. */
+/** Like compareObjects, but takes only the metadata of the second object. */
 export function compareMetadata(object: Uint8Array, metadata: Uint8Array): number {
   return outcome(binding.compareMetadata(object, metadata))
 }
 
-/** What a context begins with where fingerprints stand before its clock. */
+/** The first byte of a context that has fingerprints before its clock. */
 export const WITH_FINGERPRINTS = 2
 export const FINGERPRINT_BYTES = 8
 
 /**
- * The context of somebody who has seen all of an object: its clock, and the fingerprints of the versions that clients named (crates/kernel/src/object/context.rs). Where there are
- * none it is the clock as it lies there, not copied.
+ * The context that covers a whole object: its clock, and the fingerprints of named versions
+ * (crates/kernel/src/object/context.rs). Without fingerprints it is a view of the clock, not a copy.
  */
 export function readContext(object: Uint8Array): Uint8Array {
   if (!isExtended(object)) return objectClock(object)
@@ -179,7 +181,7 @@ export function fingerprintBytes(context: Uint8Array): number {
   return context[0] === WITH_FINGERPRINTS ? 2 + context[1]! * FINGERPRINT_BYTES : 0
 }
 
-/** All owners have this object: notes in the table what versions need not carry any more. */
+/** Records in the table which fingerprints versions can drop. Call it when all owners have the object. */
 export function notePrunable(object: Uint8Array, table: Uint8Array): void {
   outcome(binding.notePrunable(object, table))
 }
@@ -197,8 +199,8 @@ export function isExtended(object: Uint8Array): boolean {
 }
 
 /**
- * The context that a write is answered with, into `out` (see writtenContextBound): the object's clock without the dots of live
- * siblings other than the write's own and those that are one with it. Its length, or CODES.BAD_OBJECT.
+ * Writes the context for the answer to a write into `out` (see writtenContextBound): the object's clock without the
+ * dots of live siblings, except the write and its duplicates. Returns its length, or CODES.BAD_OBJECT.
  */
 export function writtenContext(
   object: Uint8Array,
@@ -225,42 +227,45 @@ export function liveCovered(object: Uint8Array, context: Uint8Array): number {
   return outcome(binding.liveCovered(object, context))
 }
 
-/** How a sibling stands beside the others of its kind (live, tombstone). */
+/** Whether readers see a sibling. Values and tombstones are judged separately. */
 export const VISIBILITY = {
-  /** It is another attempt of an operation that is shown: nobody is shown it. */
+  /** Never shown: another attempt of its operation is. */
   RETRY: 0,
-  /** Equal to another one that stands for it: shown only to who asks for all versions. */
+  /** Equal to another sibling, and shown only to readers that ask for all versions. */
   REPEAT: 1,
   SHOWN: 2,
 } as const
 
 /**
- * One of STANDING for each sibling, in their order, into `out`: which versions are one to readers (crates/kernel/src/object/version.rs has the rule, and
- * nobody else). How many there are, or CODES.BAD_OBJECT.
+ * Writes each sibling's VISIBILITY into `out`. Returns their count, or CODES.BAD_OBJECT. The rule is only in
+ * crates/kernel/src/object/version.rs.
  */
 export function siblingVisibilities(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.siblingVisibilities(object, out))
 }
 
 /**
- * How many entries of an object's clock are spare: of actors of whom no sibling is left. They are what recognises an old sibling that comes
- * back; or CODES.BAD_OBJECT.
+ * Counts the clock entries whose actor has no sibling left, or returns CODES.BAD_OBJECT. Such entries only serve to
+ * recognise an old sibling that comes back.
  */
 export function unusedEntries(object: Uint8Array): number {
   return outcome(binding.unusedEntries(object))
 }
 
-/** The object without its spare entries, into `out`, which has room for the object. Its length, or CODES.BAD_OBJECT. */
+/**
+ * Writes the object without its unused entries into `out`, which must fit the object. Returns the length, or
+ * CODES.BAD_OBJECT.
+ */
 export function pruneObject(object: Uint8Array, out: Uint8Array): number {
   return outcome(binding.pruneObject(object, out))
 }
 
-/** 0 for the one encoding of an object, else CODES.BAD_OBJECT. */
+/** 0 for a canonical object, else CODES.BAD_OBJECT. */
 export function checkObject(bytes: Uint8Array): number {
   return outcome(binding.checkObject(bytes))
 }
 
-/** Reads an object. Throws KernelError `bad-object` where the bytes are none (order and doubles are checkObject's to see). */
+/** Throws KernelError `bad-object` for malformed bytes. Only checkObject checks order and duplicates. */
 export function decodeObject(bytes: Uint8Array): DecodedObject {
   const reader = skipHead(new Reader(bytes, 'bad-object'))
   const clock = bytes.subarray(CLOCK_AT, reader.at)
@@ -300,7 +305,7 @@ export function liveFrom(bytes: Uint8Array, at: number): number {
   return live
 }
 
-/** When the first version ends, in wall milliseconds; 0 if none has an end. The object begins at `at`. */
+/** The earliest expiry time in the object at offset `at`, in wall milliseconds; 0 if no version expires. */
 export function earliestEndMs(bytes: Uint8Array, at = 0): number {
   const reader = pastClock(bytes, at)
   let earliest = 0
@@ -321,7 +326,7 @@ export function earliestEndMs(bytes: Uint8Array, at = 0): number {
   return earliest
 }
 
-/** One for all that look at an object without keeping anything of it: every put does so on every node. */
+/** Reused to save allocations: every put inspects objects on every node. */
 const sharedReader = new Reader(new Uint8Array(0), 'bad-object')
 
 /** A cursor behind the clock of the object that begins at `at`, good until the next call. */
@@ -375,7 +380,7 @@ export function hasConflict(object: Uint8Array): boolean {
   )
 }
 
-/** Versions that have an end (crates/kernel/src/object/expiry.rs). Times are wall milliseconds. All throw KernelError for bytes that are no object. */
+/** Expiry (crates/kernel/src/object/expiry.rs). Times are wall milliseconds. Malformed objects throw KernelError. */
 
 /**
  * The object as readers see it: without ended values, and with `newest` without all but the value written last.
@@ -404,8 +409,6 @@ function rewritten(object: Uint8Array, write: (out: Buffer) => number): Uint8Arr
   return out.subarray(0, length)
 }
 
-/** Checksums and digests (crates/kernel/src/digest.rs). */
-
 /** Bytes of an object digest and a version digest. */
 export const DIGEST_BYTES = 16
 
@@ -419,7 +422,7 @@ export function objectDigest(object: Uint8Array, out: Uint8Array): void {
   outcome(binding.objectDigest(object, out))
 }
 
-/** The same in 16 bytes of its own. */
+/** The object's digest in a new buffer. */
 export function digestOf(object: Uint8Array): Uint8Array {
   const digest = new Uint8Array(DIGEST_BYTES)
   objectDigest(object, digest)
@@ -432,16 +435,14 @@ export function versionDigest(object: Uint8Array, out: Uint8Array): number {
   return code === 0 ? DIGEST_BYTES : code
 }
 
-/**
- * What a value says of itself: content type, content encoding, meta. Opaque to the core. Bytes: `[version][content type]`
- * `[content encoding]([name][value]) …`, each a varint length and UTF-8. No bytes at all are no attributes.
- */
-
 const ATTRIBUTES_VERSION = 1
 
-/** What a value is that does not say. */
 export const DEFAULT_CONTENT_TYPE = 'application/octet-stream'
 
+/**
+ * A value's attributes: content type, content encoding and meta, opaque to the core. The bytes are `[version][content
+ * type][content encoding]([name][value]) …`, each text a varint length and UTF-8. Empty bytes mean no attributes.
+ */
 export interface Attributes {
   /** '' = the default. */
   readonly contentType: string
@@ -453,7 +454,7 @@ export interface Attributes {
 
 const NONE: Attributes = { contentType: '', contentEncoding: '', meta: [] }
 
-/** What readers are shown alike has one encoding: the core compares bytes to tell which versions are one. */
+/** Equal attributes get equal bytes, because the core compares bytes to find duplicate versions. */
 export function encodeAttributes(attributes: Attributes): Uint8Array {
   const { contentEncoding } = attributes
   const contentType = attributes.contentType === DEFAULT_CONTENT_TYPE ? '' : attributes.contentType
@@ -473,7 +474,7 @@ function byName([one]: readonly [string, string], [other]: readonly [string, str
   return one < other ? -1 : Number(one > other)
 }
 
-/** Throws KernelError `bad-attributes` for bytes that hold none. Meta may stand in any order, as earlier builds wrote it. */
+/** Throws KernelError `bad-attributes` for malformed bytes. Accepts meta in any order, as earlier builds wrote it. */
 export function decodeAttributes(bytes: Uint8Array): Attributes {
   if (bytes.length === 0) return NONE
   const reader = new Reader(bytes, 'bad-attributes')

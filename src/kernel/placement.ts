@@ -1,10 +1,10 @@
 /**
- * Which nodes own which partition (crates/kernel/src/placement): a function of the recorded membership changes, in whatever order
- * they are given, so that every node that has heard the same changes computes the same table.
+ * Which nodes own which partition (crates/kernel/src/placement): a function of the recorded membership changes, in
+ * whatever order they are given, so that every node that has heard the same changes computes the same table.
+ *
+ * crates/kernel/src/placement/changes.rs describes the packed form of the changes.
  */
 import { binding, KernelError, pushVarint, Reader, wholeNumber } from './binding.js'
-
-/** Recorded membership changes, and their packed form for the placement functions (crates/kernel/src/placement/changes.rs has the bytes). */
 
 /** Names a change. */
 export interface ChangeMark {
@@ -20,8 +20,8 @@ interface Recorded {
   /** The member that recorded it: 32 hexadecimal digits. */
   readonly author: string
   /**
-   * The latest changes that its author had seen (`heads` of the placement at that time), at most 1,024; everything that those follow, it
-   * follows too. Absent: recorded by a version without; such a change follows all before it in canonical order.
+   * Its parents: the `heads` that its author had seen, at most 1,024. Absent in changes of older builds, which follow
+   * all earlier ones in canonical order.
    */
   readonly after?: readonly ChangeMark[] | undefined
 }
@@ -37,29 +37,28 @@ interface Arrival {
 
 interface Seen {
   /**
-   * The highest stamp of the changes that whoever is gone had recorded itself and the author had seen; what it recorded later is void, but for
-   * splits. Absent: all with a stamp below the change's own.
+   * The highest stamp of the removed member's changes that the author had seen. Its later changes are void, except
+   * splits. Default: one below this change's stamp.
    */
   readonly seen?: number | undefined
 }
 
 /** What happened. */
 export type Act =
-  /** A member came. */
   | ({ readonly kind: 'join' } & Arrival)
   /** A member left of its own accord, for ever. */
   | { readonly kind: 'leave'; readonly member: string }
-  /** A member is gone against its will, for ever. */
+  /** A member was removed by force, for ever. */
   | ({ readonly kind: 'remove'; readonly member: string } & Seen)
   | { readonly kind: 'weight'; readonly member: string; readonly weight?: number | undefined }
   | { readonly kind: 'zone'; readonly member: string; readonly zone?: string | undefined }
-  /** A new member came and owns what `replaced` owned, who is gone for ever (as by `remove`). If that one was gone already it is a join. */
+  /** A new member takes over the partitions of `replaced`, which is removed. A plain join if that one is already gone. */
   | ({ readonly kind: 'replace'; readonly replaced: string } & Arrival & Seen)
-  /** There are at least so many partitions, a power of two up to 65,536. Never void. */
+  /** The new minimum number of partitions, a power of two up to 65,536. Never void. */
   | { readonly kind: 'split'; readonly partitions: number }
-  /** There are to be so many copies, 1 to 16. */
+  /** The new replication factor, 1 to 16. */
   | { readonly kind: 'copies'; readonly copies: number }
-  /** The member is made of several processes: itself, and at most 127 others with these ids. Nobody owns more or less by it. */
+  /** The ids of the member's further processes, at most 127. Ownership does not change. */
   | { readonly kind: 'cores'; readonly member: string; readonly cores: readonly string[] }
 
 /** A recorded membership change. */
@@ -89,7 +88,7 @@ export const MAX_WEIGHT = 1e6
 export const MAX_ZONE_BYTES = 64
 const ID = /^[0-9a-f]{32}$/
 
-/** Packs changes for the placement functions. Throws KernelError for a change that is none. */
+/** Packs changes for the placement functions. Throws KernelError for an invalid one. */
 export function encodeChanges(changes: readonly Change[]): Uint8Array {
   const parts: Uint8Array[] = [Uint8Array.of(CHANGES_VERSION), varint(changes.length)]
   for (const change of changes) pushChange(parts, change)
@@ -179,7 +178,7 @@ function idBytes(id: string): Buffer {
   return Buffer.from(id, 'hex')
 }
 
-/** A power of two up to 65,536, or a mistake. */
+/** Throws unless it is a power of two up to 65,536. */
 export function partitionCount(partitions: number): number {
   wholeNumber('partitions', partitions, 1, MAX_PARTITIONS)
   if ((partitions & (partitions - 1)) === 0) return partitions
@@ -193,9 +192,9 @@ function varint(number: number): Uint8Array {
 }
 
 export interface Placement {
-  /** Q in force: as the cluster was born, or as it was split since. */
+  /** The current Q. */
   readonly partitions: number
-  /** N in force: as the cluster was born, or as it was changed since; whatever the number of members. */
+  /** The current N, even if there are fewer members. */
   readonly n: number
   /** Owners of each partition: N, or the members if these are fewer. */
   readonly copies: number
@@ -210,9 +209,9 @@ export interface Placement {
   readonly dues: number[]
   /** Ids that left, were removed or were replaced, and processes that a member has no more; they never return. Sorted. */
   readonly gone: string[]
-  /** The latest changes: what a change recorded now says in `after`. */
+  /** The latest changes: the `after` of the next one. */
   readonly heads: ChangeMark[]
-  /** Changes that are void: recorded by a member that was removed or replaced, and unseen by whoever did that. */
+  /** Changes of removed or replaced members that the remover had not seen. */
   readonly voided: ChangeMark[]
   /** Index in `members` of the i-th owner of partition p, at `p * copies + i`. */
   readonly table: Uint16Array
@@ -220,9 +219,9 @@ export interface Placement {
 
 /** Partitions of which one member becomes an owner in place of another. */
 export interface Move {
-  /** Who is an owner no longer; undefined: there are more copies than before. */
+  /** The old owner; undefined if the number of copies grows. */
   readonly from: string | undefined
-  /** Who is an owner now; undefined: there are fewer copies. */
+  /** The new owner; undefined if the number of copies shrinks. */
   readonly to: string | undefined
   /** Which partitions, of the `partitions` after the change. */
   readonly which: Uint16Array
@@ -237,7 +236,7 @@ export interface Plan {
 }
 
 /**
- * Members and table after the packed changes, in a cluster born with `partitions` (a power of two up to 65,536) and `copies` (1 to 16)
+ * Members and table after the packed changes, in a cluster created with `partitions` (a power of two up to 65,536) and `copies` (1 to 16)
  * owners of each. Throws KernelError `bad-changes` for bytes that encodeChanges never makes.
  */
 export function placementTable(partitions: number, copies: number, changes: Uint8Array): Placement {
@@ -247,7 +246,7 @@ export function placementTable(partitions: number, copies: number, changes: Uint
 
 const checkpoints = new FinalizationRegistry<number>((handle) => binding.placementFree(handle))
 
-/** A placement that shortens the way to the next one: what it has computed is not computed again. Immutable. */
+/** An immutable placement, with cached tables that speed up the next one. */
 export class PlacementCheckpoint {
   readonly placement: Placement
   readonly #handle: number
@@ -266,7 +265,7 @@ export class PlacementCheckpoint {
     this.placement = unpackPlacement(orBadChanges(() => binding.placementOf(handle)))
   }
 
-  /** After these changes: all of them, in any order, not only those that are new. The same as from the beginning, whatever they are. */
+  /** Pass all changes, in any order, not only the new ones. The result always equals that of `of`. */
   after(changes: Uint8Array): PlacementCheckpoint {
     return new PlacementCheckpoint(orBadChanges(() => binding.placementAdvance(this.#handle, changes)))
   }

@@ -1,8 +1,9 @@
-/** Stored rows: a local envelope around an object (crates/kernel/src/row). An empty Uint8Array is the row of a key that is not here. */
+/**
+ * Row keys (crates/kernel/src/key.rs) and stored rows (crates/kernel/src/row). A row is a local envelope around an
+ * object. An empty Uint8Array is the row of a missing key.
+ */
 import { binding, KernelError, outcome, wholeNumber } from './binding.js'
 import { ACTOR_BYTES, earliestEndMs, liveFrom } from './object.js'
-
-/** Row keys and where they live (crates/kernel/src/key.rs). */
 
 const KEY_HEAD_BYTES = 3
 const MAX_BUCKET_BYTES = 255
@@ -60,9 +61,9 @@ const OPERATION_HASH_BYTES = 8
 const MAX_48_BITS = 2 ** 48 - 1
 const TWO_TO_32 = 2 ** 32
 
-/** What a written row may be longer than everything that goes into it (WRITE_EXTRA_BYTES in the core). */
+/** The most bytes by which a written row exceeds its inputs. The core has the same constant. */
 const WRITE_EXTRA_BYTES = 352
-/** What a merged row may be longer than row and object (MERGE_EXTRA_BYTES in the core). */
+/** The most bytes by which a merged row exceeds row and object. The core has the same constant. */
 const MERGE_EXTRA_BYTES = 192
 
 const WRITE_TOMBSTONE = 1
@@ -72,9 +73,12 @@ const WRITE_FINGERPRINTS = 8
 
 const NOTHING = new Uint8Array(0)
 
-/** What a coordinator knows to be settled: operations of which no copy is left that versions would have to recognise (crates/kernel/src/object/attempts.rs). */
+/**
+ * Fingerprints that versions no longer need to carry, because no unnoticed copy of their operation is left
+ * (crates/kernel/src/object/attempts.rs).
+ */
 export interface Prunable {
-  /** All owners have had what was written before this wall time; 0: nothing is known. */
+  /** All owners have had every write before this wall time; 0 if unknown. */
   readonly beforeMs: number
   /** As notePrunable fills it. */
   readonly table: Uint8Array
@@ -82,7 +86,7 @@ export interface Prunable {
 
 export interface Write {
   readonly tombstone: boolean
-  /** Marks the row as standing over one that could not be read. */
+  /** Marks the row as written over an unreadable one. */
   readonly incomplete: boolean
   /** Wall time in milliseconds, below 2^48. */
   readonly wallMs: number
@@ -96,7 +100,7 @@ export interface Write {
   readonly attributes: Uint8Array
   /** Empty for a tombstone. */
   readonly value: Uint8Array
-  /** Absent: versions carry no fingerprints, for some member knows of none. */
+  /** Absent: write no fingerprints, because some member does not support them. */
   readonly settled?: Prunable | undefined
 }
 
@@ -108,9 +112,10 @@ export interface SiblingLimits {
 }
 
 /**
- * Applies a client's write to the local row, into `out` (see applyWriteBound): one new dot, one new sibling, and gone is what the
- * context covers. The length of the new row (commit number and checksum still zero: see sealRow), or CODES.ALREADY, TOO_MANY_SIBLINGS, BAD_ROW,
- * BAD_CONTEXT, EXHAUSTED. `freshActor` is used unless the row has an actor of the same incarnation (first 8 bytes).
+ * Applies a client's write to the local row, into `out` (see applyWriteBound): adds one dot and sibling, and drops the
+ * siblings that the context covers. Returns the length of the new, unsealed row (see sealRow), or CODES.ALREADY,
+ * TOO_MANY_SIBLINGS, BAD_ROW, BAD_CONTEXT or EXHAUSTED. Uses `freshActor` unless the row has an actor of the same
+ * incarnation (first 8 bytes).
  */
 export function applyWrite(
   row: Uint8Array,
@@ -169,8 +174,9 @@ export function mergeBound(row: Uint8Array, object: Uint8Array): number {
 }
 
 /**
- * The row without the spare entries of its object's clock (see unusedEntries), into `out`, which has room for the row. Its length (not sealed), or
- * CODES.BAD_ROW. An actor of the envelope goes with its entry, so that it never counts anew.
+ * Writes the row without unused clock entries (see unusedEntries) into `out`, which must fit the row. Returns its
+ * length (not sealed), or CODES.BAD_ROW. The envelope's actor is dropped with its entry, so that its counter never
+ * restarts.
  */
 export function pruneRow(row: Uint8Array, out: Uint8Array): number {
   return outcome(binding.pruneRow(row, out))
@@ -187,7 +193,7 @@ export function sealRow(rowKey: Uint8Array, row: Uint8Array, commitNumber: numbe
   if (binding.sealRow(rowKey, row, commitNumber) !== 0) badRow()
 }
 
-/** The object within a row, not copied; of no row, no bytes. */
+/** The object within a row, not copied; empty for an empty row. */
 export function rowObject(row: Uint8Array): Uint8Array {
   return row.length === 0 ? row : row.subarray(objectAt(row))
 }
@@ -204,7 +210,7 @@ export function isLiveRow(row: Uint8Array): boolean {
   return liveFrom(row, objectAt(row)) > 0
 }
 
-/** When the first version of a row ends, in wall milliseconds; 0 if none has an end. */
+/** The earliest expiry time in a row, in wall milliseconds; 0 if no version expires. */
 export function rowEndMs(row: Uint8Array): number {
   return earliestEndMs(row, objectAt(row))
 }
@@ -225,7 +231,7 @@ export function rowCommit(row: Uint8Array): number {
   return word(row, COMMIT_AT) + word(row, COMMIT_AT + 4) * TWO_TO_32
 }
 
-/** Sets or clears the flag of a row that stands over one that could not be read. The row must be sealed again. */
+/** Sets or clears the flag of a row written over an unreadable one. The row must be sealed again. */
 export function setIncomplete(row: Uint8Array, incomplete: boolean): void {
   if (row.length < HEAD_BYTES) badRow()
   const others = row[1]! & ~ROW_FLAGS.INCOMPLETE

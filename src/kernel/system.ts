@@ -1,50 +1,43 @@
-/** The process: its end, and what the system lets it have (crates/kernel-napi/src/process.rs). */
+/** System calls that Node lacks: process exit, limits, disk space and file locks (crates/kernel-napi). */
 import { binding } from './binding.js'
 
 /**
- * Ends the process with this exit code at once, whatever its threads do: nothing is flushed, and no handler is called. `process.exit` waits for calls of the thread pool that are
- * under way, for ever where a disk or a database has stopped.
+ * Exits at once, without flushing or calling handlers. `process.exit` waits for the thread pool, and hangs if a disk
+ * or database is stuck.
  */
 export function endProcess(code: number): never {
   binding.endProcess(code)
   throw new Error('the process goes on')
 }
 
-/** How many files the process may have open at a time, sockets included; Infinity where there is no such limit (Windows). Node has raised it as far as it may be. */
+/** The limit of open files, sockets included; Infinity on Windows. Node has already raised it to the maximum. */
 export function openFilesLimit(): number {
   return binding.openFilesLimit() || Number.POSITIVE_INFINITY
 }
 
-/** Gives the system back what this process has freed and the C library keeps for later. In a thread of its own; nothing where the library is not glibc. */
+/** Returns freed memory from the C library to the system, in a background thread. Works only with glibc. */
 export function releaseMemory(): void {
   binding.releaseMemory()
 }
 
-/** Ends the process with this exit code after so long, also while its main thread is held by a write that nobody reads. */
+/** Exits after `ms`, even if the main thread is blocked on a full pipe. */
 export function endProcessWithin(code: number, ms: number): void {
   binding.endProcessWithin(code, ms)
 }
 
-/** What Node does not say of a disk (crates/kernel-napi/src/disk.rs). */
-
-/** Bytes of the unit in which the file system under `path` counts its blocks; 0 where that is not known on this platform, or the path cannot be reached. */
+/** The unit in which the file system under `path` counts blocks, in bytes; 0 if the platform or the path does not tell. */
 export function fragmentBytes(path: string): number {
   return binding.fragmentBytes(Buffer.from(path))
 }
 
-/**
- * Sets blocks of the disk aside for bytes `from` to `to` of an open file, without writing them; the file is as long as that then. False where the file system cannot, or has
- * no room.
- */
+/** Preallocates bytes `from` to `to` of an open file, extending it. False if that is unsupported or the disk is full. */
 export function allocateBlocks(file: number, from: number, to: number): boolean {
   return binding.allocateBlocks(file, from, to)
 }
 
-/** Files that one process at a time may hold (crates/kernel-napi/src/lock.rs). */
-
 /**
- * Holds the file, which must exist, until `unlockFile` or the end of the process, however that comes. `taken`: someone else holds it, in this process or another.
- * `impossible`: the file system cannot say who holds what, or this user may not open it.
+ * Locks an existing file until `unlockFile` or any exit of the process. `taken`: this or another process has the lock.
+ * `impossible`: the file system has no locks, or this user may not open the file.
  */
 export function lockFile(path: string): 'held' | 'taken' | 'impossible' {
   const code = binding.lockFile(path)

@@ -1,6 +1,6 @@
-/** Where administrative acts are written down. Never a secret, a token or a value. */
+/** The audit log of administrative actions. It never holds a secret, a token or a value. */
 
-/** Who did it: by a token, by the name of a certificate, by proof of the cluster's secret. null: nobody known. */
+/** The caller, identified by token, certificate name or the cluster's secret; null if unknown. */
 export type Principal =
   | { readonly token: string; readonly id: string }
   | { readonly certificate: string }
@@ -11,18 +11,21 @@ export interface AuditEntry {
   /** A method and its path, such as `POST /v1/cluster/leave`; or `start`, `stop`, `join`. */
   readonly act: string
   readonly by: Principal
-  /** The address from which it was asked for; null: this machine's own operator. */
+  /** The caller's address; null for the operator on this host. */
   readonly from: string | null
   readonly bucket?: string | undefined
-  /** What it was asked to do. */
+  /** The arguments of the action. */
   readonly what?: unknown
   /** `done`, or the code of the error with which it was refused or failed. */
   readonly outcome: string
 }
 
 export interface Audit {
-  /** Returns at once and never throws. Of acts that are made of many requests (`isPart`), and of refusals, those that are alike become one line. */
+  /**
+   * Returns at once and never throws. Equal refusals, and equal requests of one action (`isPart`), are merged into one
+   * line.
+   */
   record(act: AuditEntry, isPart?: boolean): void
-  /** Lines that its file did not take. */
+  /** Lines that could not be written to the file. */
   readonly notWritten: number
 }

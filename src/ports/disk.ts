@@ -1,3 +1,4 @@
+/** The disk beside the engine: the side file and free space. */
 import type { Completion } from './engine.js'
 
 /**
@@ -12,14 +13,14 @@ export interface SideFile {
 }
 
 /**
- * The room on the disk that holds the database. The guard asks for it before the engine runs out, and keeps a reserve that it
- * gives up when the engine needs room to get out of a full disk.
+ * Free space on the database's disk. The guard checks it before the engine runs out, and keeps a reserve that it
+ * releases when the engine needs space to recover from a full disk.
  */
 export interface Space {
   /** Bytes that this process could still write there now; the reserve, while it is held, is not among them. */
   measure(done: Completion<number>): void
-  /** Allocates the reserve on the disk unless it is there already. Fails with `full` where there is no room for it. */
+  /** Allocates the reserve unless it exists. Fails with `full` if it does not fit. */
   holdReserve(done: Completion<void>): void
-  /** Gives the reserve's room back. Succeeds when there is none. */
+  /** Frees the reserve. Also succeeds if there is none. */
   releaseReserve(done: Completion<void>): void
 }

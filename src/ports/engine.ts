@@ -1,6 +1,6 @@
 /** A raw storage engine: an ordered map from bytes to bytes. The guard (src/node/storage) stands above it and trusts it in nothing. */
 export type EngineErrorKind =
-  /** No room (ENOSPC, EDQUOT). */
+  /** The disk is full (ENOSPC, EDQUOT). */
   | 'full'
   /** The device failed (EIO and the like). */
   | 'io'
@@ -48,9 +48,9 @@ export interface ScanResult {
   readonly done: boolean
 }
 
-/** What became of tables that were damaged. */
+/** The result of a table repair. */
 export interface RepairReport {
-  /** Names of the tables that the database does without now. */
+  /** The tables that were removed from the database. */
   readonly tables: readonly string[]
   readonly rowsKept: number
   /** Older versions of rows whose newest one cannot be read. */
@@ -69,21 +69,25 @@ export type Completion<T> = (error: EngineError | undefined, result: T) => void
 export interface Engine {
   readonly name: string
   /**
-   * While closed: looks at the files without changing one. True where `open` would leave out writes that lie before others that it keeps, and
-   * the evidence with them. Engines that cannot tell leave it out.
+   * Inspects the files of a closed engine without changing them. True if `open` would drop writes from the middle of
+   * the log and erase the evidence. Absent if the engine cannot tell.
    */
   examine?(done: Completion<boolean>): void
   open(done: Completion<void>): void
-  /** Opens without writing a byte to the disk, for reading while nothing can be written (full disk). Engines that cannot leave it out. */
+  /** Opens without writing to the disk, to serve reads while it is full. Absent if the engine cannot. */
   openReadOnly?(done: Completion<void>): void
   /**
-   * While closed: takes the damaged tables that scans have met out of the database. What can be read of them stays in it; what cannot is not there afterwards, nor
-   * is any older version of it. All that is taken out is kept aside. Changes nothing that can be read where it fails. Engines without such tables leave it out.
+   * Removes the damaged tables that scans have met from a closed engine. Readable rows stay; unreadable rows go, with
+   * their older versions. Everything removed is kept aside. A failure changes no readable row. Absent if the engine
+   * has no such tables.
    */
   repair?(done: Completion<RepairReport>): void
-  /** Before `open`: who is to hear, once for each opening, that the engine can do nothing more until it has been opened again, also while nobody asks it for anything. */
+  /**
+   * Set before `open`. Called once for each opening when the engine has failed and must be reopened, even while it is
+   * idle.
+   */
   onBroken?(tell: (error: EngineError) => void): void
-  /** Who is to hear that compaction fails, and why, and (null) that it does not any more. It is tried again all the time. */
+  /** Called with the reason when compaction fails, and with null when it works again. The engine keeps retrying. */
   onTrouble?(tell: (reason: string | null) => void): void
   /** Finishes what is under way, then closes. An engine that was closed can be opened again. */
   close(done: Completion<void>): void

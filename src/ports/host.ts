@@ -1,10 +1,9 @@
-/** What the system lets this process have, and how much of it the process takes. Undefined: this platform does not say. */
+/** The resource limits and usage of this process. Undefined if the platform does not report one. */
 export interface HostResources {
   readonly openFilesLimit: number | undefined
   readonly memoryBytes: number
-  /** What the machine has, or the container, whichever is less. */
+  /** The memory of the host or the container, whichever is less. */
   readonly memoryLimitBytes: number
-  /** Of the process's memory, what the system has moved to a disk. */
   readonly swappedBytes: number | undefined
   /** Processor cores that it may keep busy. */
   readonly cores: number
@@ -12,6 +11,6 @@ export interface HostResources {
 
 export interface Host {
   resources(): HostResources
-  /** For so long the main thread has worked since it began. */
+  /** The total time that the main thread has been busy. */
   busyMs(): number
 }

@@ -1,7 +1,4 @@
-/**
- * Every event of the log, and what it means in the words that people of the field search for, which is the `msg` of its lines. Programs go by
- * the event: a name that was released stays, whatever word it is made of.
- */
+/** Every log event, with the `msg` of its lines. Programs match on the event, so a released name never changes. */
 export const LOG_EVENTS = {
   audit: 'an entry of the audit log',
   'audit-not-written': 'the audit log cannot be written; its lines are in this log meanwhile',

@@ -24,9 +24,9 @@ export interface Hello {
   readonly storageMax: number
   /** The version of its package, for people; '' where it does not say. */
   readonly build: string
-  /** It has no cluster, and may be asked who is to begin one (message `birth`). */
+  /** The node has no cluster, and takes part in bootstrapping one (message `birth`). */
   readonly births?: true
-  /** It encrypts its links: with another one that says so it holds none in the clear. */
+  /** The node encrypts its links. Two nodes that set this never link in plain text. */
   readonly encrypts?: true
 }
 
@@ -34,7 +34,7 @@ export interface Hello {
 export interface NamedPeer {
   readonly id: string
   readonly address: string
-  /** Told to whoever else lives there; absent: nobody is told anything. */
+  /** If set, a different node found at this address is told that this name was expected. */
   readonly name?: string
 }
 
@@ -48,7 +48,10 @@ export interface NetworkSink {
   peerDown(peerId: string, reason: string): void
   /** One whole message batch as the peer sent it. The bytes belong to the receiver and stay unchanged. */
   frame(peerId: string, channel: Channel, bytes: Uint8Array): void
-  /** `isCongested` has said so of this peer, and would not any more. Once for each time; a connection that goes takes it along. */
+  /**
+   * The peer is no longer congested. Called once after `isCongested` returned true, unless the connection closes
+   * first.
+   */
   drained?(peerId: string): void
   /**
    * An address given to `dial` could not be connected, or refused. Retried until given up. `reason` begins with one of these
@@ -64,11 +67,11 @@ export interface NetworkSink {
    */
   dialReached?(address: string, peerId: string): void
   /**
-   * This node and one that knows the same secret do not talk to each other, whoever dialled: said after every attempt that ended so. `reason` is
-   * a sentence.
+   * This node is incompatible with one that has the same secret. Called after every such attempt, in either direction.
+   * `reason` is a sentence.
    */
   refused?(hello: Hello, why: 'other-cluster' | 'no-common-version', reason: string): void
-  /** One that knows the same secret has dialled this node's address for a peer of `setPeers` that is another node, of this name. No connection comes of it. */
+  /** A node with the same secret dialled this address, expecting another node of this name. No link results. */
   sought?(hello: Hello, name: string): void
 }
 
@@ -83,7 +86,10 @@ export type SendResult =
 export interface Network {
   /** Starts listening; `done` gets an error text when the address cannot be had. `hello()` is asked anew for every handshake. */
   start(hello: () => Hello, sink: NetworkSink, done: (error?: string) => void): void
-  /** Keeps one connection to each of these peers, reconnecting with jittered backoff, and lets go of peers no longer named. */
+  /**
+   * Keeps one connection to each of these peers, reconnecting with jittered backoff. Disconnects peers no longer
+   * listed.
+   */
   setPeers(peers: readonly NamedPeer[]): void
   /** Connects to an address whose node is not known yet (a seed), with retries, until `dialReached` for it or `undial`. */
   dial(address: string): void
@@ -105,8 +111,8 @@ export interface Network {
   /** Peers of `setPeers` that answer at their address with another secret. Absent: this network has no secrets. */
   withOtherSecret?(): readonly string[]
   /**
-   * So much waits for this peer on `data` that what can wait had better wait with its owner until `drained`. The rest of the window is for the words between it: questions,
-   * and answers without a value.
+   * True if the `data` channel is backed up: senders should hold back bulk until `drained`. The rest of the window is
+   * for small messages, such as questions and answers without a value.
    */
   isCongested(peerId: string): boolean
   /** Closes everything. Nothing reaches the sink after this call. */
@@ -114,7 +120,8 @@ export interface Network {
 }
 
 /**
- * A member that uses several cores has one port for clients and one for other nodes. Its first process listens there, and hands connections over to the others. This looks at the first bytes of
- * one. Undefined: it stays here. Else it goes to another process as soon as nobody listens to it here any more.
+ * Routes a new connection by its first bytes. The processes of a member share one client port and one peer port, on
+ * which the first process listens. Returns undefined to keep the connection, or a function that sends it to another
+ * process: call that once the local listeners are removed.
  */
 export type SocketHandoff<Connection> = (begun: Buffer) => ((connection: Connection) => void) | undefined

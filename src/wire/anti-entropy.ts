@@ -1,4 +1,4 @@
-/** What two owners say to each other when they compare their trees (types 40 to 47). */
+/** Messages with which two owners compare their hash trees (types 40 to 47), and their codecs. */
 import {
   type ByteReader,
   type ByteWriter,
@@ -12,7 +12,10 @@ import {
   writeShortBytes,
 } from './bytes.js'
 
-/** "Are our trees of these partitions alike?" The asker counts the partitions that both own, in order, in chunks (src/protocol/anti-entropy). */
+/**
+ * Asks whether the trees of one chunk of partitions are equal. Chunks divide the partitions that both own, in order
+ * (src/protocol/anti-entropy).
+ */
 export interface TreeRoots {
   readonly type: 'treeRoots'
   readonly id: number
@@ -26,12 +29,12 @@ export interface TreeRootsFound {
   readonly id: number
   /** `same`, or `ok` with the answerer's roots. */
   readonly status: ReplicaStatus
-  /** This replica may lack rows of what was asked about. */
+  /** This replica may lack some of the requested rows. */
   readonly incomplete: boolean
   /** 16 bytes for each partition of the chunk. */
   readonly roots: Uint8Array
 }
-/** A node of a partition's hash tree; the asker wants those right below it. */
+/** A node of a partition's hash tree, whose children are requested. */
 export interface TreePosition {
   readonly partition: number
   /** 0 = the root. */
@@ -48,9 +51,9 @@ export interface TreeNodesFound {
   readonly type: 'treeNodesFound'
   readonly id: number
   readonly status: ReplicaStatus
-  /** This replica may lack rows of what was asked about. */
+  /** This replica may lack some of the requested rows. */
   readonly incomplete: boolean
-  /** 16 bytes for each node, place after place. */
+  /** 16 bytes for each node, in the order requested. */
   readonly nodes: Uint8Array
 }
 export interface SegmentKeys {
@@ -66,7 +69,7 @@ export interface SegmentKeysFound {
   readonly type: 'segmentKeysFound'
   readonly id: number
   readonly status: ReplicaStatus
-  /** This replica may lack rows of what was asked about. */
+  /** This replica may lack some of the requested rows. */
   readonly incomplete: boolean
   /** Where the list goes on; empty = nothing more in these segments. */
   readonly next: Uint8Array
@@ -77,18 +80,18 @@ export interface SegmentRows {
   readonly type: 'segmentRows'
   readonly id: number
   readonly ring: Digest64
-  /** Each with the skeleton of the asker's object; empty = it has none. */
+  /** Each with the metadata of the asker's object; empty if it has none. */
   readonly keys: readonly { readonly rowKey: Uint8Array; readonly metadata: Uint8Array }[]
 }
 export interface SegmentRowsFound {
   readonly type: 'segmentRowsFound'
   readonly id: number
   readonly status: ReplicaStatus
-  /** This replica may lack rows of what was asked about. */
+  /** This replica may lack some of the requested rows. */
   readonly incomplete: boolean
   /**
-   * For the first so many of the keys asked for, at least one: the object where the asker lacks something of it, else empty; and whether
-   * the answerer lacks something of the asker's.
+   * Answers the first requested keys, at least one. `object` is empty unless the asker lacks part of it. `wants` is
+   * set if the answerer lacks part of the asker's.
    */
   readonly rows: readonly { readonly wants: boolean; readonly object: Uint8Array }[]
 }

@@ -1,10 +1,11 @@
 /**
- * Rows on their way between a node and a backup: what GET /v1/cluster/backup answers and POST /v1/cluster/restore takes, and what the blocks of a backup's files hold
- * (docs/storage-format.md). Decoding is total.
+ * The encoding of rows in GET /v1/cluster/backup, POST /v1/cluster/restore and the blocks of backup files
+ * (docs/storage-format.md). Decoders throw only WireError.
  *
  *     rows    each: u16 length, row key, u32 length, object bytes
- *     page    u8 version, u8 flags (1 = what is shown may not be all that there is), 8 bytes of the ring's digest, u16 length, row key to go on at (none: the range is
- *             finished), u8 what each row shows (0 = its object, 1 = the 16-byte digest of it), rows
+ *     page    u8 version, u8 flags (1 = incomplete), 8 bytes of the ring's digest,
+ *             u16 length, row key to continue at (empty: the range is finished),
+ *             u8 content of each row (0 = its object, 1 = the object's 16-byte digest), rows
  */
 import { limits } from '../limits.js'
 import { type ByteReader, ByteWriter, ByteReader as Reader, WireError } from './bytes.js'
@@ -21,7 +22,7 @@ export interface CopiedRow {
 }
 
 export interface CopiedPage {
-  /** Whoever answered may lack rows of what is shown, or versions of them. */
+  /** The answering node may lack rows or versions of this range. */
   readonly incomplete: boolean
   /** 16 hex digits: the ring under which it was read. */
   readonly ring: string
@@ -73,7 +74,7 @@ export function encodeRows(rows: readonly CopiedRow[]): Buffer {
   return writer.take()
 }
 
-/** Throws WireError where these are no rows, or keys do not rise. Nothing is copied. */
+/** Throws WireError for malformed rows or keys out of order. Nothing is copied. */
 export function decodeRows(bytes: Uint8Array): CopiedRow[] {
   return readRows(new Reader(bytes))
 }

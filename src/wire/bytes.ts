@@ -1,4 +1,7 @@
-/** Reading and writing of binary fields. Integers are little endian. The reader is total: it throws WireError and nothing else. */
+/**
+ * Reads and writes binary fields: numbers and bytes first, then the fields that many messages share. Integers are
+ * little endian. Readers throw only WireError, whatever the input.
+ */
 
 import { limits } from '../limits.js'
 
@@ -11,7 +14,7 @@ export class WireError extends Error {
 
 const EMPTY = Buffer.alloc(0)
 
-/** Appends fields to one growing buffer. `take` hands it out with what was written; `written` only shows it, until `clear` starts anew in the same memory. */
+/** Appends fields to one growing buffer. */
 export class ByteWriter {
   #buffer: Buffer
   #at = 0
@@ -79,7 +82,7 @@ export class ByteWriter {
     this.#buffer.writeUInt32LE(value, at)
   }
 
-  /** What was written, as its own bytes; the writer is empty afterwards. */
+  /** Returns the written bytes and gives up their buffer; the writer is empty afterwards. */
   take(): Buffer {
     const taken = this.#buffer.subarray(0, this.#at)
     this.#buffer = EMPTY
@@ -87,7 +90,7 @@ export class ByteWriter {
     return taken
   }
 
-  /** What was written so far; its bytes change with the next field after `clear`. */
+  /** A view of the written bytes. Writes after `clear` overwrite it. */
   written(): Buffer {
     return this.#buffer.subarray(0, this.#at)
   }
@@ -107,7 +110,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads fields in order. Byte fields are subarrays of the input: nothing is copied, no length is believed before it was checked. */
+/** Reads fields in order. Byte fields are views of the input, and every length is checked before use. */
 export class ByteReader {
   readonly #buffer: Buffer
   #at: number
@@ -173,12 +176,12 @@ export class ByteReader {
     if (length > maxBytes) throw new WireError('a text is longer than allowed')
     const bytes = this.raw(length)
     const text = bytes.toString('utf8')
-    // What is no UTF-8 comes back as this character, which may also be there by right.
+    // Invalid UTF-8 decodes to this character, but valid text can contain it too.
     if (text.includes('\ufffd') && !bytes.equals(Buffer.from(text))) throw new WireError('a text is no UTF-8')
     return text
   }
 
-  /** Lets no more than the next `length` bytes be read until `leave`; gives what `leave` takes. */
+  /** Limits reading to the next `length` bytes. Pass the result to `leave`. */
   enter(length: number): number {
     this.#need(length)
     const end = this.#end
@@ -186,7 +189,7 @@ export class ByteReader {
     return end
   }
 
-  /** What was entered must have been read to its end. */
+  /** Lifts the limit of `enter`. Throws if bytes within it are unread. */
   leave(end: number): void {
     this.end()
     this.#end = end
@@ -197,12 +200,11 @@ export class ByteReader {
     return this.#at
   }
 
-  /** What was read since then. */
+  /** The bytes read since offset `at`. */
   since(at: number): Buffer {
     return this.#buffer.subarray(at, this.#at)
   }
 
-  /** If the next bytes are these, they count as read. */
   skipIfNext(bytes: Uint8Array): boolean {
     const next = this.#at + bytes.length
     if (next > this.#end || this.#buffer.compare(bytes, 0, bytes.length, this.#at, next) !== 0) return false
@@ -210,7 +212,7 @@ export class ByteReader {
     return true
   }
 
-  /** A count of items that take at least `itemBytes` each: refused before anything is allocated when they cannot be there. */
+  /** Reads a count of items of at least `itemBytes` each. Throws before anything is allocated if they cannot fit. */
   count(itemBytes: number): number {
     return this.fitting(this.u32(), itemBytes)
   }
@@ -221,7 +223,7 @@ export class ByteReader {
     return count
   }
 
-  /** Nothing may be left: a message with a tail is not what its sender meant. */
+  /** Throws if bytes are left over. */
   end(): void {
     if (this.#at !== this.#end) throw new WireError('bytes are left over')
   }
@@ -231,11 +233,9 @@ export class ByteReader {
   }
 }
 
-/** Fields that many messages have. Reading is total, as everywhere. */
-
 /** How a replica answered. The order is the wire's: append, never renumber. */
 export const ReplicaStatus = {
-  /** Written: durable in the mode in force. Read: see the object. */
+  /** Written: stored as the durability mode requires. Read: the object is attached. */
   ok: 0,
   /** Read: the object equals the one whose digest was sent. */
   same: 1,
@@ -243,7 +243,7 @@ export const ReplicaStatus = {
   missing: 2,
   /** Read: there may be a row that cannot be trusted. Never to be taken for missing. */
   unknown: 3,
-  /** Another placement table is in force here; `state` carries the membership it follows from. */
+  /** The replica has another placement table; `state` carries its membership state. */
   stale: 4,
   /** Storage is fenced or closed. */
   unavailable: 5,
@@ -255,7 +255,7 @@ export const ReplicaStatus = {
   refused: 8,
   /** Written: held in memory, and the disk has it later (durability `buffered`). It counts towards W, and is no durable copy. */
   buffered: 9,
-  /** Read: another object than the one whose digest was sent; `object` is its skeleton, which tells whether it is worth asking for. */
+  /** Read: the object differs from the digest sent. `object` is its metadata, which shows whether to fetch it. */
   metadata: 10,
 } as const
 export type ReplicaStatus = (typeof ReplicaStatus)[keyof typeof ReplicaStatus]
@@ -304,7 +304,7 @@ export function readRowKey(body: ByteReader, length: number): Buffer {
   return bytes
 }
 
-/** The end of a version, in wall milliseconds. Objects store it in 48 bits. */
+/** An expiry time in wall milliseconds. Objects store it in 48 bits. */
 export function readExpiryMs(body: ByteReader): number {
   const endMs = body.u53()
   if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an end is out of range')
@@ -324,7 +324,7 @@ export function writeSentence(writer: ByteWriter, text: string): void {
   writer.text(buffer.toString('utf8', 0, buffer.write(text)))
 }
 
-/** Begins with 255, which nothing good begins with. */
+/** A failure begins with 255, which no successful answer does. */
 export function writeFailure(writer: ByteWriter, outcome: RemoteFailure): void {
   writer.u8(255)
   writer.u8(outcome.begun ? 1 : 0)
@@ -337,7 +337,7 @@ export function writeFailure(writer: ByteWriter, outcome: RemoteFailure): void {
   }
 }
 
-/** What comes after the 255. */
+/** Reads a failure whose 255 was already consumed. */
 export function readFailure(body: ByteReader): RemoteFailure {
   const begun = body.u8()
   if (begun > 1) throw new WireError('a flag is 0 or 1')

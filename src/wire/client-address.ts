@@ -1,10 +1,10 @@
 /**
- * What members tell each other of where clients reach them: `host:port`, and `host:port/` where that port speaks TLS. The slash says it in a text that builds know which never
- * heard of TLS: they show it as it is, and a URL that they or their clients make of it leads to the same place.
+ * A member's client address as it is gossiped: `host:port`, or `host:port/` if the port speaks TLS. The slash is
+ * harmless to builds without TLS: they show it as it is, and a URL made from it leads to the same place.
  */
 
 export interface ClientAddress {
-  /** host:port; empty for a machine that has not come yet. */
+  /** host:port; empty for a member that has not joined yet. */
   readonly address: string
   readonly tls: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * The bytes of the handshake that every connection between two nodes begins with. Four messages, each one binary WebSocket
- * message of at most 1 KiB:
+ * The bytes of the handshake that every connection between two nodes begins with. Four messages, each one binary
+ * WebSocket message of at most 1 KiB:
  *
  *     dialler                                   acceptor
  *       begin      channel, nonce        ────▶
@@ -8,9 +8,9 @@
  *       proof      link, Hello, MAC      ────▶
  *                                        ◀────  answer      verdict, Hello, MAC
  *
- * Both MACs cover every byte said before them, with one key for each direction: a proof is good for one channel, one pair of
- * nodes, one pair of nonces and one side only. Who cannot prove the secret learns nothing but a node id, and nothing that it
- * sent beyond these fixed fields is decoded: the Hello of a proof is read after its MAC was found right.
+ * Both MACs cover all earlier bytes, with one key for each direction, so a proof is valid for only one channel, pair
+ * of nodes, pair of nonces and side. A caller without the secret learns only a node id. Only its fixed fields are
+ * decoded: the Hello is read after its MAC is verified.
  *
  * Each message opens with 'R' 'H', the handshake's version and its own type. Integers little endian.
  */
@@ -24,16 +24,16 @@ export const LINK_BYTES = 16
 export const MAC_BYTES = 32
 const NODE_ID_BYTES = 16
 const INCARNATION_BYTES = 8
-/** Longest name and address; a Hello then fits a handshake message with room to spare. */
+/** The longest name and address, so that a Hello easily fits a handshake message. */
 export const HELLO_TEXT_BYTES = 255
-/** A handshake message without its MAC; a remark that does not fit any more is left out. */
+/** The largest handshake message without its MAC. Extensions that do not fit are left out. */
 const SIGNED_BYTES = limits.peerHandshakeMessageBytes - MAC_BYTES
 
 const MESSAGE = { begin: 1, challenge: 2, proof: 3, answer: 4 } as const
 type MessageType = (typeof MESSAGE)[keyof typeof MESSAGE]
 const MAGIC = 0x4852
 
-/** What the acceptor says to a proof that was right. The order is the wire's: append only. */
+/** The acceptor's answers to a valid proof. The order is the wire's: append only. */
 export const VERDICTS = [
   'welcome',
   /** The secret is right, but this is another cluster. */
@@ -49,9 +49,9 @@ export const VERDICTS = [
   /** More nodes are connected than a cluster may have. */
   'too-many-peers',
   'stopping',
-  /** The dialler seeks another node (remark `seeks`); told only to one that says so. */
+  /** The dialler expects another node. Sent only to diallers that use the extension `seeks`. */
   'wrong-node',
-  /** Both ends encrypt, and this connection is not encrypted; told only to one that says that it does (remark `encrypts`). */
+  /** Both ends encrypt, but this connection is not encrypted. Sent only to diallers that use the extension `encrypts`. */
   'in-the-clear',
 ] as const
 export type Verdict = (typeof VERDICTS)[number]
@@ -63,7 +63,7 @@ export interface Begin {
 
 export interface Challenge {
   readonly nonce: Uint8Array
-  /** Whom the dialler has reached; proven by the answer only. */
+  /** The acceptor's id, unverified until the answer. */
   readonly nodeId: string
 }
 
@@ -77,7 +77,7 @@ export interface Proof {
   /** Chosen by the dialler for each attempt, the same on both channels: which two connections belong together. */
   readonly link: string
   readonly hello: Hello
-  /** The name of the member that the dialler knows at this address, where it has found another node there. */
+  /** The name of the member that the dialler expected at this address, if it found another node. */
   readonly seeks?: string
 }
 
@@ -193,13 +193,13 @@ function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.u16(hello.storageMax)
   writeText(writer, hello.build)
   if (hello.births === true) writeExtension(writer, EXTENSION.births, NOTHING)
-  // Two bytes, for which there is always room: without them an attacker could have the link in the clear.
+  // These two bytes always fit. Without them an attacker could downgrade the link to plain text.
   if (hello.encrypts === true) writeExtension(writer, EXTENSION.encrypts, NOTHING)
 }
 
 /**
- * What may follow the Hello: a u8 that says what it is, a u8 with its length, and its bytes. Builds without remarks skip all of them, and this one those that it does not
- * know: else nobody could tell a later build that it is too new.
+ * Optional fields after the Hello: u8 type, u8 length, bytes. Every build skips those that it does not know, so that
+ * it can still tell a later build that it is too new.
  */
 const EXTENSION = { seeks: 1, births: 2, encrypts: 3 } as const
 const NOTHING = new Uint8Array(0)
@@ -221,7 +221,7 @@ function readExtensions(reader: ByteReader): ReadonlyMap<number, Buffer> {
   return extensions
 }
 
-/** It is the last field of its message, but for remarks. */
+/** Reads the Hello and its extensions, which end the message. */
 function readHello(reader: ByteReader): { readonly hello: Hello; readonly seeks: string | undefined } {
   const nodeId = reader.raw(NODE_ID_BYTES).toString('hex')
   const hasCluster = reader.u8()

@@ -1,4 +1,4 @@
-/** Requests that reached another member than the one that is meant, and what that one answers (types 56 to 58, wire version 3; src/node/requests/member-proxy.ts). */
+/** Messages that proxy a request to the member that it names (types 56 to 58, wire version 3), and their codecs. */
 
 import { ROW_KEY_BYTES } from './backup-rows.js'
 import {
@@ -11,7 +11,7 @@ import {
   writeShortBytes,
 } from './bytes.js'
 
-/** What can be asked of a member by its id. */
+/** The requests that can be addressed to one member. */
 export type MemberRequest =
   /** How it sees the cluster. */
   | { readonly kind: 'view' }
@@ -25,9 +25,9 @@ export type MemberRequest =
   /** Rows of a backup. */
   | {
       readonly kind: 'restore'
-      /** Name of the member's history of reaping when the backup was begun, 16 hex digits; '': none was noted. */
+      /** The id of the member's tombstone GC history when the backup began, 16 hex digits; '' if none was recorded. */
       readonly history: string
-      /** How far it had come. */
+      /** The rounds in that history at the time. */
       readonly rounds: number
       readonly allowReaped: boolean
       /** As encodeRows has them. */
@@ -43,11 +43,11 @@ export interface ProxyRequest {
 export interface ProxyAnswer {
   readonly type: 'proxyAnswer'
   readonly id: number
-  /** Of the answer: `ProxyAck` has it. */
+  /** Numbers the answer for its `ProxyAck`. */
   readonly number: number
   readonly outcome: RemoteFailure | { readonly status: 'ok'; readonly body: Uint8Array }
 }
-/** "Your answer with this number is here": there is room for the next one. */
+/** Acknowledges the answer whose number is `id`, so that the next one can be sent. */
 export interface ProxyAck {
   readonly type: 'proxyAck'
   readonly id: number
@@ -110,7 +110,7 @@ export function decodeProxy(type: ProxyMessage['type'], id: number, body: ByteRe
   }
 }
 
-/** What became of restored rows, in the order of the wire. */
+/** The outcomes of restored rows, in wire order. */
 export const RESTORED = ['written', 'known', 'held', 'failed'] as const
 
 export type RestoredCounts = Readonly<Record<(typeof RESTORED)[number], number>>
@@ -147,7 +147,7 @@ function readRequest(body: ByteReader): MemberRequest {
   }
 }
 
-/** Of a range of row keys: one byte more than a key, for what comes right after the longest. */
+/** A bound may be one byte longer than a row key, to name the successor of the longest key. */
 function readRangeBound(body: ByteReader, length: number): Buffer {
   if (length > ROW_KEY_BYTES + 1) throw new WireError('the border of a range is longer than any row key')
   return body.raw(length)

@@ -36,16 +36,16 @@ export interface JoinRequest {
   readonly weight: number
   readonly boot: number
   readonly incarnation: string
-  /** It is to come in as somebody's replacement. */
+  /** Set if the node joins to replace a member. */
   readonly place?: Place | undefined
 }
-/** The place that a newcomer is to take. */
+/** The member that a joining node replaces. */
 export interface Place {
-  /** Name or id of the member that has it. */
+  /** The member's name or id. */
   readonly of: string
-  /** Whose weight it is to have: that of the member, instead of its own. */
+  /** The new node takes the member's weight instead of its own. */
   readonly weight: boolean
-  /** Likewise the zone. */
+  /** The new node takes the member's zone instead of its own. */
   readonly zone: boolean
 }
 export interface JoinAnswer {
@@ -54,7 +54,10 @@ export interface JoinAnswer {
   readonly verdict: 'accepted' | 'later' | 'refused'
   /** A sentence, unless accepted. */
   readonly reason: string
-  /** The id to use from now on: another than asked for when an empty directory comes back under a member's name. */
+  /**
+   * The id to use from now on. It differs from the requested one if an empty directory comes back under a member's
+   * name.
+   */
   readonly nodeId: string
   /** Added to the boot counter of the new directory, so that it counts on from the old one. */
   readonly bootBase: number
@@ -78,7 +81,7 @@ export interface JoinAbort {
   readonly nodeId: string
 }
 
-/** "This is what I know, in short; what do I lack?" Wire version 2. */
+/** A summary of the sender's state, which asks for the parts that it lacks. Wire version 2. */
 export interface GossipSummary {
   readonly type: 'gossipSummary'
   readonly id: number
@@ -88,25 +91,28 @@ export interface GossipSummary {
 export interface GossipNews {
   readonly type: 'gossipNews'
   readonly id: number
-  /** What the sender knows, in short, where it wants to be told what it lacks; else empty. */
+  /** The sender's summary if it asks for the parts that it lacks, else empty. */
   readonly summary: Uint8Array
   readonly news: Uint8Array
 }
 
-/** Between nodes without a cluster: who of them begins one. Only to those whose Hello has `births`. */
+/** Decides which of several new nodes creates the cluster. Sent only to nodes whose Hello has `births`. */
 export interface BootstrapMessage {
   readonly type: 'birth'
-  /** The number of the question, of whoever asks; an answer quotes it. */
+  /** Chosen by the asker; an answer quotes it. */
   readonly id: number
-  /** `ask`: may I begin? `yes`: nobody else may. `no`: not now. `withdrawn`: I do not ask that any more, and have begun nothing. */
+  /**
+   * `ask` requests permission. `yes` gives it to this node alone. `no` refuses for now. `withdrawn` cancels the
+   * request, with no cluster created.
+   */
   readonly word: 'ask' | 'yes' | 'no' | 'withdrawn'
-  /** Of `ask`: where its sender stands in the list that it was given, from 0. */
+  /** With `ask`: the sender's index in its seed list. */
   readonly place: number
-  /** Of `no`: why, for people. */
+  /** With `no`: a sentence for people. */
   readonly reason: string
 }
 
-/** "This is what I know of API tokens, in short." Wire version 6. */
+/** A digest of the API tokens that the sender knows. Wire version 6. */
 export interface TokensDigest {
   readonly type: 'tokensDigest'
   readonly id: number
@@ -124,7 +130,7 @@ export interface TokensProposed {
 export interface TokensKnown {
   readonly type: 'tokensKnown'
   readonly id: number
-  /** The sender wants to be told what it lacks of all. */
+  /** The sender asks for the records that it lacks. */
   readonly asks: boolean
   readonly tokens: Uint8Array
 }

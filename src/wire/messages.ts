@@ -1,11 +1,11 @@
 /**
- * What nodes say to each other. A frame holds a batch of messages; each message is
+ * Messages between nodes: the table of all types, and the messages of reads and writes with their codecs. Every other
+ * family has its own file here. A frame holds a batch of messages; each message is
  *
  *   u8 type, u32 id, u32 length of the body, body
  *
- * `id` belongs to the asker; an answer quotes it. `ring` is the digest of the placement table under which a request was sent:
- * a node never answers under a table that differs from its own, it answers `stale` with its membership state instead.
- * Deadlines on the wire are time left, never clock readings.
+ * The asker chooses `id`, and the answer quotes it. `ring` is the digest of the sender's placement table; a node with
+ * another table answers `stale` with its membership state. Deadlines are sent as time left, never as clock readings.
  */
 
 import { limits } from '../limits.js'
@@ -104,7 +104,7 @@ export interface ReplicaWrite {
   readonly ring: Digest64
   readonly rowKey: Uint8Array
   readonly object: Uint8Array
-  /** Answer when the disk has it, whatever the mode in force is. */
+  /** Answer only when the write is on disk, whatever the durability mode. */
   readonly durable: boolean
 }
 export interface ReplicaWritten {
@@ -127,7 +127,7 @@ export interface ReplicaRow {
   readonly type: 'replicaRow'
   readonly id: number
   readonly status: ReplicaStatus
-  /** This replica may lack rows: its versions count, its silence about others does not, and it does not count towards R. */
+  /** This replica may lack rows or versions. Its versions are merged, but it does not count towards R. */
   readonly incomplete: boolean
   readonly object: Uint8Array
   readonly state: Uint8Array
@@ -169,9 +169,9 @@ export interface ForwardWrite {
   /** Only owners count. */
   readonly strict: boolean
   readonly wallMs: number
-  /** When the value ends, in wall milliseconds; absent or 0: never (from wire version 9 on). */
+  /** When the value expires, in wall milliseconds; absent or 0: never (from wire version 9 on). */
   readonly expiryMs?: number
-  /** A touch: it raises ends to `expiryMs` and writes no version (from wire version 9 on). */
+  /** A touch: it raises expiry times to `expiryMs` and writes no version (from wire version 9 on). */
   readonly touches?: boolean
   readonly context: Uint8Array
   readonly attributes: Uint8Array
@@ -199,7 +199,7 @@ export interface Pong {
   readonly type: 'pong'
   readonly id: number
 }
-/** "Would you take a write from me?": asked of a peer not heard from just now, so that a paused one is never handed a write. */
+/** Checks that a peer not heard from just now is responsive, so that a paused one is never sent a write. */
 export interface ForwardOffer {
   readonly type: 'forwardOffer'
   readonly id: number
@@ -208,7 +208,7 @@ export interface ForwardAccept {
   readonly type: 'forwardAccept'
   readonly id: number
 }
-/** A replica write for an owner that is away: keep it durably, and hand it on when it is back. Answered by ReplicaWritten. */
+/** A write for an owner that is down, to be stored durably as a hint and replayed later. Answered by ReplicaWritten. */
 export interface HintedWrite {
   readonly type: 'hintedWrite'
   readonly id: number
@@ -239,7 +239,7 @@ export type Message =
   | MembershipMessage
   | EntropyMessage
 
-/** Appends one message with its head. */
+/** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {
   writer.u8(MESSAGE_NUMBERS[message.type])
   writer.u32(message.id)
@@ -320,10 +320,13 @@ function encodeBody(writer: ByteWriter, message: Message): void {
 }
 
 const NOTHING = Buffer.alloc(0)
-/** By their numbers; holes where there is none. */
+/** Message types by number; sparse. */
 const NAMES: (MessageType | undefined)[] = []
 for (const name of Object.keys(MESSAGE_NUMBERS) as MessageType[]) NAMES[MESSAGE_NUMBERS[name]] = name
-/** Reads the whole batch of one frame, giving each message to `take`; stops with a WireError at the first malformed one. */
+/**
+ * Decodes a frame and gives each message to `take`. Byte fields are views of the frame. Throws WireError at the first
+ * malformed message, and nothing else.
+ */
 export function decodeBatch(frame: Uint8Array, take: (message: Message) => void): void {
   const reader = new ByteReader(frame)
   while (reader.left > 0) {

@@ -1,4 +1,4 @@
-/** What members say to each other before tombstones go (types 48 to 54 and 60; src/protocol/tombstone-gc says why). */
+/** Messages of tombstone GC (types 48 to 54 and 60), and their codecs. src/protocol/tombstone-gc explains the protocol. */
 import {
   type ByteReader,
   type ByteWriter,
@@ -10,7 +10,7 @@ import {
   writeShortBytes,
 } from './bytes.js'
 
-/** A tombstone, as the digest of the object in which nothing but tombstones is left. */
+/** A key to collect, with the digest of its object. */
 export interface GcKey {
   readonly rowKey: Uint8Array
   /** 16 bytes. */
@@ -29,7 +29,7 @@ export interface Expiry {
   readonly newest: boolean
 }
 
-/** "Have you nothing of these keys but this?" Asked of every member. */
+/** Asks every member whether it is *clean*: it holds nothing of these keys except these objects. */
 export interface GcAsk {
   readonly type: 'gcAsk'
   readonly id: number
@@ -41,21 +41,21 @@ export interface GcAsk {
 export interface ExpiryAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'expiryAsk'
 }
-/** To `GcAsk` and `GcAgree`. */
+/** The answer to `GcAsk` and `GcAgree`. */
 export interface GcAnswer {
   readonly type: 'gcAnswer'
   readonly id: number
   readonly status: ReplicaStatus
-  /** One bit for each key of the round, the lowest of the first byte first: it is clean here. */
+  /** One bit for each key of the round, lowest bit first: set if the key is clean here. */
   readonly clean: Uint8Array
 }
-/** "All members were clean of these of the keys: have you heard nothing of them since?" */
+/** Lists the keys that were clean on all members, and asks whether they were untouched since. */
 export interface GcAgree {
   readonly type: 'gcAgree'
   readonly id: number
   readonly clean: Uint8Array
 }
-/** "It is certain: let go of these of the keys, unless they have changed." Asked of owners. */
+/** Tells the owners to drop the agreed keys, unless they have changed. */
 export interface GcDrop {
   readonly type: 'gcDrop'
   readonly id: number
@@ -68,7 +68,7 @@ export interface GcDropped {
   /** Keys that have no row here any more. */
   readonly clean: Uint8Array
 }
-/** "You have now all that I sent before this." It overtakes nothing. */
+/** A barrier: it arrives after everything that was sent before it. */
 export interface GcFlush {
   readonly type: 'gcFlush'
   readonly id: number
@@ -82,7 +82,7 @@ export type GcMessage = GcAsk | ExpiryAsk | GcAnswer | GcAgree | GcDrop | GcDrop
 
 const DIGEST_BYTES = 16
 
-/** The byte after each key of an `expiryAsk`. The last two are followed by an end. */
+/** The byte after each key of an `expiryAsk`. The last two are followed by an expiry time. */
 const KIND = { plain: 0, skipsHistory: 1, expiry: 2, expiryOfNewest: 3 } as const
 
 export function encodeGc(writer: ByteWriter, message: GcMessage): void {

@@ -1,13 +1,13 @@
 /**
- * Which versions this build speaks, of two things that change each in its own time:
+ * The versions that this build supports. Two kinds change independently:
  *
- *   wire      what nodes say to each other. Two nodes use the highest that both speak, and no node uses one that some member does not
- *             speak. It falls again when a member goes back to an earlier build.
- *   storage   what is on the disks: rows, and the node's own records. Rows travel as they lie, so nobody writes a version before every
- *             member can read it; and what was written stays, so this one never falls.
+ * - wire: messages between nodes. Two nodes use the highest that both support, and no node uses one that some member
+ *   lacks. It falls again when a member is downgraded.
+ * - storage: rows and the node's own records. Rows are sent in their stored form, so a version is written only when
+ *   every member can read it. Written data stays, so this one never falls.
  *
- * A build that changes either one raises the highest version here, keeps what it did before under the lower ones, and asks which
- * one is in use (docs/protocol.md). The lowest goes up when what it stood for is taken out.
+ * A build that changes a format raises the highest version here, keeps the old behaviour for lower ones, and checks
+ * which is in use (docs/protocol.md). The lowest version goes up when its support is removed.
  */
 export interface VersionRange {
   readonly min: number
@@ -20,24 +20,24 @@ export interface SupportedVersions {
 }
 
 /**
- * Wire 2: gossip of what differs (messages 27 and 28) instead of whole states; `all` of a forwarded request is 255.
- * Wire 3: requests that are meant for another member are passed on to it (messages 56 to 58). Nobody else hears of it, so what these two nodes speak decides alone.
- * Wire 4: a forwarded put may replace what its coordinator reads. The same holds.
- * Wire 5: contexts name the operations that they cover, and versions carry them. Contexts go by what two nodes speak; versions carry nothing before all members know of it.
- * Wire 6: members tell each other of API tokens (messages 30 and 31). What two nodes speak decides alone.
- * Wire 7: members may be made of several processes. None is before all members know of it.
- * Wire 8: the further ones are reached at the addresses of their member (core-address.ts). No new one is before all members know of it.
- * Wire 9: versions have ends, and buckets `ttlSeconds` and `resolve` (message 60). None is written before all members speak it.
+ * The wire versions. *Pairwise* features need only the two nodes involved; *cluster-wide* ones wait for all members.
+ *
+ * - 2: delta gossip (messages 27 and 28) instead of whole states; `all` in a forwarded request is 255.
+ * - 3: requests for another member are proxied to it (messages 56 to 58). Pairwise.
+ * - 4: a forwarded put may replace what its coordinator reads. Pairwise.
+ * - 5: fingerprints of operations, in contexts (pairwise) and in versions (cluster-wide).
+ * - 6: gossip of API tokens (messages 30 and 31). Pairwise.
+ * - 7: members of several processes. Cluster-wide.
+ * - 8: new processes share their member's addresses (core-address.ts). Cluster-wide.
+ * - 9: expiry times, and `ttlSeconds` and `resolve` of buckets (message 60). Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }
 
-/** From this wire version on gossip tells what differs. */
 export const WIRE_OF_DELTA_GOSSIP = 2
 
-/** From this wire version on a member takes requests that another one passes on. */
 export const WIRE_OF_MEMBER_PROXY = 3
 
-/** From this wire version on a put that replaces what is there is forwarded as what it is. */
+/** From this wire version on a forwarded put can have `replaces`. */
 export const WIRE_OF_REPLACING = 4
 
 /** From this wire version on contexts may hold fingerprints of operations. */
@@ -67,10 +67,10 @@ export const WIRE_OF_BUCKET_NAMES = 9
 /** From this wire version on a page of keys marks those with conflicts. */
 export const WIRE_OF_CONFLICT_MARKS = 9
 
-/** What a member speaks whose facts do not say. */
+/** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
 
-/** As a handshake's Hello has them. */
+/** The ranges as fields of a Hello. */
 export function announced({ wire, storage }: SupportedVersions) {
   const [wireMin, wireMax, storageMin, storageMax] = [wire.min, wire.max, storage.min, storage.max]
   return { wireMin, wireMax, storageMin, storageMax }
@@ -86,14 +86,14 @@ export function highestCommon(a: VersionRange, b: VersionRange): number | undefi
   return highest >= Math.max(a.min, b.min) ? highest : undefined
 }
 
-/** Who says what it speaks, for people. */
+/** A node and its versions, for error messages. */
 export interface Announced {
   readonly name: string
   readonly build: string
   readonly speaks: SupportedVersions
 }
 
-/** Why these two cannot talk, in a sentence of the first; undefined where they can. */
+/** A sentence on why the two nodes are incompatible; undefined if they are compatible. */
 export function mismatch(own: Announced, other: Announced): string | undefined {
   for (const what of ['wire', 'storage'] as const) {
     const [mine, theirs] = [own.speaks[what], other.speaks[what]]

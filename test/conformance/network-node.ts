@@ -1,4 +1,7 @@
-/** What the network suite is made of: the world that an implementation brings, and a node that watches its network. */
+/**
+ * Helpers of the network suite: the world that each implementation provides, and a node that records its network's
+ * calls.
+ */
 import type { ExecutionContext } from 'ava'
 import type { Channel, Hello, Network, NetworkSink, SendResult } from '../../src/ports/network.js'
 

@@ -7,7 +7,7 @@ import type { Hello } from '../../src/ports/network.js'
 import { crc32c } from '../unit/crc32c.js'
 import type { NetworkWorld } from './network-node.js'
 
-/** Quick enough for a test, slow enough for a busy machine. */
+/** Quick enough for a test, slow enough for a busy host. */
 export const QUICK: Partial<NetworkTiming> = {
   tickMs: 200,
   backoffLeastMs: 10,
@@ -50,7 +50,7 @@ export class Relay {
   readonly #pairs = new Set<readonly [Socket, Socket]>()
   #frozen = false
 
-  /** `target` is where to connect on, or `undefined` when nobody is there any more. */
+  /** `target` gives the address to relay to, or `undefined` if that node is gone. */
   constructor(target: () => { host: string; port: number } | undefined) {
     this.#server = createServer((near) => {
       const to = target()

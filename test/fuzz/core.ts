@@ -7,7 +7,7 @@ import { rowsFor } from './targets/objects.js'
 
 const IDS = ['1', '2', '3'].map((digit) => digit.repeat(32)) as [string, string, string]
 
-/** Marks in all code, from which libFuzzer tells what an input reaches. */
+/** Coverage instrumentation for libFuzzer. */
 const RUSTFLAGS = [
   '-Cpasses=sancov-module',
   ...['level=4', 'inline-8bit-counters', 'pc-table', 'trace-compares'].map(
@@ -15,7 +15,7 @@ const RUSTFLAGS = [
   ),
 ].join(' ')
 
-/** With the length of the first before them. */
+/** Joins two inputs, prefixed with the length of the first. */
 function pair(one: Uint8Array, other: Uint8Array): Buffer {
   return Buffer.concat([Buffer.of(one.length & 255, one.length >> 8), one, other])
 }
@@ -73,14 +73,14 @@ export interface Asked {
   readonly seed: string
 }
 
-/** Builds it; where to find it, or undefined. */
+/** Builds the fuzzer. Returns its path, or undefined. */
 export function buildCore(root: string): string | undefined {
   const version = spawnSync('rustc', ['-vV'], { encoding: 'utf8' }).stdout ?? ''
   const host = /^host: (.+)$/m.exec(version)?.[1]
   if (host === undefined) return undefined
   const folder = join(root, 'target', 'fuzz-core')
   const manifest = join(root, 'test', 'fuzz', 'kernel', 'Cargo.toml')
-  // With a target named, programs that only help to build are left without marks.
+  // An explicit target keeps build scripts free of instrumentation.
   const args = [
     'build',
     '--release',
@@ -97,7 +97,7 @@ export function buildCore(root: string): string | undefined {
   return status === 0 ? join(folder, host, 'release', 'rotunda-kernel-fuzz') : undefined
 }
 
-/** True if the target kept its promises. */
+/** True if no failure was found. */
 export function fuzzCore(
   program: string,
   target: string,

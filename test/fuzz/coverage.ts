@@ -1,6 +1,6 @@
 /**
- * Which code of ours ran since the last look, as V8 counts it for its own tools. It costs next to nothing while the code runs and some tenths of a millisecond a look, so one
- * look is taken for many inputs.
+ * Code coverage from V8's profiler. Counting is nearly free, but reading takes some tenths of a millisecond, so it is
+ * read once for many inputs.
  */
 import { type Profiler, Session } from 'node:inspector'
 

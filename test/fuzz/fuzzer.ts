@@ -1,6 +1,6 @@
 /**
- * A fuzzer that is led by coverage: inputs are changed by chance, and those that reach code which none has reached before are changed further. Seeded: the same target, seed and
- * number of runs try the same inputs on the same build.
+ * A coverage-guided fuzzer: it mutates inputs at random, and keeps those that reach new code. The same build, target,
+ * seed and number of runs try the same inputs.
  */
 import { getHeapStatistics } from 'node:v8'
 import { Prng } from '../sim/prng.js'
@@ -9,15 +9,15 @@ import { Mutation } from './mutation.js'
 import type { Target } from './target.js'
 import type { Watchdog } from './watchdog.js'
 
-/** Inputs of one look at the coverage, at the most. */
+/** The most inputs between two readings of coverage. */
 const MOST_AT_ONCE = 8192
 export const MOST_BYTES = 2048
-/** One input in so many has its memory measured. */
+/** Memory is measured for one input in this many. */
 const MEASURED = 16
 const MEMORY_PER_BYTE = 256
 /** Errors, numbers of V8's own, and code that it compiles meanwhile. */
 const MEMORY_BYTES = 256 * 1024
-/** Of a target: more are not needed to reach what can be reached. */
+/** The largest corpus of a target; more adds no coverage. */
 const MOST_KEPT = 4096
 
 export interface Found {
@@ -51,7 +51,7 @@ export class Fuzzer {
     return this.#corpus.length
   }
 
-  /** What broke a promise of the target, or undefined after so many runs or milliseconds. */
+  /** Returns the first failure, or undefined when runs or time are used up. */
   run(runs: number, untilMs: number): Found | undefined {
     // What only seeds reach is known before anything is changed.
     const seeds = [Buffer.alloc(0), ...this.#target.seeds().map((seed) => Buffer.from(seed))]
@@ -78,7 +78,7 @@ export class Fuzzer {
   #sift(batch: readonly Buffer[]): void {
     if (this.#all(batch) !== undefined || !this.#coverage.look(batch.length === 1)) return
     if (batch.length === 1) {
-      // An early one makes room: what it led to is there.
+      // Evict an early input: its descendants are in the corpus.
       if (this.#corpus.length >= MOST_KEPT) this.#corpus.splice(this.#prng.below(MOST_KEPT / 2), 1)
       this.#corpus.push(batch[0]!)
       return
@@ -88,7 +88,7 @@ export class Fuzzer {
     this.#sift(batch.slice(middle))
   }
 
-  /** The first of these that breaks a promise. */
+  /** The first failing input of the batch. */
   #all(batch: readonly Buffer[]): Found | undefined {
     for (const [number, input] of batch.entries()) {
       this.#watchdog.begins(input)
@@ -103,7 +103,10 @@ export class Fuzzer {
   }
 }
 
-/** Runs the target, and throws too where that takes more memory than a multiple of the input. The least of several: collections of garbage, and what V8 does in the background, are not the decoder's. */
+/**
+ * Runs the target, and also throws if it allocates more than a multiple of the input. Takes the least of several
+ * measurements, to exclude garbage collection and V8's background work.
+ */
 export function runMeasured(target: Target, input: Buffer): void {
   const most = (target.memoryBytes ?? MEMORY_BYTES) + input.length * MEMORY_PER_BYTE
   let taken = 0

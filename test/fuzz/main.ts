@@ -1,4 +1,4 @@
-/** `npm run fuzz`: feeds decoders with what nobody well-meaning sends (docs/testing.md). */
+/** `npm run fuzz`: feeds malformed input to the decoders (docs/testing.md). */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'

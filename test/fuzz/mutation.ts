@@ -11,11 +11,11 @@ export class Mutation {
   readonly #words: readonly Buffer[]
   /** Xorshift (Marsaglia 2003): quick, and good enough for this. */
   #state: number
-  /** The input that is being made: bytes, of which the first so many count. */
+  /** The buffer whose prefix is the input being built. */
   readonly #bytes: Buffer
   #length = 0
 
-  /** `words`: what the format is made of, put in as a whole. */
+  /** `words` is the format's dictionary: tokens that are inserted whole. */
   constructor(prng: Prng, words: readonly (string | Uint8Array)[], mostBytes: number) {
     this.#state = prng.word() | 1
     this.#words = words.map((word) => Buffer.from(word as string))
@@ -23,7 +23,7 @@ export class Mutation {
   }
 
   of(corpus: readonly Buffer[]): Buffer {
-    // What was found last leads on more often than what has been tried for long.
+    // Recent finds lead to new coverage more often than old ones.
     const from = this.#below(4) === 0 ? Math.max(0, corpus.length - 8) : 0
     this.#length = corpus[from + this.#below(corpus.length - from)]!.copy(this.#bytes)
     for (let left = 1 << this.#below(4); left > 0; left--) this.#change(corpus)

@@ -1,13 +1,13 @@
-/** What is fuzzed: a decoder, and what has to hold for whatever it is given. */
+/** A fuzz target: a decoder, and the properties that must hold for any input. */
 import { isDeepStrictEqual } from 'node:util'
 
 export interface Target {
   readonly name: string
   /** Sound inputs, from which others are made. */
   readonly seeds: () => readonly Uint8Array[]
-  /** What the format is made of. */
+  /** The format's dictionary. */
   readonly words?: readonly (string | Uint8Array)[]
-  /** Returns for whatever is taken or refused in order; throws for anything else. */
+  /** Returns if the input is accepted or properly refused; throws otherwise. */
   readonly run: (bytes: Buffer) => void
   readonly mostBytes?: number
   /** Memory that it may take beside a multiple of the input. */
@@ -17,7 +17,7 @@ export interface Target {
 /** An error that the decoder is documented to throw. */
 type Refusal = abstract new (...args: never[]) => Error
 
-/** What is decoded, or undefined where it was refused as documented. */
+/** The decoded value, or undefined after a documented error. */
 export function decoded<Value>(decode: () => Value, ...refusals: readonly Refusal[]): Value | undefined {
   try {
     return decode()
@@ -27,7 +27,7 @@ export function decoded<Value>(decode: () => Value, ...refusals: readonly Refusa
   }
 }
 
-/** What is decoded is encoded to bytes with the same meaning, and these are the only ones for it. */
+/** Checks that a decoded value encodes to canonical bytes with the same meaning. */
 export function roundTrip<Value>(
   bytes: Uint8Array,
   decode: (bytes: Uint8Array) => Value,

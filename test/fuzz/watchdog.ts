@@ -1,9 +1,12 @@
-/** Ends the process when one input has kept it busy for too long, and says which. It looks on from a thread of its own: nothing else can while the first one hangs. */
+/**
+ * Ends the process when one input takes too long, and names that input. Runs in its own thread, since the main one
+ * hangs.
+ */
 import { writeSync } from 'node:fs'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
 import { keep } from './keep.js'
 
-/** Processor time: on a busy machine much more goes by. */
+/** Processor time: on a busy host much more goes by. */
 const HANG_MS = 10_000
 const LOOK_MS = 1_000
 

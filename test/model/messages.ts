@@ -1,4 +1,4 @@
-/** Messages between nodes, one of each kind and with all that may stand in it. */
+/** Generators for every type of peer message. */
 import fc from 'fast-check'
 import type { Message } from '../../src/wire/messages.js'
 

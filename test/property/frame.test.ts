@@ -42,7 +42,7 @@ function split(frame: Buffer, cuts: readonly number[]): Buffer[] {
   return places.slice(1).map((end, i) => frame.subarray(places[i], end))
 }
 
-/** All frames through an outbox and a reassembly, in the order of their arrival. */
+/** Passes frames through a SendQueue and a Reassembly, and returns them in order of arrival. */
 function carry(frames: readonly Sent[]): { arrived: Buffer[]; queue: SendQueue; largestPiece: number } {
   const queue = new SendQueue(LIMITS, crc32c)
   const reassembly = new Reassembly(LIMITS, crc32c)

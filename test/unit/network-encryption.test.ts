@@ -1,4 +1,4 @@
-/** Links that are encrypted, those that are not yet, and who stands in the middle; over real sockets. */
+/** Encrypted links, plain links and men in the middle, over real sockets. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
@@ -11,7 +11,7 @@ import { eventually, WsWorld } from '../conformance/ws-world.js'
 const MARK = Buffer.from('what only these two may read')
 const TLS = 0x16
 
-/** What stands between a dialler and the node at this port; it is given each connection with its first bytes still in it. */
+/** A proxy between a dialler and the node at this port. It gets each connection with its first bytes unread. */
 type Between = (near: Socket, port: number) => void
 
 class Scene {
@@ -27,7 +27,7 @@ class Scene {
     return node
   }
 
-  /** The address of somebody between. */
+  /** Starts a proxy and returns its address. */
   async between(node: TestNode, between: Between): Promise<string> {
     const port = Number((node.network as WsNetwork).address.split(':')[1])
     const server = createServer((near) => {
@@ -69,7 +69,7 @@ function wiretap(heard: Buffer[]): Between {
   return (near, port) => join(near, connect(port, '127.0.0.1'), (bytes) => heard.push(bytes))
 }
 
-/** Hangs up on whoever speaks TLS, as a build does that knows nothing of it, and passes on the rest. */
+/** Hangs up on TLS, as a build without it does, and relays everything else. */
 const withoutTls: Between = (near, port) => {
   near.once('data', (first: Buffer) => {
     if (first[0] === TLS) {

@@ -1,4 +1,4 @@
-/** The peer port towards those who have not proven themselves, over real sockets. */
+/** How the peer port treats unauthenticated callers, over real sockets. */
 import { once } from 'node:events'
 import { connect as connectTcp, createServer, type Socket } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
@@ -167,7 +167,7 @@ test.serial('a node’s own words, sent back to it, prove nothing', async (t) =>
       back.on('open', () => {
         for (const bytes of early) back.send(bytes)
       })
-      // The challenge would give the mirror away by the node's own id: claim to be somebody else.
+      // Claim another node id: the node would recognise its own in the reflected challenge.
       back.on('message', (bytes: Buffer) =>
         dialled.send(encodeChallenge({ nonce: bytes.subarray(4, 36), nodeId: 'e'.repeat(32) })),
       )

@@ -19,7 +19,7 @@ export function closeOf(ws: WebSocket): Promise<{ code: number; reason: string }
   )
 }
 
-/** A peer that knows the secret and nothing of good manners: two proven WebSockets, to be used at will. */
+/** A peer that authenticates two WebSockets and then lets a test send anything on them. */
 export class RawPeer {
   readonly hello: Hello
   readonly #url: string

@@ -1,3 +1,4 @@
+/** Sends and receives frames on one peer socket: the connection, its send queue and its buffers. */
 import { Fifo } from '../../fifo.js'
 import { limits } from '../../limits.js'
 import type { Channel } from '../../ports/network.js'
@@ -29,16 +30,16 @@ export interface ConnectionOptions {
 }
 
 /**
- * One proven socket of a link: cuts frames into pieces and joins them again, keeps the send window, notices a peer that is
- * silent or takes nothing.
+ * One authenticated socket of a link. It splits frames into pieces and reassembles them, enforces the send window, and
+ * detects a silent or stalled peer.
  *
- * Writing: pieces go to the socket until it holds `peerSocketBytes`; what is beyond waits in the outbox, where small frames can
- * still pass large ones. The socket is corked with the first piece of a turn and uncorked when the turn's JavaScript is over, so
- * that all frames of a turn leave in one system call.
+ * Pieces go to the socket until it holds `peerSocketBytes`. The rest waits in the SendQueue, where small frames can
+ * still pass large ones. The socket is corked from the first piece of a turn until the turn's JavaScript is over, so
+ * that all its frames leave in one system call.
  */
 export class Connection {
   onFrame: (bytes: Uint8Array) => void = () => {}
-  /** It was found crowded, and is no more. Never called within a call to this connection. */
+  /** Called when congestion ends, and never within a call to this connection. */
   onDrain: () => void = () => {}
   readonly socket: PeerSocket
   readonly #options: ConnectionOptions
@@ -46,7 +47,7 @@ export class Connection {
   readonly #queue: SendQueue
   readonly #reassembly: Reassembly
   #corked = false
-  /** Somebody has found it crowded and waits for `onDrain`. */
+  /** A caller saw `isCongested` and waits for `onDrain`. */
   #isAwaited = false
   /** For each piece given to the socket and not taken yet, in order: the slab it was cut from, if any. */
   readonly #slabs = new Fifo<Slab | undefined>()
@@ -76,7 +77,7 @@ export class Connection {
     return this.#queue.bytes + this.socket.raw.writableLength
   }
 
-  /** So much waits that what can wait should do so elsewhere; `onDrain` tells when half of that has gone. */
+  /** True if senders should hold back bulk. `onDrain` follows when the backlog is down to half the threshold. */
   get isCongested(): boolean {
     if (this.waitingBytes < this.#options.congestedBytes) return false
     this.#isAwaited = true
@@ -109,7 +110,7 @@ export class Connection {
     return 'sent'
   }
 
-  /** Looks after the connection; to be called once a tick while it lives. */
+  /** Pings, and detects silence and stalls. Call it once a tick. */
   tick(): void {
     const { pingTicks, silentTicks, stalledTicks } = this.#options.timing
     const { bytesRead, writableLength } = this.socket.raw
@@ -153,7 +154,7 @@ export class Connection {
     }
   }
 
-  /** One function for all writes: what the socket has taken, it counts, and makes room for more. */
+  /** The callback of all writes: counts the piece, releases its slab and sends more. */
   readonly #written = (error?: Error | null): void => {
     if (error || this.socket.ended) return
     const slab = this.#slabs.shift()
@@ -185,22 +186,6 @@ function uncork(connection: Connection): void {
   connection.uncork()
 }
 
-/**
- * What waits to be written on one connection, and in which order it goes.
- *
- * Frames leave in the order of `push`, with one exception: a frame larger than a piece is cut, and its pieces take turns with
- * the frames that were pushed after it (byte for byte as much) and with the pieces of other large frames:
- *
- *     pushed:   a  LARGE-1  b  c  LARGE-2  d
- *     written:  a  1  b c d  2 1 2 1 2 2 …
- *
- * So a frame never arrives before an earlier small one, but may arrive before an earlier large one. One that must not (it says
- * something about all that was sent before it) is pushed `inOrder` and waits until nothing earlier is left.
- *
- * Large frames begin in their order, as many at a time as the receiver takes (`Reassembly`); the others wait without holding up
- * the small ones. The bound on bytes is the owner's (the send window).
- */
-
 /** What a waiting frame costs beside its content; counted, so that a window full of tiny frames is bounded too. */
 const FRAME_OVERHEAD_BYTES = 128
 
@@ -221,6 +206,21 @@ export interface SendQueueLimits {
   readonly partialBytes: number
 }
 
+/**
+ * The frames that wait to be written on one connection.
+ *
+ * Frames leave in the order of `push`, with one exception: a frame larger than a piece is cut, and its pieces take
+ * turns with the frames that were pushed after it (byte for byte as much) and with the pieces of other large frames:
+ *
+ *     pushed:   a  LARGE-1  b  c  LARGE-2  d
+ *     written:  a  1  b c d  2 1 2 1 2 2 …
+ *
+ * So a frame never arrives before an earlier small one, but may arrive before an earlier large one. One that must not
+ * (it says something about all that was sent before it) is pushed `inOrder` and waits until nothing earlier is left.
+ *
+ * Large frames begin in their order, as many at a time as the receiver takes (`Reassembly`); the others wait without
+ * holding up the small ones. The bound on bytes is the owner's (the send window).
+ */
 export class SendQueue {
   readonly #limits: SendQueueLimits
   readonly #checksum: Checksum
@@ -241,7 +241,7 @@ export class SendQueue {
     this.#freeNumbers = Array.from({ length: limits.partialFrames }, (_, number) => number)
   }
 
-  /** What waits here: content, and the overhead of each frame. */
+  /** The queued bytes, including each frame's overhead. */
   get bytes(): number {
     return this.#bytes
   }
@@ -273,7 +273,7 @@ export class SendQueue {
     return piece
   }
 
-  /** Large frames at the head of the queue make way for what is behind them; those for which there is room begin. */
+  /** Moves large frames out of the way of those behind them, and starts as many as the limits allow. */
   #moveLarge(): void {
     for (;;) {
       const head = this.#waiting.peek()
@@ -326,7 +326,7 @@ export class SendQueue {
   }
 }
 
-/** Joins and seals a frame of at most one piece's content in `piece`, which has room for exactly that and the header. */
+/** Joins and seals a one-piece frame in `piece`, which is exactly as long as header and content. */
 export function sealWhole(piece: Buffer, parts: readonly Uint8Array[], checksum: Checksum): void {
   join(parts, piece, PIECE_HEADER_BYTES)
   sealPiece(piece, WHOLE_FRAME, 0, piece.length - PIECE_HEADER_BYTES, checksum)
@@ -340,12 +340,6 @@ function join(parts: readonly Uint8Array[], into: Buffer, offset: number): void 
   }
 }
 
-/**
- * Memory for pieces on their way to the operating system. Pieces are cut from slabs one after the other, and a slab is used anew when all that
- * was cut from it has been written. A busy node sends tens of megabytes a second in pieces that live for a moment: as buffers of
- * their own they are what most often sets off a full garbage collection.
- */
-
 export interface Slab {
   readonly bytes: Buffer
   used: number
@@ -354,10 +348,14 @@ export interface Slab {
 }
 
 const SLAB_BYTES = 4 * PIECE_BYTES
-/** Empty ones kept for later; beyond these they are the collector's. */
+/** The most empty slabs to keep for reuse. */
 const SPARE_SLABS = 4
 
-/** One for all connections of a network: what is free serves whoever writes next. */
+/**
+ * A slab allocator for outgoing pieces, shared by all connections. A slab is reused once all its pieces are written. A
+ * busy node sends tens of megabytes a second in short-lived pieces, which as separate buffers would be the main cause
+ * of full garbage collections.
+ */
 export class PieceSlabs {
   #filling: Slab = newSlab()
   readonly #spare: Slab[] = []
@@ -368,7 +366,7 @@ export class PieceSlabs {
     return this.#lastCut
   }
 
-  /** Room for a piece of 1 … PIECE_BYTES bytes; what it holds is undefined. */
+  /** Uninitialised memory for a piece of 1 … PIECE_BYTES bytes. */
   cut(bytes: number): Buffer {
     let slab = this.#filling
     if (slab.used + bytes > SLAB_BYTES) {

@@ -1,3 +1,4 @@
+/** Outgoing peer connections: redialling, single attempts and backoff. */
 import type { Clock } from '../../ports/clock.js'
 import type { Channel, Hello, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
@@ -18,20 +19,17 @@ import { Link, type LinkListener, type Links, type OpenDial } from './link.js'
 import type { NetworkTiming } from './options.js'
 import type { EndCause, PeerSocket } from './peer-socket.js'
 
-/** A node that stops or is crowded also hangs up, but not at the proof several times in a row. */
+/** A stopping or overloaded node also hangs up, but not at the proof several times in a row. */
 const REFUSALS_OF_OTHER_SECRET = 2
 
 export interface DiallerListener {
   /** An attempt failed. Not called where another link of the same two nodes won. */
   dialFailed(dialler: Dialler, outcome: Outcome & { readonly kind: 'failed' }): void
-  /** It is known which node lives at the address: it is linked, or a link with it is under way. */
+  /** The node at the address is identified: it is linked, or a link is under way. */
   reached(dialler: Dialler, peerId: string): void
 }
 
-/**
- * Keeps dialling one address until there is a link with the node that lives there; rests while that link is there; begins
- * again, with backoff, when it is gone.
- */
+/** Dials one address until there is a link with its node, and again with backoff whenever the link is lost. */
 export class Dialler {
   readonly address: string
   readonly #expected: NamedPeer | undefined
@@ -46,7 +44,7 @@ export class Dialler {
   /** In a row. */
   #proofsRefused = 0
 
-  /** `expected` is the node that must live there; `undefined` takes whoever does. */
+  /** `expected` is the node that must answer; `undefined` accepts any. */
   constructor(
     deps: LinkDeps,
     listener: DiallerListener,
@@ -100,7 +98,7 @@ export class Dialler {
   #over(outcome: Outcome): void {
     this.#attempt = undefined
     this.#proofsRefused = outcome.kind === 'failed' && outcome.isProofRefused ? this.#proofsRefused + 1 : 0
-    // The second attempt settles it, so it comes soon.
+    // Retry soon, since a second refusal confirms that the secrets differ.
     if (this.#proofsRefused === 1) this.#backoff.reset()
     switch (outcome.kind) {
       case 'linked':
@@ -143,7 +141,7 @@ export class Dialler {
   }
 }
 
-/** What an attempt, and an acceptance, need of the network around them. */
+/** The services that DialAttempt and InboundHandshake use. */
 export interface LinkDeps {
   readonly links: Links
   readonly random: Random
@@ -152,7 +150,7 @@ export interface LinkDeps {
   keyring(): Keyring
   hello(): Hello
   connectionOptions(channel: Channel): ConnectionOptions
-  /** A socket that is being connected. Throws TypeError for an address that is none. */
+  /** Starts connecting. Throws TypeError for an invalid address. */
   connect(address: string, isEncrypted: boolean): PeerSocket
   /** A peer that is dialled at an address of its own. */
   isNamed(peerId: string): boolean
@@ -177,7 +175,7 @@ export type Outcome =
       readonly reason: DialFailure
       readonly text: string
       readonly peerId?: string
-      /** Of a node that has proven itself. */
+      /** Set if the node has authenticated. */
       readonly hello?: Hello
       /** The other side hung up on our proof of the secret, or its own proof was wrong. */
       readonly isProofRefused: boolean
@@ -264,8 +262,8 @@ export class DialAttempt implements OpenDial {
   }
 
   /**
-   * Builds that know nothing of TLS hang up when they hear it. So does an attacker who wants the link in the clear: what the other side then proves to be tells them apart
-   * (`mustEncrypt`).
+   * Builds without TLS hang up on it, and so does an attacker who wants a downgrade. The authenticated Hello tells
+   * them apart (`mustEncrypt`).
    */
   #mayTryInTheClear(socket: PeerSocket, channel: Channel): boolean {
     if (!this.#isEncrypted || !socket.isReached || channel === 'data' || this.#over) return false
@@ -284,7 +282,10 @@ export class DialAttempt implements OpenDial {
     socket.send(handshake.begin())
   }
 
-  /** Behind a balancer's address the second connection may reach another node than the first: then it goes to that one's own address. */
+  /**
+   * Behind a load balancer the data connection may reach another node than the control connection. It then redials the
+   * right node at its own address.
+   */
   #redialIfMisrouted(peerId: string, address: string): boolean {
     const { peerId: wantedId, hello } = this.#link!
     if (peerId === wantedId || address === hello.peerAddress) return false
@@ -313,8 +314,8 @@ export class DialAttempt implements OpenDial {
   }
 
   /**
-   * Another node lives there. One that nobody here knows is told who was expected: it may be that very member, come back without its disk, in a cluster of its
-   * own or looking for one. No link comes of it, whatever it answers.
+   * Another node answered. If it is unknown here, it is told which member was expected: it may be that member after
+   * losing its disk, in a new cluster or in none. No link results, whatever it answers.
    */
   #reportWrongNode(
     socket: PeerSocket,
@@ -429,7 +430,7 @@ export class DialAttempt implements OpenDial {
   }
 }
 
-/** What the system and the WebSocket library say of an address where no node answers other nodes. */
+/** Explains the errors of an address that is not a peer port. */
 function noPeerText(text: string): string {
   if (text.includes('ECONNREFUSED')) return `nothing listens there (${text})`
   const isOther = /^(Unexpected server response|Parse Error)/.test(text)
@@ -476,7 +477,7 @@ export class Backoff {
     return leastMs + this.#random.below(Math.max(1, ceilingMs - leastMs + 1))
   }
 
-  /** To be called after a success that lasted: one that did not is a failure like any other. */
+  /** Call it after a connection that lasted. A short-lived one counts as a failure. */
   reset(): void {
     this.#failures = 0
   }

@@ -1,6 +1,7 @@
 /**
- * Both halves of the handshake (bytes: src/wire/handshake.ts), without a socket: bytes in, bytes out. Order of work against
- * strangers: fixed fields, then the MAC, then the decoding of what it covers, then the question whether we want this node.
+ * Both sides of the peer handshake and their keys, without sockets (the format is in src/wire/handshake.ts). Untrusted
+ * input is handled in this order: read the fixed fields, verify the MAC, decode what it covers, decide whether to
+ * accept the node.
  */
 
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
@@ -123,12 +124,12 @@ export function checkCompatibility(mine: Hello, theirs: Hello): Verdict {
   return 'welcome'
 }
 
-/** Whether these two hold no link in the clear. What both say of it is proven: nobody in between can talk them out of it. */
+/** True if both nodes encrypt. The flags are authenticated, so a man in the middle cannot strip them. */
 export function mustEncrypt(mine: Hello, theirs: Hello): boolean {
   return mine.encrypts === true && theirs.encrypts === true
 }
 
-/** What a verdict other than `welcome` means between these two, in a sentence of the first. */
+/** Explains a verdict other than `welcome`, from this node's side. */
 export function refusalText(verdict: Verdict, mine: Hello, theirs: Hello): string {
   if (verdict === 'no-common-version') return mismatch(announced(mine), announced(theirs)) ?? verdict
   if (verdict === 'other-cluster')
@@ -160,11 +161,11 @@ function reading<T>(read: () => T): T {
 export type Side = 'dialler' | 'acceptor'
 
 /**
- * The keys of the peer handshake, derived from the cluster's secrets (HKDF-SHA256, RFC 5869): the first secret signs, all
- * verify. That is how a secret is rotated while everything runs: add the new one second everywhere, then first everywhere,
- * then take the old one away.
+ * The keys of the peer handshake, derived from the cluster's secrets (HKDF-SHA256, RFC 5869): the first secret signs,
+ * all verify. That is how a secret is rotated while everything runs: add the new one second everywhere, then first
+ * everywhere, then take the old one away.
  *
- * Those of an encrypted connection are its own (`boundTo`): a proof that was made on another one, or in the clear, is worth nothing there.
+ * Each TLS connection has its own keys (`boundTo`), so a proof made on any other connection is invalid there.
  */
 export class Keyring {
   readonly #secrets: readonly Uint8Array[]
@@ -182,7 +183,7 @@ export class Keyring {
     }
   }
 
-  /** The keys of one connection, by what only its two ends know (tls.ts); itself for one in the clear. */
+  /** The keyring for one connection's channel binding (tls.ts); this one if the connection is not encrypted. */
   boundTo(binding: Uint8Array | undefined): Keyring {
     return binding === undefined ? this : new Keyring(this.#secrets, binding)
   }

@@ -12,7 +12,10 @@ export interface WsNetworkOptions {
   readonly port: number
   /** The cluster's secrets: the first signs, all verify. */
   readonly secrets: readonly Uint8Array[]
-  /** Default: links are encrypted with all who can. `clear`: this node asks for none that are; it still takes them. */
+  /**
+   * By default links are encrypted if the peer supports it. With `clear` this node dials without TLS, but still
+   * accepts it.
+   */
   readonly links?: 'encrypted' | 'clear' | undefined
   /** CRC-32C; the native core's in production. */
   readonly checksum: Checksum
@@ -21,7 +24,7 @@ export interface WsNetworkOptions {
   readonly log: Log
   /** Bytes that may wait for one peer on one channel; at least the largest frame of that channel. */
   readonly windowBytes?: Partial<Readonly<Record<Channel, number>>>
-  /** From so many waiting bytes on a peer's data connection is crowded. */
+  /** The backlog at which a data connection counts as congested. */
   readonly congestedBytes?: number
   readonly timing?: Partial<NetworkTiming>
   /** To other processes of this member. */
@@ -40,7 +43,7 @@ export interface NetworkTiming {
   readonly handshakeMs: number
   readonly backoffLeastMs: number
   readonly backoffMostMs: number
-  /** A connection that lived this long was a success: the next loss is met with the least wait again. */
+  /** A connection that lived this long resets the backoff. */
   readonly stableMs: number
   /** How long an orderly close may take before the socket is destroyed. */
   readonly closeMs: number

@@ -1,3 +1,4 @@
+/** Incoming peer connections: the listener, and the acceptor's side of the handshake. */
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -25,7 +26,7 @@ import { acceptEncrypted, ownIdentity, TLS_HANDSHAKE } from './tls.js'
 export interface PeerServerOptions {
   readonly host: string
   readonly port: number
-  /** How long a connection may live without `Stranger.proven`. */
+  /** How long a connection may stay unproven. */
   readonly handshakeMs: number
   readonly closeMs: number
   /** To other processes of this member. */
@@ -35,34 +36,34 @@ export interface PeerServerOptions {
 /** A connection that has proven nothing yet. */
 export interface UnprovenConnection {
   readonly remote: string
-  /** Takes it off the list of strangers, whose length and life are bounded. */
+  /** Takes it off the list of unproven connections, whose number and lifetime are bounded. */
   proven(): void
 }
 
 export interface PeerServerListener {
   /** A WebSocket was opened on the peer path. */
   connected(socket: PeerSocket, unproven: UnprovenConnection): void
-  /** Something else came, or too many. */
+  /** A connection was not a peer's, too slow, or one too many. */
   rejected(reason: 'not-a-peer' | 'crowded' | 'deadline', remote: string): void
 }
 
 /**
- * The peer port: an HTTP server that does one thing, upgrading GET /peer to a WebSocket, within TLS or in the clear: the first byte tells. The first bytes also say for which process of the member
- * the connection is. Everything else is answered in one
- * line and closed. Strangers are few (the oldest goes when too many come, so that a flood of idle ones cannot keep a real peer
- * out) and short-lived.
+ * The peer port: an HTTP server that only upgrades GET /peer to a WebSocket. The first bytes show whether a connection
+ * uses TLS, and which process of the member it is for. Other requests get one line and are closed. Unproven
+ * connections are short-lived and few: the oldest is evicted, so that a flood of idle ones cannot keep a real peer
+ * out.
  */
 export class PeerServer {
   readonly #options: PeerServerOptions
   readonly #listener: PeerServerListener
   readonly #http: Server
   readonly #upgrade: WebSocketServer
-  /** In the order of their coming, each with the timer that ends it. */
+  /** Oldest first, each with its deadline. */
   readonly #unproven = new Map<Socket, NodeJS.Timeout>()
   readonly #identity = ownIdentity()
-  /** Node's own: they speak HTTP with a connection. */
+  /** Node's own `connection` listeners, which start the HTTP parser. */
   readonly #httpListeners: readonly ((socket: Socket) => void)[]
-  /** What an encrypted connection runs on. */
+  /** The TCP socket under each TLS socket. */
   readonly #tcpSockets = new WeakMap<Socket, Socket>()
 
   constructor(options: PeerServerOptions, listener: PeerServerListener) {
@@ -109,13 +110,13 @@ export class PeerServer {
     })
   }
 
-  /** Stops listening and ends all strangers; `done` when every connection is gone, those of proven peers included. */
+  /** Stops listening and closes unproven connections. Calls `done` when all connections are gone, proven ones included. */
   close(done: () => void): void {
     this.#http.close(() => done())
     for (const socket of this.#unproven.keys()) socket.destroy()
   }
 
-  /** One that reached another process of this member. */
+  /** Adopts a connection that another process of this member accepted. */
   take(socket: Socket): void {
     takeConnection(this.#http, socket)
   }
@@ -144,11 +145,11 @@ export class PeerServer {
   }
 
   #encrypt(tcpSocket: Socket): void {
-    // Who says no more before TLS is agreed on never will.
+    // A caller that half-closes cannot finish the TLS handshake.
     tcpSocket.allowHalfOpen = false
     const socket = acceptEncrypted(tcpSocket, this.#identity)
     const giveUp = ({ code }: NodeJS.ErrnoException): void => {
-      // It hung up in the midst of the handshake, as a peer does that has another connection by now, or was sent away here before: neither says who it is.
+      // A reset may come from a real peer that has another connection by now, or was rejected earlier.
       if (code !== 'ECONNRESET') this.#reject('not-a-peer', tcpSocket)
       socket.destroy()
     }
@@ -173,7 +174,7 @@ export class PeerServer {
 
   #upgraded(request: IncomingMessage, stream: Duplex, head: Buffer): void {
     const socket = stream as Socket
-    // Browsers say where they come from; peers do not.
+    // Browsers send an Origin header; peers do not.
     if (!PEER_PATH.test(request.url ?? '') || request.headers.origin !== undefined) {
       this.#reject('not-a-peer', socket)
       socket.on('error', () => {})
@@ -204,11 +205,11 @@ export type Refusal =
   | 'deadline'
   /** Not a WebSocket on the peer path. */
   | 'not-a-peer'
-  /** Too many strangers: the oldest went. */
+  /** Too many unproven connections: the oldest was evicted. */
   | 'crowded'
 
 export interface InboundListener {
-  /** The other side knows the secret: it is no stranger any more. */
+  /** The other side has proven that it knows the secret. */
   proven(): void
   refused(reason: Refusal, text: string, proven?: Hello): void
   /** It was looking for another node here, of this name; `refused` is told too. */
@@ -233,7 +234,7 @@ export class InboundHandshake {
     socket.onEnd = (ending) => this.#ended(ending)
   }
 
-  /** A stranger that left by itself was not refused. */
+  /** A caller that hung up by itself does not count as refused. */
   #ended({ cause, text }: Ending): void {
     if (cause === 'malformed' || cause === 'oversize' || cause === 'deadline') this.#refused(cause, text)
     else this.#over = true

@@ -6,7 +6,7 @@ import { limits } from '../../limits.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
 import { bindingOf, dialEncrypted } from './tls.js'
 
-/** Where a node answers others, also with the number of the process that is wanted (core-address.ts). */
+/** The path of the peer WebSocket, optionally with the number of a process (core-address.ts). */
 export const PEER_PATH = /^(\/\d{1,3})?\/peer$/
 
 /** Why a connection ended, as a fixed name (counted), and in words (logged, told to the sink). */
@@ -37,7 +37,7 @@ export type EndCause =
   | 'abandoned'
   | 'stopping'
 
-/** Close codes of RFC 6455, section 7.4: 1008 tells a stranger nothing; 4000 comes with a reason, between proven nodes only. */
+/** Close codes of RFC 6455, section 7.4. Unproven callers get 1008 and no reason; proven peers get 4000 with a reason. */
 const CLOSE_UNPROVEN = 1008
 const CLOSE_PROVEN = 4000
 
@@ -53,7 +53,7 @@ export function socketOptions(closeMs: number) {
   }
 }
 
-/** Connects to `host:port`, or to `host:port/2` for the second process of a member. Throws TypeError for an address that is none. */
+/** Connects to `host:port`, or to `host:port/2` for the second process of a member. Throws TypeError for an invalid address. */
 export function connectPeer(address: string, isEncrypted: boolean, closeMs: number): PeerSocket {
   const url = new URL(`ws://${address}/peer`)
   if (!PEER_PATH.test(url.pathname) || url.username !== '' || url.search !== '' || url.hash !== '')
@@ -78,8 +78,8 @@ export function connectPeer(address: string, isEncrypted: boolean, closeMs: numb
 }
 
 /**
- * One WebSocket between two nodes, from its first byte to its last: hides the library's events behind four callbacks, says
- * exactly once that it ended, and holds strangers to a byte allowance until `trust`.
+ * One WebSocket between two nodes. It turns the library's events into callbacks, reports its end exactly once, and
+ * limits incoming bytes until `trust`.
  */
 export class PeerSocket {
   onOpen: () => void = () => {}
@@ -88,7 +88,7 @@ export class PeerSocket {
   onEnd: (ending: Ending) => void = () => {}
   /** The socket is really gone and holds no memory. Comes after `onEnd`. */
   onGone: () => void = () => {}
-  /** Of one that this node dials: something listens there, whatever it speaks. */
+  /** For outgoing sockets: the TCP connection succeeded. */
   isReached = false
   readonly #ws: WebSocket
   #raw: Socket | undefined
@@ -141,7 +141,7 @@ export class PeerSocket {
   }
 
   send(bytes: Uint8Array, written?: (error?: Error) => void): void {
-    // Bytes are binary, and nothing is compressed on these sockets: without options there are none to copy for each message.
+    // The defaults fit (binary, uncompressed), and options would be copied for each message.
     this.#ws.send(bytes, written)
   }
 
@@ -149,7 +149,7 @@ export class PeerSocket {
     this.#ws.ping()
   }
 
-  /** Ends it in order; a stranger gets a generic code and no word, a proven peer the text. */
+  /** Closes gracefully. Only a proven peer is told the text. */
   end(cause: EndCause, text: string): void {
     if (this.#ended) return
     this.#finish({ cause, text })
@@ -187,7 +187,7 @@ function endingOf(error: NodeJS.ErrnoException): Ending {
   return { cause: error.code?.startsWith('WS_ERR') ? 'malformed' : 'broken', text }
 }
 
-/** 1006: the TCP connection ended without a word. */
+/** 1006: the TCP connection ended without a close frame. */
 function endingOfClose(code: number, reason: Buffer): Ending {
   if (code === 1006) return { cause: 'broken', text: 'the connection broke' }
   const words = printable(reason.toString('utf8'))
@@ -195,12 +195,12 @@ function endingOfClose(code: number, reason: Buffer): Ending {
   return { cause: 'remote', text: `closed by the other side (${told})` }
 }
 
-/** What another node wrote may end in a log line: no control characters. */
+/** Replaces control characters, since a peer's text may end up in the log. */
 function printable(text: string): string {
   return text.replace(/\p{C}/gu, '?')
 }
 
-/** A close frame has room for 123 bytes of reason (RFC 6455, 5.5). */
+/** A close frame holds at most 123 bytes of reason (RFC 6455, 5.5). */
 function shortened(text: string): Buffer {
   const bytes = Buffer.from(text)
   return bytes.length <= 123 ? bytes : Buffer.from(bytes.subarray(0, 120).toString('utf8').slice(0, -1))

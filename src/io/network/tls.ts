@@ -1,7 +1,8 @@
 /**
- * TLS 1.3 between nodes, with nothing to set up: each process makes itself a key and a certificate that nobody checks. They only bring about the encrypted connection; who is at its
- * other end is proven within it, by a handshake whose keys are derived from `bindingOf` this very connection. Whoever stands in the middle has two connections with two bindings, and can
- * pass no proof from one to the other (RFC 5056, RFC 9266; docs/protocol.md).
+ * TLS 1.3 between nodes, without configuration. Each process generates a self-signed certificate, which is not
+ * verified and serves only to encrypt. The peer handshake then authenticates, with keys derived from the connection's
+ * channel binding (`bindingOf`). A man in the middle has two different bindings, so it cannot relay a proof (RFC 5056,
+ * RFC 9266; docs/protocol.md).
  */
 import { generateKeyPairSync, sign } from 'node:crypto'
 import type { Socket } from 'node:net'
@@ -12,10 +13,10 @@ const VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const
 /** The cheapest one first: both ends are ours. */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_256_GCM_SHA384'
 
-/** Each record of a handshake begins with it, and no request of HTTP does. */
+/** The first byte of a TLS handshake record. No HTTP request begins with it. */
 export const TLS_HANDSHAKE = 0x16
 
-/** What this process shows whoever dials it. The key is in memory only. */
+/** Generates this process's certificate. The key stays in memory. */
 export function ownIdentity(): SecureContext {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const signed = toBeSigned(publicKey.export({ type: 'spki', format: 'der' }))
@@ -41,13 +42,13 @@ export function dialEncrypted(host: string, port: number, core?: number): TLSSoc
   return dial({ ...VERSION, ...trust, ...wanted, ciphers: CIPHERS, host, port })
 }
 
-/** What both ends of an encrypted connection know, and no other connection has (tls-exporter, RFC 9266); undefined in the clear. */
+/** The channel binding, unique to one TLS connection (tls-exporter, RFC 9266); undefined without TLS. */
 export function bindingOf(socket: Socket): Buffer | undefined {
   if (!(socket instanceof TLSSocket)) return undefined
   return socket.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', Buffer.alloc(0))
 }
 
-/** The least that a certificate can be (RFC 5280, 4.1; version 1, without extensions): a name, times without meaning, and the public key. */
+/** A minimal certificate (RFC 5280, 4.1; version 1, no extensions): a name, a dummy validity and the public key. */
 function toBeSigned(publicKey: Buffer): Buffer {
   const serial = der(0x02, Buffer.from([1]))
   const commonName = sequence(der(0x06, Buffer.from('550403', 'hex')), der(0x0c, Buffer.from('rotunda')))

@@ -1,13 +1,13 @@
 /**
- * The network port over WebSockets. Who does what:
+ * The network port over WebSockets:
  *
- *     WsNetwork ── PeerServer ── Acceptance ─┐
- *        │                                   ├── Link ── 2 × Connection ── PeerSocket
- *        └──────── Dialler ──── Attempt ─────┘
+ *     WsNetwork ── PeerServer ── InboundHandshake ─┐
+ *        │                                         ├── Link ── 2 × Connection ── PeerSocket
+ *        └──────── Dialler ───── DialAttempt ──────┘
  *
- * `PeerServer` lets strangers in, `InboundHandshake` and `DialAttempt` are the two halves of proving each other, `Links` decides which
- * link of two nodes stays (link.ts), `Connection` moves frames, `Dialler` comes back after a loss. This file joins them and
- * speaks to the sink. The protocol on the wire is in docs/protocol.md.
+ * `PeerServer` accepts connections, and `Dialler` dials and redials. `InboundHandshake` and `DialAttempt` authenticate
+ * the two sides. `Links` decides which link of two nodes stays, and `Connection` moves frames. This file joins them
+ * and calls the sink. docs/protocol.md describes the protocol.
  */
 
 import type { Socket } from 'node:net'
@@ -260,7 +260,7 @@ export class WsNetwork implements Network {
   #dialFailed(dialler: Dialler, outcome: Outcome & { readonly kind: 'failed' }): void {
     const { reason, text } = outcome
     count(this.#counters.dialFailures, reason)
-    // A node may well stand on the list that it was given.
+    // A node's seed list may include the node itself.
     if (reason !== 'same-node')
       this.#warnings.warn('dial-failed', `${dialler.address} ${reason}`, {
         address: dialler.address,

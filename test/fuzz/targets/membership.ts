@@ -1,4 +1,4 @@
-/** What members know of the cluster, as it is gossiped and kept. */
+/** Fuzzes the membership state, as gossiped and stored. */
 import {
   decodeDelta,
   decodeSummary,
@@ -14,7 +14,7 @@ import { MovingCluster } from '../../model/moving-cluster.js'
 import { Prng } from '../../sim/prng.js'
 import { roundTrip, type Target } from '../target.js'
 
-/** States of small clusters whose members come, go and hand over, each with one of the same cluster from before. */
+/** States of small clusters with joins, leaves and partition transfers, each with an earlier state of the same cluster. */
 function histories() {
   return Array.from({ length: 12 }, (_, number) => {
     const prng = new Prng(`seed ${number}`)

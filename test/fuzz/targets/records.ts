@@ -1,4 +1,4 @@
-/** What a node keeps on its disk beside rows. */
+/** Fuzzes the records that a node stores beside its rows. */
 import {
   decodeIdentity,
   decodeStandalone,

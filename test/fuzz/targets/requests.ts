@@ -1,4 +1,4 @@
-/** What clients send. */
+/** Fuzzes the parsers of client requests. */
 import { isDeepStrictEqual } from 'node:util'
 
 import { coreAsked, coreProtocol, isHeard } from '../../../src/core-address.js'

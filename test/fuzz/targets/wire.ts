@@ -1,4 +1,4 @@
-/** What nodes say to each other. */
+/** Fuzzes the decoders of the peer protocol. */
 import fc from 'fast-check'
 import { crc32c } from '../../../src/kernel/index.js'
 import { limits } from '../../../src/limits.js'
@@ -87,7 +87,7 @@ const HELLO: Hello = {
 }
 const NONCE = new Uint8Array(32).fill(5)
 
-/** What is written has no remarks of builds to come, which are passed over: the meaning has to be the same, not the bytes. */
+/** Unknown extensions are skipped, so a round trip must keep the meaning, not the bytes. */
 const handshakes: Target = {
   name: 'handshakes',
   seeds: () => [
