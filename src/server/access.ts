@@ -1,10 +1,13 @@
 /**
- * Who may do what. Every route and every operation of a WebSocket says what it needs; a caller is known by the API token that he showed.
+ * Access control: API tokens, client certificates, and the Host and Origin checks. Every route and every WebSocket
+ * operation declares the permission it needs.
  *
- * A node that was started with --require-auth does nothing for anybody else, health checks apart. Any other one serves whoever shows no token, as if there were none; but a token
- * that is shown is held to what it may do, so that clients can be given theirs, and be seen to work with them, before tokens are demanded.
+ * With --require-auth, only health checks work without credentials. Without it, requests that have no token are served
+ * too, but a token that is sent is still held to its scopes. So operators can hand out tokens and test them before
+ * they require them.
  *
- * A certificate opens the connection, and no more. Its name may have been given scopes like a token's; who shows a token as well is known by that. One that is not good opens nothing.
+ * A valid client certificate only opens the connection, unless its name was given scopes. If the client also sends a
+ * token, the token counts. An invalid certificate is always refused.
  */
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
@@ -20,27 +23,29 @@ import { detachString } from './http/request.js'
 import { quoted } from './http/url.js'
 
 /**
- * `nothing`: open to everybody. A scope: a token that has it for the bucket that is concerned, or for all where it is no single one; `status` has every token.
- * `operator`: a token that is admin for all buckets, on every node: who could make tokens before they are demanded would have them afterwards.
+ * - `nothing`: public.
+ * - A scope: the token must have it for the request's bucket, or for all buckets if the request names none. Every
+ *   token has `status`.
+ * - `operator`: admin for all buckets, even without --require-auth. Otherwise any client could create tokens now and
+ *   use them once they are required.
  */
 export type Permission = 'nothing' | Scope | 'operator'
 
-/** What a token begins with, so that people and scanners know one when they see it. */
+/** Lets people and secret scanners recognise a token. */
 export const TOKEN_PREFIX = 'rotunda_'
 const TOKEN = /^rotunda_[A-Za-z0-9_-]{43}$/
 const BEARER = /^bearer +(\S+) *$/i
 const PROOF = /^rotunda-secret +([A-Za-z0-9_-]{43}) *$/i
-/** Stands for the hash of a text that cannot be a token. No record has it. */
+/** Replaces the hash of a malformed token. It matches no record. */
 const MALFORMED = 'malformed'
 const ID_DIGITS = 16
 const PROOF_INFO = 'rotunda operator v1'
 
-/** Whoever asks: in turn nobody known, and whoever has the token of this hash. */
+/** The sender of a request. `hash` is that of its token, once it has sent one. */
 export class Caller {
   hash: string | undefined = undefined
-  /** Of his connection. */
   readonly certificate: ClientCertificate | undefined
-  /** The program in whose process this node runs. */
+  /** True for the program that embeds this node. */
   readonly isOwner: boolean
 
   constructor(certificate?: ClientCertificate, isOwner = false) {
@@ -48,7 +53,7 @@ export class Caller {
     this.isOwner = isOwner
   }
 
-  /** Is there anything by which he may be known? */
+  /** True if the caller has a token or a named certificate. */
   get isNamed(): boolean {
     return this.hash !== undefined || this.certificate?.name !== undefined
   }
@@ -56,7 +61,7 @@ export class Caller {
 
 export const OWNER = new Caller(undefined, true)
 
-/** A token as people see it and name it: the beginning of its hash. */
+/** A token's public id: the start of its hash. */
 export function idOf({ hash }: Pick<TokenRecord, 'hash'>): string {
   return hash.slice(0, ID_DIGITS)
 }
@@ -66,8 +71,8 @@ export function hashOf(token: string): string {
 }
 
 /**
- * What proves that an operator knows the cluster's secret: of method, path and body, so that it is good for nothing else. Whoever overhears it can only have the same done
- * again, and a new token's hash made known twice changes nothing.
+ * Proves that an operator knows the cluster secret. The HMAC covers method, path and body, so an eavesdropper can only
+ * replay the same request, and adding a token's hash twice changes nothing.
  */
 export function proofOf(secret: Uint8Array, method: string, path: string, body: Uint8Array): Buffer {
   const key = Buffer.from(hkdfSync('sha256', secret, '', PROOF_INFO, 32))
@@ -78,9 +83,9 @@ export interface AccessDeps {
   readonly database: Pick<Administration & DataRequests, 'tokenBook'>
   readonly clock: Pick<Clock, 'wallMs'>
   readonly secrets: readonly Uint8Array[]
-  /** Nobody is served without a valid token. */
+  /** Clients need a valid token. */
   readonly required: boolean
-  /** Nobody is served without a good certificate. */
+  /** Clients need a valid certificate. */
   readonly certificateRequired: boolean
 }
 
@@ -88,8 +93,8 @@ export class Access {
   readonly required: boolean
   readonly #parts: AccessDeps
   /**
-   * Hashes of tokens that were good, by the Authorization fields that had them: to hash one anew costs as much as a good part of a request. What stands here is found by a hash that
-   * nobody outside can steer, so the time that a look takes tells nothing.
+   * Caches the hashes of valid tokens by Authorization header, because hashing is a large part of a request's cost.
+   * Clients cannot steer the Map's own hash, so lookup time leaks nothing.
    */
   readonly #verified = new Map<string, string>()
 
@@ -98,17 +103,17 @@ export class Access {
     this.required = parts.required
   }
 
-  /** Nobody is asked for a token. */
+  /** True if tokens are not required and none exist. */
   get isOpen(): boolean {
     return !this.required && this.#parts.database.tokenBook.live.length === 0
   }
 
-  /** Nor for a certificate, or he has shown it. */
+  /** Like `isOpen`, and this certificate, or its absence, is acceptable too. */
   isOpenTo(certificate: ClientCertificate | undefined): boolean {
     return this.isOpen && this.#certificateError(certificate) === undefined
   }
 
-  /** By the certificate of his connection, and the Authorization field of a request. Throws UNAUTHENTICATED. */
+  /** Identifies a caller by certificate and Authorization header. Throws UNAUTHENTICATED. */
   callerBy(certificate: ClientCertificate | undefined, authorization: string | undefined): Caller {
     const caller = new Caller(certificate)
     if (authorization === undefined) return caller
@@ -126,17 +131,17 @@ export class Access {
     caller.hash = undefined
     // A token that was read from a file has a line end.
     const token = shown.trim()
-    // Something before a node that demands none may have tokens of its own.
+    // If tokens are optional, a foreign one may belong to a proxy in front of the node.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
     const hash = TOKEN.test(token) ? hashOf(token) : undefined
     if (token !== '') caller.hash = hash ?? MALFORMED
     const record = hash && this.#find(hash)
-    // Looked up first, then compared whole, in constant time.
+    // After the lookup, compare the full hash in constant time.
     if (!record || !timingSafeEqual(Buffer.from(record.hash), Buffer.from(hash)))
       throw unauthenticated(INVALID_TOKEN)
   }
 
-  /** For the audit log. */
+  /** The caller as the audit log names it. */
   principalOf(caller: Caller): Principal {
     if (caller.hash === undefined) {
       const name = caller.certificate?.name
@@ -146,13 +151,13 @@ export class Access {
     return record === undefined ? null : { token: record.name, id: idOf(record) }
   }
 
-  /** Throws UNAUTHENTICATED where a certificate is missing, or not good. */
+  /** Throws UNAUTHENTICATED if the certificate is invalid, or required and missing. */
   requireCertificate(certificate: ClientCertificate | undefined): void {
     const objection = this.#certificateError(certificate)
     if (objection !== undefined) throw unauthenticated(objection)
   }
 
-  /** Throws UNAUTHENTICATED or FORBIDDEN. Asked anew for each request: a token that was revoked a moment ago opens nothing. */
+  /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. */
   authorize(caller: Caller, needs: Permission, bucket?: Uint8Array): void {
     if (needs === 'nothing' || caller.isOwner) return
     this.requireCertificate(caller.certificate)
@@ -185,7 +190,7 @@ export class Access {
       .filter(({ scope }) => scope === 'read' || scope === 'admin')
   }
 
-  /** Has the connection nobody behind it who may ask for anything? */
+  /** True if the caller lacks the credentials that this node requires. */
   isUnauthenticated(caller: Caller): boolean {
     if (caller.isOwner) return false
     if (this.#certificateError(caller.certificate) !== undefined) return true
@@ -195,7 +200,7 @@ export class Access {
       : this.#find(caller.hash) === undefined
   }
 
-  /** True if a request with these credentials may see the cluster's status. For routes that answer everybody. */
+  /** True if a request with these credentials may see the cluster's status. For public routes. */
   showsStatusTo(certificate: ClientCertificate | undefined, authorization: string | undefined): boolean {
     const caller = new Caller(certificate)
     const [, token] = BEARER.exec(authorization ?? '') ?? []
@@ -208,7 +213,7 @@ export class Access {
     return this.#certificateError(certificate) !== undefined
   }
 
-  /** Throws UNAUTHENTICATED unless the field proves, for this very request, that its sender knows the cluster's secret. */
+  /** Throws UNAUTHENTICATED unless the header holds a valid `proofOf` for this request. */
   checkProof(authorization: string | undefined, method: string, path: string, body: Uint8Array): void {
     const [, text = ''] = (authorization && PROOF.exec(authorization)) || []
     const proof = Buffer.from(text, 'base64url')
@@ -226,7 +231,7 @@ export class Access {
     return fault && `The client's certificate ${fault}; nothing was done.`
   }
 
-  /** What whoever shows it may do. */
+  /** The token records that give this certificate its scopes. */
   #recordsOf(certificate: ClientCertificate | undefined): readonly TokenRecord[] {
     const { database, clock } = this.#parts
     const name = certificate?.name
@@ -244,7 +249,7 @@ export class Access {
   }
 }
 
-/** Whether a request says that it comes from somebody who knows the secret: then its body is looked at before anything is done. */
+/** True if the header holds a proof of the cluster secret, which can only be checked once the body has arrived. */
 export function claimsProof(authorization: string | undefined): boolean {
   return authorization !== undefined && PROOF.test(authorization)
 }
@@ -261,16 +266,16 @@ function unauthenticated(message: string): RotundaError {
   return new RotundaError('UNAUTHENTICATED', message)
 }
 
-/** What the certificate of a client says of it, once TLS is agreed on. */
+// Client certificates
 
 export interface ClientCertificate {
-  /** Who shows it, as tokens name him; undefined: nobody that a token could name. */
+  /** The name that token records refer to. Undefined if it has no usable one. */
   readonly name: string | undefined
-  /** Why it is not good, in a sentence without its end. */
+  /** Why it is invalid. Continues the sentence "The client's certificate …". */
   readonly fault: string | undefined
 }
 
-/** OpenSSL's names for it. All others are said as they are. */
+/** Messages by OpenSSL error code. Other codes are shown as they are. */
 const FAULTS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has ended',
   CERT_NOT_YET_VALID: 'does not hold yet',
@@ -282,7 +287,7 @@ const FAULTS: Readonly<Record<string, string>> = {
   SELF_SIGNED_CERT_IN_CHAIN: 'is of an authority that this node does not trust',
 }
 
-/** Undefined where there is none. */
+/** Call it after the handshake. Undefined if the client sent no certificate. */
 export function clientCertificateOf(socket: TLSSocket): ClientCertificate | undefined {
   const { subject, subjectaltname } = socket.getPeerCertificate()
   if (subject === undefined) return undefined
@@ -292,20 +297,18 @@ export function clientCertificateOf(socket: TLSSocket): ClientCertificate | unde
 }
 
 /**
- * The common name, and where there is none the first of the other names, such as spiffe://shop/carts. Of several common names nobody could say which one the authority has
- * looked at: then there is no name at all. Names with odd characters are quoted by Node, and are none here either.
+ * The common name, or else the first alternative name, such as spiffe://shop/carts. Several common names count as
+ * none, because we cannot tell which one the CA checked. So do names that Node quotes for their odd characters.
  */
 function nameOf(common: string | readonly string[] | undefined, others = ''): string | undefined {
   if (common !== undefined) return typeof common === 'string' && common !== '' ? common : undefined
   return /^(?:DNS|URI|email):([^",]+)(?:, |$)/.exec(others)?.[1]
 }
 
-/**
- * Which Host headers this node answers to. A web page can make a browser call any address under the page's own name (DNS rebinding);
- * such a request is told by its Host, so only known names pass. IP literals and `localhost` cannot be rebound: no DNS is asked for them.
- */
+// The Host check stops DNS rebinding, by which a web page makes a browser call any address under the page's own name.
+// Only known names pass. IP literals and `localhost` always do, because they involve no DNS.
 
-/** The longest name of RFC 1035, a dot, a colon and a port: nothing longer is remembered, or looked at. */
+/** The longest name of RFC 1035, a dot, a colon and a port. Longer values are neither parsed nor cached. */
 const LONGEST_AUTHORITY = 253 + 1 + 1 + 5
 
 function isPort(text: string): boolean {
@@ -323,7 +326,7 @@ function isNameCharacter(code: number): boolean {
   )
 }
 
-/** Lower case, without the one dot that may end a full domain name; undefined for what is no host name. */
+/** Lowercases a name and strips its trailing dot. Undefined if it is not a host name. */
 function canonicalName(text: string): string | undefined {
   const lower = text.toLowerCase()
   const name = lower.endsWith('.') && !isIPv4(lower.slice(0, -1)) ? lower.slice(0, -1) : lower
@@ -332,7 +335,7 @@ function canonicalName(text: string): string | undefined {
   return name
 }
 
-/** A host without port, in one spelling for each name; undefined where it is none. Brackets around IPv6 may be missing. */
+/** Normalises a host without a port. Undefined if it is malformed. Brackets around IPv6 are optional. */
 function canonicalHost(text: string): string | undefined {
   const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text
   if (bare.includes(':')) return isIPv6(bare) && !bare.includes('%') ? bare : undefined
@@ -346,7 +349,7 @@ export function hostOfAuthority(authority: string): string | undefined {
   const hasPort = colon > bracket
   const host = hasPort ? authority.slice(0, colon) : authority
   if (hasPort && !isPort(authority.slice(colon + 1))) return undefined
-  // IPv6 must stand in brackets here: otherwise its last group reads as a port.
+  // IPv6 needs brackets here, or its last group would read as a port.
   if (host.includes(':') && !host.startsWith('[')) return undefined
   return canonicalHost(host)
 }
@@ -366,10 +369,10 @@ function isLocalHost(host: string): boolean {
   return LOCAL_ADDRESSES.check(host, isIPv4(host) ? 'ipv4' : 'ipv6')
 }
 
-/** `loopback`: the name leads every client to its own machine. */
+/** `loopback`: the name leads every client to its own host. */
 type HostKind = 'refused' | 'loopback' | 'public'
 
-/** What is said to whoever calls the node by a name that it does not answer to. */
+/** The error message for a refused Host. */
 export function hostRefusal(authority: string): string {
   if (authority === '') return 'The request names no host.'
   const host = hostOfAuthority(authority)
@@ -377,12 +380,12 @@ export function hostRefusal(authority: string): string {
   return `This node does not answer to the host ${host}. If it should, start it with --allow-host ${host}.`
 }
 
-/** Remembers what it understood of each spelling, within a bound: a Host costs one map lookup a request. */
+/** The allowed hosts. A bounded cache makes the check one map lookup per request. */
 export class Hosts {
   readonly #names = new Set(['localhost'])
   readonly #cache = new Map<string, HostKind>()
 
-  /** Names without port: where the node listens, what it advertises, what it was told to answer to. */
+  /** `names` have no port: the listen address, the advertised one, and those of --allow-host. */
   constructor(names: readonly string[]) {
     for (const text of names) {
       const host = canonicalHost(text)
@@ -410,10 +413,9 @@ export class Hosts {
   }
 }
 
-/**
- * Which web pages may open a WebSocket, or send what changes the cluster. Browsers let any page do so anywhere and only name the page's origin, so a page
- * that somebody visits could use a database that their machine reaches. Programs that are no browsers send no Origin.
- */
+// The Origin check decides which web pages may open a WebSocket or change the cluster. Browsers let any page try and
+// only report its origin, so a page could otherwise use any database that its visitor can reach. Other clients send no
+// Origin.
 
 interface Ends {
   readonly remoteAddress?: string | undefined
@@ -431,11 +433,11 @@ export function allowsOrigin(
   if (found === null) return false
   const authority = found[1]!
   if (authority === host) return true
-  // A page that this machine serves, on the machine itself: the developer's own.
+  // A page served from loopback to a browser on this host is the developer's own.
   return isLoopback(hostOfAuthority(authority) ?? '') && isLoopback(remoteAddress.replace(/^::ffff:/, ''))
 }
 
-/** What a page is told that may not connect. */
+/** The error message for a refused Origin. */
 export function originRefusal(origin: string): string {
   if (origin === 'null')
     return 'A page without an origin (opened from a file, or in a sandbox) may not connect. Serve it by HTTP.'

@@ -1,4 +1,4 @@
-/** The HTTP edge of a node: made, listening, closed. */
+/** The entry point of the server: puts HTTP, WebSocket and TLS together, listens, and closes. */
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { takeConnection } from '../take-connection.js'
@@ -16,27 +16,27 @@ export type ApiOptions = ServerOptions
 export type { ServerLimits } from './state.js'
 
 export interface Api {
-  /** Resolves with the address in force; port 0 takes any free one. Rejects with Node's error (EADDRINUSE, EACCES …). */
+  /** Resolves with the bound address; port 0 takes any free one. Rejects with Node's error, such as EADDRINUSE. */
   listen(host: string, port: number): Promise<{ readonly host: string; readonly port: number }>
-  /** A client's connection that reached another process of this member. */
+  /** Adopts a client connection that another process of this member accepted. */
   take(socket: Socket): void
-  /** Of this process; for the one that shows those of all. */
+  /** This process's metrics, for the process that serves those of all. */
   metrics(): readonly MetricFamily[]
   /** As `/health/ready` says. */
   readonly isReady: boolean
-  /** `/health/ready` says no from now on; all else goes on. */
+  /** Makes `/health/ready` fail from now on. Requests are still served. */
   drain(): void
   /** Takes no new connections, lets requests in flight finish for at most `graceMs`, refuses later ones, then closes everything. */
   close(graceMs?: number): Promise<void>
-  /** Carries out one request of rotunda.v1 for a client in this process. What `answer` is given belongs to the node: copy what is kept. */
+  /** Runs one rotunda.v1 request for a client in this process. The node owns the answer's bytes, so copy what you keep. */
   perform(fields: Fields, answer: (answer: Answer) => void): void
   /** The routes as registered, for tests: method and path. */
   readonly routes: readonly { readonly method: string; readonly path: string }[]
 }
 
 /**
- * Listens on one address. Fastify's own listen would make a second server where the name has two addresses, and all that is set on the
- * first one (limits, events) would be missing there.
+ * Listens on one address. For a name with two addresses, Fastify's `listen` would create a second server without our
+ * limits and listeners.
  */
 function bind(
   app: FastifyInstance,
@@ -44,7 +44,7 @@ function bind(
   port: number,
 ): Promise<{ readonly host: string; readonly port: number }> {
   const httpServer = app.server
-  // What everybody tries first: clients are told 127.0.0.1, whatever the resolver puts first.
+  // Clients are told 127.0.0.1, whichever address the resolver puts first.
   const address = host === 'localhost' ? '127.0.0.1' : host
   return new Promise((resolve, reject) => {
     httpServer.once('error', reject)

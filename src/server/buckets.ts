@@ -1,4 +1,7 @@
-/** For requests that ask the database many times, such as a clear: a few calls at once, so that other clients keep their room. */
+/**
+ * Operations on whole buckets, for HTTP and WebSocket alike: clearing one, listing them, and cursors. They call the
+ * database many times, in small batches that leave capacity for other clients.
+ */
 
 import { isUtf8 } from 'node:buffer'
 import { RotundaError } from '../errors.js'
@@ -12,7 +15,7 @@ import { openToken, writeRequest } from './values.js'
 
 type Start<Outcome> = (done: (outcome: Outcome | Failure) => void) => void
 
-/** A wave takes at most this share of the free places for requests. */
+/** A batch takes at most this share of the free request slots. */
 const SHARE_OF_CAPACITY = 1 / 4
 
 /** One call of the database as a promise. */
@@ -20,7 +23,7 @@ export function call<Outcome>(start: Start<Outcome>): Promise<Outcome | Failure>
   return new Promise(start)
 }
 
-/** The reverse, for `ask` of either edge. What `work` throws becomes a failure. */
+/** Turns async work into the callback form that `ask` takes. An exception becomes a failure. */
 export function withCallback<Outcome>(
   server: ServerState,
   operation: string,
@@ -37,8 +40,8 @@ export function withCallback<Outcome>(
 }
 
 /**
- * The outcomes of the first items, in order: of one at least, if there is any. No further wave begins after a failure,
- * or once half of the time is gone, so that the caller can still answer with what it has.
+ * Runs `work` in batches and returns the outcomes so far, in order. The first batch always runs. It stops after a
+ * failure or at half of the time, so that the caller can still answer with a partial result.
  */
 export async function inBatches<Item, Outcome extends { readonly status: string }>(
   server: ServerState,
@@ -63,10 +66,8 @@ export async function inBatches<Item, Outcome extends { readonly status: string 
   return outcomes
 }
 
-/**
- * Clearing a bucket in steps. A step lists one page of live keys and deletes each like a DELETE without a context.
- * Nothing but the last key is kept between steps, so any node can go on where another one stopped.
- */
+// Clearing a bucket in steps. A step lists one page of live keys and deletes each like a DELETE without a context.
+// Nothing but the last key is kept between steps, so any node can go on where another one stopped.
 
 export interface ClearStep {
   readonly bucket: Uint8Array
@@ -112,7 +113,7 @@ function remove(
   return call((done) => server.database.write(request, done))
 }
 
-/** A page of the buckets that hold keys and that the caller may read, in byte order. */
+// A page of the buckets that hold keys and that the caller may read, in byte order.
 
 export interface BucketQuery {
   readonly prefix: Uint8Array
@@ -130,7 +131,7 @@ export type BucketList = {
 /** Sorts after every name. */
 const END = Buffer.alloc(limits.bucketBytes + 1, 0xff)
 
-/** `caller` is undefined where no token is asked for. Rejects with BAD_PARAM for a wrong cursor. */
+/** `caller` is undefined if access is open. Rejects with BAD_PARAM for a wrong cursor. */
 export async function bucketList(
   server: ServerState,
   caller: Caller | undefined,
@@ -208,7 +209,10 @@ export function afterCursor(
   throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
 }
 
-/** The cursor of the page that begins after `next`; null where there is none. */
+/**
+ * A cursor is a sealed token that holds the last key of a page. It is bound to bucket and prefix, cannot be forged,
+ * and works on every node. Null after the last page.
+ */
 export function cursorAt(
   server: ServerState,
   bucket: Uint8Array,

@@ -1,7 +1,7 @@
 /**
- * The connections of clients. Each is an open file, and there is room for so many: one more could take the file that the database needs for its log. When
- * all places are taken, the connection on which nothing was asked for the longest time gives way, so that the next client finds a place: whoever keeps one
- * open knows that the other side may close it. While none is idle newcomers are closed; that is counted, and told in the log now and then.
+ * Limits the number of client connections, which could otherwise use up the file descriptors that storage needs. At
+ * the limit, the connection that has been idle longest is closed, as keep-alive clients must expect. If none is idle,
+ * new connections are refused, counted, and logged at intervals.
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
@@ -10,10 +10,10 @@ import type { Log } from '../ports/log.js'
 import { setTimeout } from '../real-timers.js'
 import type { ClientSocket } from './http/types.js'
 
-/** How often an idle one is looked for while all places are taken, and how many are remembered of one look. */
+/** How often to search for idle connections while at the limit, and how many to keep from one search. */
 const POLL_MS = 250
 const EVICTION_CANDIDATES = 64
-/** Refusals come by the hundred: the first line waits for the others, and the next one for a minute. */
+/** Refusals come in bursts, so the first log line waits for the rest, and the next one for a minute. */
 const FIRST_LOG_MS = 1_000
 const LOG_INTERVAL_MS = 60_000
 
@@ -22,7 +22,7 @@ interface Bounds {
   readonly idleEvictionMs: number
 }
 
-/** Has this connection a request that is not yet answered? */
+/** True if the connection has an unfinished response. */
 export function isBusy({ latestExchange }: ClientSocket): boolean {
   if (latestExchange === undefined) return false
   const { response } = latestExchange
@@ -34,16 +34,16 @@ export class Connections {
   readonly #clock: Clock
   readonly #log: Log
   readonly #open = new Set<Socket>()
-  /** Those that speak HTTP, and when they came. A WebSocket is none any more, but has its place. */
+  /** HTTP connections and their arrival times. A WebSocket leaves this map but still counts as open. */
   readonly #http = new Map<ClientSocket, number>()
-  /** The idlest last. */
+  /** Candidates for eviction, the longest idle last. */
   #idlest: ClientSocket[] = []
   #polling: NodeJS.Timeout | undefined
   #logTimer: NodeJS.Timeout | undefined
   #unlogged = 0
-  /** Closed at once, because there was no place. */
+  /** New connections closed because of the limit. */
   refused = 0
-  /** Closed for others. */
+  /** Idle connections closed in favour of new ones. */
   evicted = 0
 
   constructor(bounds: Bounds, clock: Clock, log: Log) {
@@ -67,7 +67,6 @@ export class Connections {
     httpServer.on('drop', () => this.#dropped())
   }
 
-  /** It has a place from now on. */
   arrived(socket: Socket): void {
     this.#open.add(socket)
     this.#http.set(socket, this.#clock.monotonicMs())
@@ -93,7 +92,7 @@ export class Connections {
     if (idle !== undefined) {
       this.evicted++
       idle.destroy()
-      // Its place is free now; that it has closed is told later.
+      // Free the slot now; the close event comes later.
       this.gone(idle)
       return
     }

@@ -1,6 +1,6 @@
 /**
- * Counts and durations of HTTP requests, in plain arrays: recording one costs a few additions. /metrics turns them into Prometheus'
- * form when it is asked.
+ * Counts and latencies of HTTP or WebSocket requests. They are plain arrays, so recording one costs a few additions.
+ * /metrics converts them at each scrape.
  */
 
 const OPERATIONS = [

@@ -1,24 +1,26 @@
 /**
- * Tokens that leave the cluster and come back: contexts and listing cursors.
+ * Signed tokens that clients get and send back: contexts and listing cursors.
  *
- * A context says "I have seen these versions, mine replaces them", so a made-up one could delete versions that nobody has read.
- * Therefore every token carries a MAC under a key that only the cluster has (made of its secret and its id: clusters on one machine often share
- * a secret), over the token *and* the bucket and key it was made
- * for: damaged, forged and foreign ones all look the same, invalid.
+ * A context says which versions a write replaces, so a forged one could delete versions that were never read. Every
+ * token therefore has a MAC over its content, bucket and key. The MAC key is derived from the cluster's secret and its
+ * id, because clusters on one host often share a secret. Damaged, forged and foreign tokens are all just invalid.
  *
  *   version (1) │ key id (4) │ hint tag (1) │ hint │ payload (clock bytes, or a key) │ MAC (16)        as base64url
  *
- * The key id names which of the cluster's secrets signed it, so that a secret can be replaced under load: the new one signs, the
- * old one still verifies. The hint is the node that answered the preceding read fastest, to which the paper routes the next write
- * (SOSP 2007, section 5). MAC input, unambiguous because each length stands before its bytes:
+ * The key id names the secret that signed it, so secrets can be rotated under load. The hint is the node that answered
+ * the preceding read fastest, to which Dynamo routes the next write (SOSP 2007, section 5).
  *
- * Where clients named versions that a context covers, the fingerprints of these operations (crates/kernel/src/object/context.rs) stand in the place of a text hint, which no node has any more:
+ * The MAC input is unambiguous because the lengths come first:
+ *
+ *   purpose (1) │ bucket length (1) │ key length (2) │ bucket │ key │ token without MAC
+ *
+ * If a context covers writes with operation ids, their fingerprints (crates/kernel/src/object/context.rs) take the
+ * place of a text hint, which nodes no longer use:
  *
  *   length (1) │ 0 │ 0 or 1 │ node id (16), if 1 │ fingerprint (8) …
  *
- * Earlier builds take that for the name of a node that they do not know, and read the clock as ever: a token is good on every node while builds differ.
- *
- *   purpose (1) │ bucket length (1) │ key length (2) │ bucket │ key │ token without MAC
+ * Earlier builds read that as the name of an unknown node and still find the clock, so tokens work in a cluster of
+ * mixed builds.
  */
 import { hkdfSync } from 'node:crypto'
 import {
@@ -44,22 +46,22 @@ const NO_HINT = 0
 const NODE_ID_HINT = 255
 const NODE_ID_BYTES = 16
 const LONGEST_TEXT_HINT = 254
-/** What a text that is fingerprints begins with. */
+/** The first byte of a text hint that holds fingerprints. */
 const FINGERPRINTS = 0
 const MAX_FINGERPRINT_BYTES = LONGEST_TEXT_HINT - NODE_ID_BYTES
 
-/** What a token is good for; one kind never passes for another. */
+/** The MAC covers the purpose, so a cursor never passes for a context. */
 export type Purpose = 'context' | 'cursor'
 
 const PURPOSES: Record<Purpose, number> = { context: 1, cursor: 2 }
 
-/** What a valid token holds. The payload is a copy. */
+/** The payload is a copy. */
 export interface TokenContent {
   readonly hint: string
   readonly payload: Uint8Array
 }
 
-/** Name and key. */
+/** Returns the key id followed by the key. */
 function deriveKey(secret: Uint8Array, clusterId: string): Buffer {
   const derived = Buffer.from(
     hkdfSync('sha256', secret, Buffer.from(clusterId), INFO, TOKEN_KEY_BYTES) as ArrayBuffer,
@@ -70,7 +72,7 @@ function deriveKey(secret: Uint8Array, clusterId: string): Buffer {
 
 const NODE_ID = /^[0-9a-f]{32}$/
 
-/** A hint as it stands in a token, tag first. One that does not fit is left out: it is only a hint. */
+/** Encodes a hint with its tag. One that is too long is dropped, since it is only an optimisation. */
 function encodeHint(hint: string): Buffer {
   if (NODE_ID.test(hint)) return Buffer.concat([Buffer.of(NODE_ID_HINT), Buffer.from(hint, 'hex')])
   const text = Buffer.from(hint, 'utf8')
@@ -78,13 +80,13 @@ function encodeHint(hint: string): Buffer {
   return Buffer.concat([Buffer.of(text.length), text])
 }
 
-/** Where the clock of a context begins that holds fingerprints; 0: it holds none. */
+/** The offset of the clock in a context with fingerprints, or 0 if it has none. */
 function clockAtOf(purpose: Purpose, payload: Uint8Array): number {
   const clockAt = purpose === 'context' ? fingerprintBytes(payload) : 0
   return clockAt <= MAX_FINGERPRINT_BYTES && clockAt < payload.length ? clockAt : 0
 }
 
-/** The hint and what stands before a context's clock, as one text. */
+/** Packs the hint and the fingerprints into one text hint. */
 function withFingerprints(hint: Buffer, fingerprints: Uint8Array): Buffer {
   const isId = hint[0] === NODE_ID_HINT
   const id = isId ? hint.subarray(1) : hint.subarray(0, 0)
@@ -106,13 +108,13 @@ function copyInto(target: Uint8Array, at: number, bytes: Uint8Array): number {
 export class TokenSealer {
   readonly #secrets: readonly Uint8Array[]
   readonly #clusterId: () => string
-  /** Of which cluster the keys are. */
+  /** The cluster id that the keys were derived from. */
   #keysOf = ''
   /** All keys, the signing one first. */
   #keys: Buffer
-  /** Where MAC inputs are put together; a token is read and written in place behind its binding. Grows, never shrinks. */
+  /** The buffer for MAC inputs. The token is read and written in place, after bucket and key. It never shrinks. */
   #scratch: Buffer
-  /** Hints name the members of one cluster: few, and the same again and again. */
+  /** Caches encoded hints. There is only one for each member. */
   readonly #hints = new Map<string, Buffer>()
 
   /** `clusterId`: '' while the node has no cluster; it may change from that, once. */
@@ -143,14 +145,14 @@ export class TokenSealer {
     return scratch.toString('latin1', textAt, textAt + sealToken(this.#keys, scratch, start, end))
   }
 
-  /** What the token holds, or undefined where it is not one of ours for this purpose, bucket and key. */
+  /** Undefined unless this cluster sealed the token for this purpose, bucket and key. */
   open(purpose: Purpose, bucket: Uint8Array, key: Uint8Array, token: string): TokenContent | undefined {
     if (token.length > limits.contextTokenBytes) return undefined
     this.#useCluster()
     this.#reserve(bucket.length + key.length + token.length)
     const start = this.#bind(purpose, bucket, key)
     const scratch = this.#scratch
-    // As UTF-8: in ISO 8859-1 a character beyond it could pass for another one.
+    // Written as UTF-8, because Latin-1 would truncate a wide character into a valid one.
     if (scratch.write(token, start) !== token.length) return undefined
     const end = openToken(this.#keys, scratch, start, token.length)
     if (end < start + FIXED_BYTES || scratch[start] !== VERSION) return undefined
@@ -159,7 +161,7 @@ export class TokenSealer {
     return isNamed && scratch[at] !== NODE_ID_HINT ? this.#readNamed(at, end) : this.#read(at, end)
   }
 
-  /** Keys are made when the cluster is known. */
+  /** Derives the keys again once the cluster id is known. */
   #useCluster(): void {
     const clusterId = this.#clusterId()
     if (clusterId === this.#keysOf) return
@@ -191,7 +193,7 @@ export class TokenSealer {
     return encoded
   }
 
-  /** A context with fingerprints, put together as the core takes it. */
+  /** Rebuilds a context with fingerprints in the kernel's format. */
   #readNamed(at: number, end: number): TokenContent | undefined {
     const scratch = this.#scratch
     const clockAt = at + 1 + scratch[at]!
@@ -214,7 +216,7 @@ export class TokenSealer {
     if (payloadAt > end) return undefined
     const hint =
       tag === NO_HINT ? '' : scratch.toString(tag === NODE_ID_HINT ? 'hex' : 'utf8', hintAt, payloadAt)
-    // Of Node's pool: the first native call with a small array of its own would have to move that out of V8's heap.
+    // Use Node's buffer pool. A small standalone array would have to be moved off V8's heap at the first native call.
     const payload = Buffer.allocUnsafe(end - payloadAt)
     scratch.copy(payload, 0, payloadAt, end)
     return { hint, payload }

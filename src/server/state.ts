@@ -1,4 +1,4 @@
-/** What all requests of one HTTP edge share. */
+/** The options, services and counters that all requests of one server share. */
 
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
@@ -14,7 +14,7 @@ import { Connections } from './connections.js'
 import { type MetricFamily, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 
-/** Bounds of the edge; tests make them small, production takes them from `limits`. */
+/** Taken from `limits`. Tests override them. */
 export interface ServerLimits {
   readonly clientConnections: number
   readonly idleEvictionMs: number
@@ -34,12 +34,12 @@ export interface ServerLimits {
 
 /** All processes of a member answer at one port. */
 export interface PortSharing {
-  /** Which of them this is, from 1. */
+  /** This process's number, from 1. */
   readonly number: number
   /** Whether there are others now. */
   readonly hasOthers: boolean
   readonly socketHandoff?: SocketHandoff<Socket> | undefined
-  /** Those that answer in time. */
+  /** Leaves out processes that do not answer in time. */
   readonly metricsOfOthers?: (() => Promise<readonly CoreMetrics[]>) | undefined
 }
 
@@ -51,7 +51,7 @@ export interface CoreMetrics {
 export interface ServerOptions {
   readonly database: Database
   readonly clock: Clock
-  /** API tokens are made of it. */
+  /** Generates API tokens. */
   readonly random: Pick<Random, 'bytes'>
   readonly log: Log
   readonly audit: Audit
@@ -61,15 +61,15 @@ export interface ServerOptions {
   readonly allowedHosts: readonly string[]
   /** Origins whose web pages may connect, besides the node's own; `*` for all. */
   readonly allowedOrigins?: readonly string[]
-  /** Nobody is served without a valid API token, health checks apart. */
+  /** Require a valid API token, except for health checks. */
   readonly requireAuth?: boolean | undefined
-  /** Nor without a good certificate of its own; `certificate` says whose are good. */
+  /** Require a client certificate from a CA in `certificate`. */
   readonly requireClientCertificate?: boolean | undefined
-  /** Clients speak TLS, and nothing else. The edge stops it when it closes. */
+  /** Serve only TLS. The server calls `stop` on it when it closes. */
   readonly certificate?: ServerCertificate | undefined
   readonly version: string
   readonly nodeName: string
-  /** Where the node is one of several processes of its member. */
+  /** Set if the node is one of several processes of its member. */
   readonly sharing?: PortSharing | undefined
   /** The largest value. Default `limits.valueBytes`. */
   readonly valueBytes?: number
@@ -82,12 +82,11 @@ export class ServerState {
   readonly random: Pick<Random, 'bytes'>
   readonly log: Log
   readonly audit: Audit
-  /** Of contexts and cursors. */
+  /** Seals contexts and cursors. */
   readonly tokens: TokenSealer
-  /** What callers may do. */
   readonly access: Access
   readonly measurements = new RequestMetrics()
-  /** The same of requests that came by WebSocket. */
+  /** Counts WebSocket requests; `measurements` counts HTTP. */
   readonly socketMetrics = new RequestMetrics()
   readonly bounds: ServerLimits
   readonly connections: Connections
@@ -97,18 +96,20 @@ export class ServerState {
   readonly sharing: PortSharing | undefined
   readonly allowedOrigins: readonly string[]
   hosts: Hosts
-  /** Where clients speak TLS. */
   readonly certificate: ServerCertificate | undefined
   handshakes: { readonly failed: number } | undefined
   /** Once true, balancers are told to send nothing more. */
   draining = false
-  /** Once true, the last answer of each connection closes it. What was on its way is still served: a balancer may have sent it before it could know. */
+  /**
+   * Once true, each connection closes after its last response. Requests are still served, since a balancer may not
+   * know yet.
+   */
   closing = false
   /** Once true, every request is refused. */
   refusing = false
   /** Requests admitted and not yet answered; their bodies may still be arriving. */
   inFlight = 0
-  /** Of them, those given to the database. */
+  /** The requests in flight that have reached the database. */
   inProgress = 0
   /** Connections that wait unread. */
   waitingConnections = 0
@@ -140,29 +141,29 @@ export class ServerState {
     this.allowedOrigins = options.allowedOrigins ?? []
     this.#allowedHosts = options.allowedHosts
     this.hosts = new Hosts(this.#allowedHosts)
-    // Restarts have other prefixes; the wall clock serves as a name here, not as an order.
+    // The time only makes ids differ between restarts. It implies no order.
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
   }
 
-  /** Sets which Hosts are answered, by the address on which the edge listens. */
+  /** Adds the listen address to the allowed hosts. */
   listensOn(host: string): void {
     this.hosts = new Hosts([host, ...this.#allowedHosts])
   }
 
-  /** A name for one request in log and answer, made only where it is needed: for errors. */
+  /** A new id that links an error response to the log. Successful requests get none. */
   requestId(): string {
     this.#requests++
     return `${this.#requestIdPrefix}-${this.#requests.toString(36)}`
   }
 }
 
-/** What a node shows its clients; another one may be in force from one connection to the next. */
+/** The server's TLS certificate, which may be renewed between connections. */
 export interface ServerCertificate {
-  /** With `ca` clients are asked for certificates of these authorities. Other options are another object. */
+  /** With `ca`, clients are asked for certificates. A renewal replaces this object. */
   readonly options: SecureContextOptions
-  /** On the wall clock. */
+  /** When it expires, on the wall clock. */
   readonly endsMs: number
-  /** The same of the last authority whose certificates clients may show. */
+  /** When the last CA for client certificates expires. */
   readonly clientAuthoritiesEndMs?: number | undefined
   stop(): void
 }

@@ -1,8 +1,9 @@
 /**
- * TLS before HTTP. Node's server listens as it does in the clear; each new connection goes through its handshake here, and only then do those hear of it who wait for new
- * connections: the parser of HTTP and all bounds of this edge see sockets that speak in the clear, as ever.
+ * TLS for clients. The HTTP server listens as usual, but its connection listeners get a socket only after the
+ * handshake here. So the parser and all limits work the same with and without TLS.
  *
- * Until then a connection has its place among the others (connections.ts): it counts, gives way when all places are taken, and is closed with the edge.
+ * During the handshake a connection already counts towards the limit, can be evicted, and is closed with the server
+ * (connections.ts).
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
@@ -15,7 +16,7 @@ import { rawAnswer } from './http/malformed.js'
 import type { ClientSocket } from './http/types.js'
 import type { ServerCertificate, ServerState } from './state.js'
 
-/** Each record of a handshake begins with it, and no request of HTTP does. */
+/** The first byte of a TLS handshake record. No HTTP request starts with it. */
 const HANDSHAKE = 0x16
 
 const IN_THE_CLEAR = 'This port speaks TLS: write https:// (or wss://) instead of http://.'
@@ -28,15 +29,15 @@ export class TlsAcceptor {
   readonly #httpServer: Server
   readonly #listeners: readonly Listener[]
   readonly #acceptQueue: AcceptQueue
-  /** Listens nowhere: it is given connections, and tells what their certificates are worth. */
+  /** Never listens. It is given sockets, and verifies their certificates. */
   readonly #tls: TlsServer
   #options: SecureContextOptions
-  /** What to do when TLS is agreed on, by where the client is: that is all that its two sockets have in common. */
+  /** Callbacks for running handshakes, by client address, which is all that links a raw socket to its TLS socket. */
   readonly #pending = new Map<string, () => void>()
-  /** That ended without a connection. */
+  /** The number of failed handshakes. */
   failed = 0
 
-  /** Takes the place of all who listen for connections by now. */
+  /** Takes over the connection listeners that `httpServer` has so far. */
   constructor(server: ServerState, certificate: ServerCertificate, httpServer: Server) {
     this.#server = server
     this.#certificate = certificate
@@ -47,7 +48,7 @@ export class TlsAcceptor {
       ...this.#options,
       ALPNProtocols: ['http/1.1'],
       requestCert: this.#options.ca !== undefined,
-      // Who has no good one is told so in an answer, and balancers may still ask how the node is (access.ts).
+      // access.ts refuses a bad certificate with a readable error, and lets health checks through.
       rejectUnauthorized: false,
     })
     this.#tls.on('secureConnection', (socket: TLSSocket) => this.#secured(socket))
@@ -59,7 +60,7 @@ export class TlsAcceptor {
   #arrived(raw: Socket): void {
     this.#server.connections.arrived(raw)
     raw.on('error', () => raw.destroy())
-    // A handshake costs more than most requests: it waits, too, while requests are held back.
+    // A handshake costs more than most requests, so it waits under overload too.
     this.#acceptQueue.whenOpen(raw, () => this.#begin(raw))
   }
 
@@ -102,7 +103,7 @@ export class TlsAcceptor {
       this.#options = this.#certificate.options
       this.#tls.setSecureContext(this.#options)
     }
-    // Who says no more before TLS is agreed on never will.
+    // A client that half-closes can never finish the handshake.
     raw.allowHalfOpen = false
     this.#tls.emit('connection', raw)
   }
@@ -118,7 +119,10 @@ export class TlsAcceptor {
     for (const listener of this.#listeners) listener.call(this.#httpServer, socket)
   }
 
-  /** Whoever speaks HTTP here hears why it does not work. What still comes is read for a moment: unread bytes would reset the connection, and take the answer along. */
+  /**
+   * Tells a plain HTTP client to use TLS. It keeps reading briefly, because unread bytes would reset the connection
+   * and lose the response.
+   */
   #refuse(raw: Socket): void {
     const { bounds, clock, measurements } = this.#server
     measurements.malformed++

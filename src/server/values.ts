@@ -1,3 +1,4 @@
+/** Reading and writing values, for HTTP and WebSocket alike: contexts, the write request, versions and expiry. */
 import { RotundaError } from '../errors.js'
 import {
   type Attributes,
@@ -19,8 +20,8 @@ import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
 /**
- * What a client's token holds, or undefined where it is none of this cluster's for this purpose, bucket and key. Throws NOT_READY while a
- * starting node does not know yet of which cluster it is: whoever was told "bad" then would throw a good token away.
+ * Undefined unless the token is valid for this purpose, bucket and key. Throws NOT_READY while the cluster id is
+ * unknown, because a client would discard a good token that was called invalid.
  */
 export function openToken(
   server: ServerState,
@@ -33,7 +34,7 @@ export function openToken(
   return server.tokens.open(purpose, bucket, key, token)
 }
 
-/** The verified context of a write; undefined = blind. Throws BAD_CONTEXT. */
+/** Verifies the context of a write. Undefined for a blind write. Throws BAD_CONTEXT. */
 export function contextOf(
   server: ServerState,
   bucket: Uint8Array,
@@ -47,7 +48,7 @@ export function contextOf(
   return opened
 }
 
-/** Either says what is to be replaced, and they may say different things. */
+/** Both say which versions to replace, and they may disagree. */
 export const REPLACE_WITH_CONTEXT =
   'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
 
@@ -92,27 +93,27 @@ export function writeRequest(
   }
 }
 
-/** An object as a client sees it: its live versions and, for those who ask, its tombstones. */
+// An object as clients see it
 
 export interface Version extends Sibling {
-  /** An equal one stands for it: only who asks for all versions is shown it. */
+  /** It equals another version, and is listed only if the client asks for all versions. */
   readonly isRepeat?: true
 }
 
 export interface Versions {
-  /** What there is to read, in the order of their dots. */
+  /** The versions that a read returns, in dot order. */
   readonly live: readonly Sibling[]
-  /** These and their repeats. */
+  /** `live` and their repeats. */
   readonly all: readonly Version[]
   readonly tombstones: readonly Sibling[]
   readonly clock: Uint8Array
-  /** Of an answer that shows them: it covers all of them. */
+  /** Covers all these versions. */
   readonly context: Uint8Array
 }
 
 const NOTHING: Versions = { live: [], all: [], tombstones: [], clock: NO_BYTES, context: NO_BYTES }
 
-/** The versions of an object; of no object, none and the empty clock. */
+/** A missing object has no versions and an empty clock. */
 export function versionsOf(object: Uint8Array | undefined): Versions {
   if (object === undefined || object.length === 0) return NOTHING
   const { clock, siblings } = decodeObject(object)
@@ -143,7 +144,7 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
 
 const PLAIN: Attributes = { contentType: '', contentEncoding: '', meta: [] }
 
-/** Attributes of a version. Those that cannot be read (a newer node wrote them) are left out: the value still counts. */
+/** Attributes that cannot be decoded, such as a newer node's, are left out. The value is still served. */
 export function attributesOf(sibling: Sibling): Attributes {
   try {
     return decodeAttributes(sibling.attributes)
@@ -153,7 +154,7 @@ export function attributesOf(sibling: Sibling): Attributes {
   }
 }
 
-/** Expiry as clients ask for it and are told of it, over HTTP and WebSocket alike. */
+// Expiry
 
 export const TTL_SECONDS = { type: 'number', minimum: 0.001, maximum: limits.ttlSeconds } as const
 export const TTL_SYNTAX = `seconds from 0.001 to ${limits.ttlSeconds} (ten years)`
@@ -161,14 +162,14 @@ export const TIME_SYNTAX = 'a time after 1970 in ISO 8601 with its zone, such as
 
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/
 
-/** A time to live in milliseconds; undefined if `seconds` is none, or out of range. */
+/** Converts a TTL to milliseconds. Undefined if `seconds` is not a number in range. */
 export function ttlMsOf(seconds: unknown): number | undefined {
   const { minimum, maximum } = TTL_SECONDS
   const isValid = typeof seconds === 'number' && seconds >= minimum && seconds <= maximum
   return isValid ? Math.round(seconds * 1_000) : undefined
 }
 
-/** A time in wall milliseconds; undefined if the text is none. */
+/** Parses an ISO 8601 time into wall milliseconds. Undefined if it is invalid. */
 export function timeMsOf(text: string): number | undefined {
   const day = ISO_TIME.exec(text)?.[1]
   const timeMs = Date.parse(text)
@@ -189,19 +190,19 @@ export function expiryOf(
   return ttlMs === 'none' ? 0 : wallMs + ttlMs
 }
 
-/** The end of a version as answers show it; undefined if it has none. */
+/** Formats an expiry time for a response. */
 export function expiresAt(expiryMs: number | undefined): string | undefined {
   return expiryMs === undefined ? undefined : new Date(expiryMs).toISOString()
 }
 
-/** When the last live version of an object ends; undefined if one of them never does. */
+/** When the last live version expires. Undefined if one of them never does. */
 export function latestExpiryMs(object: Uint8Array): number | undefined {
   const ends = versionsOf(object).live.map(({ expiryMs }) => expiryMs ?? Number.POSITIVE_INFINITY)
   const lastMs = Math.max(...ends)
   return Number.isFinite(lastMs) ? lastMs : undefined
 }
 
-/** What clients may use because every member can honour it. */
+/** The features that every member supports. */
 export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
   return versions.wire >= WIRE_OF_EXPIRY ? ['expiry'] : []
 }

@@ -1,4 +1,4 @@
-/** Routes × the audit log: whatever is administrative is in it, also where it was refused, and never anything secret. */
+/** The audit log has every administrative request, even refused ones, and no secrets. */
 import test from 'ava'
 import type { AuditEntry } from '../../src/ports/audit.js'
 import { TokenSet } from '../../src/protocol/membership/tokens.js'
@@ -25,7 +25,10 @@ function database(): MemoryDatabase {
   return made
 }
 
-/** Said a second time, by what a route does and not by who may ask: whoever adds one that changes the cluster, or shows all of it, has it here. */
+/**
+ * An independent rule, by effect and not by permission: any route that changes the cluster or dumps its data must be
+ * audited.
+ */
 function changesCluster(method: string, path: string): boolean {
   if (path.startsWith('/v1/kv') || path.startsWith('/health')) return false
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
@@ -75,7 +78,7 @@ test('a line says what was asked for, and neither a token nor its hash nor a val
   await send('/v1/cluster/weight', { member: 'n1', weight: 2 })
   const made = await send('/v1/tokens', { name: 'shop', scopes: ['read'] })
   t.is(made.status, 200)
-  // He is known by the token that is gone when this is written.
+  // The entry must name the token, although it is revoked by then.
   await send('/v1/tokens/revoke', { token: 'root' })
   t.is((await send('/v1/cluster/weight', { member: 'n1', weight: 3 })).status, 401)
   const [weight, create, revoke, refused] = server.acts

@@ -1,4 +1,4 @@
-/** Clients that show a certificate: which ones are good, and what their names open. */
+/** Client certificates: which are accepted, and which scopes their names get. */
 import { once } from 'node:events'
 import { copyFileSync, readFileSync } from 'node:fs'
 import { request } from 'node:https'
@@ -131,7 +131,7 @@ test('a certificate opens the connection; what its name may do has to be said, a
   t.regex((await ask(server, carts)).message, /^The certificate has no scopes here/)
   const token = `rotunda_${'x'.repeat(43)}`
   const all = grant('root', { hash: hashOf(token), grants: [{ scope: 'admin', prefix: '' }] })
-  // A token of this name is none for the certificate.
+  // An ordinary token of the same name gives the certificate no scopes.
   database.tokenBook = new TokenSet([grant('carts'), all])
   t.is(await status('/v1/kv/shop-a/k'), 401)
   database.tokenBook = new TokenSet([grant('carts', { byCertificate: true }), all])
@@ -173,7 +173,7 @@ test('the name of a certificate: its common name, else the first other one, and 
   }
 })
 
-/** The session of a connection that has asked for something, to begin another one with. */
+/** Makes a request and returns its TLS session, for resumption. */
 async function sessionOf(server: TestServer, options: object): Promise<readonly [TLSSocket, Buffer, string]> {
   const socket = connect({ port: server.port, host: '127.0.0.1', ...tlsOf(carts), ...options } as object)
   const session = once(socket, 'session')

@@ -1,4 +1,4 @@
-/** What surrounds a value over HTTP: operation ids, entity tags, contexts, parameters, and how failures are answered. */
+/** Operation ids, ETags, contexts, parameters and errors of requests for values. */
 import test from 'ava'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { TestServer } from '../model/test-server.js'

@@ -1,4 +1,4 @@
-/** What backups ask of a node over HTTP: pages of rows, and rows to be taken back. */
+/** The HTTP routes for backup and restore. */
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'

@@ -1,4 +1,4 @@
-/** Properties of buckets over HTTP: what is shown, what is taken, what is refused. */
+/** Reading, setting and validating bucket properties over HTTP. */
 import test from 'ava'
 import { TestServer } from '../model/test-server.js'
 

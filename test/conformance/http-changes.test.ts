@@ -1,4 +1,4 @@
-/** Changes of the whole cluster over HTTP, and plans of any change: what is asked of the node, what is answered, what is refused. */
+/** The HTTP routes that change the whole cluster, and plans for any change. */
 import test from 'ava'
 import { ROUTES } from '../../src/server/http/routes/index.js'
 import { TestServer } from '../model/test-server.js'
@@ -39,7 +39,7 @@ test.serial('a change of a member names it, and says what is to be', async (t) =
 })
 
 test.serial('whatever changes the cluster or a bucket refuses pages of other origins', async (t) => {
-  // Those that need a token in any case are looked at no further without one.
+  // Routes that always need a token would fail before the Origin check.
   const routes = ROUTES.filter(
     ({ method, path, needs }) =>
       ['POST', 'PUT', 'DELETE'].includes(method) && !path.includes('{key}') && needs !== 'operator',

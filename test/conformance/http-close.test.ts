@@ -1,4 +1,4 @@
-/** A node that stops: requests in flight finish and those on their way too, later ones are refused and say so, connections end, and nothing hangs. */
+/** Shutdown: requests in flight or in transit finish, later ones get an error, connections close, and nothing hangs. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { codeOf, statusOf, TestServer } from '../model/test-server.js'
@@ -9,7 +9,7 @@ async function untilWaiting(server: TestServer): Promise<void> {
   while (server.database.waiting === 0) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** What was written is with the edge after it: one turn of the loop reads all sockets, however late the timers are. */
+/** Waits until the server has read what was written. One event loop turn reads all sockets, however late timers are. */
 async function untilRead(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve))
 }

@@ -1,4 +1,4 @@
-/** Requests that come whole are read without Node's HTTP server (src/server/http/whole): nobody can tell by the answers. */
+/** Clients cannot tell the fast path (src/server/http/fast-path.ts) from Node's HTTP server. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import { setFlagsFromString } from 'node:v8'
@@ -21,7 +21,7 @@ async function putEightVersions(server: TestServer): Promise<void> {
     await server.put('/v1/kv/b/large', Buffer.alloc(1024 * 1024, number))
 }
 
-/** Sends the bytes and waits until `answers` more have come whole. */
+/** Sends the bytes and waits for one complete response. */
 async function ask(connection: RawConnection, bytes: string): Promise<string> {
   const before = connection.received.length
   connection.write(bytes)
@@ -36,7 +36,7 @@ async function ask(connection: RawConnection, bytes: string): Promise<string> {
 
 test('the answers are those of Node’s server, byte for byte', async (t) => {
   const server = await TestServer.during(t)
-  // It says nothing here, and is none of the fields that are read.
+  // This header takes a request off the fast path and has no other effect.
   const byNode = 'Proxy-Connection: keep-alive\r\n'
   const [whole, nodes] = [await server.connect(), await server.connect()]
   const timeless = (answer: string): string =>
@@ -191,7 +191,7 @@ test('a request behind a long answer is carried out, though its client has close
   t.is((await server.get('/v1/kv/b/second')).text, 'v')
 })
 
-/** How many requests Node's server has read for this edge. */
+/** Counts the requests that Node's parser reads for this server. */
 function readByNode(t: ExecutionContext, server: TestServer): () => number {
   let requests = 0
   const count = (message: unknown): void => {
@@ -202,7 +202,7 @@ function readByNode(t: ExecutionContext, server: TestServer): () => number {
   return () => requests
 }
 
-/** Sends the pieces with so many milliseconds between them. */
+/** Sends the pieces `ms` apart. */
 async function askInPieces(connection: RawConnection, pieces: string[], ms: number): Promise<string> {
   for (const piece of pieces.slice(0, -1)) {
     connection.write(piece)
@@ -231,7 +231,7 @@ test('a body that follows its head in a piece of its own needs no server of Node
     t.is(byNode(), before + passedOn + 1)
     return passedOn
   }
-  // A machine that is busy may hold up the body for longer than it is waited for.
+  // A busy host may delay the body for longer than the fast path waits.
   let passedOn = await putAndGet()
   for (let tries = 1; passedOn > 0 && tries < 20; tries++) passedOn = await putAndGet()
   t.is(passedOn, 0)

@@ -1,4 +1,7 @@
-/** Each limit of the HTTP edge, at itself and one beyond; what is refused for it, when, and what that leaves behind. One after the other: they fill memory. */
+/**
+ * Tests each HTTP limit at its value and one above, and that refusals leak nothing. The tests run serially because
+ * they use much memory.
+ */
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../src/limits.js'
 import type { ServerLimits } from '../../src/server/api.js'
@@ -271,13 +274,13 @@ test.serial('when all places are taken, the connection that was idle for longest
     busy.write('GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n')
     await untilWaiting(server, 1)
     await new Promise((resolve) => setTimeout(resolve, 120))
-    // The last place: somebody has to make room for the next one.
+    // This takes the last slot, so an idle connection is evicted.
     const fourth = (await answeredConnection(server))!
     t.is(await silent.untilClosed(), '')
     t.false(idle.closed)
     const fifth = (await answeredConnection(server))!
     await idle.untilClosed()
-    // Now nobody has been idle for long enough: room is made as soon as somebody has.
+    // No connection has been idle long enough yet. The first that has is evicted.
     t.truthy(await answeredConnection(server))
     await fourth.untilClosed()
     t.false(busy.closed)

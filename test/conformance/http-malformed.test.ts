@@ -1,4 +1,4 @@
-/** What no well-meaning client sends. Every answer is JSON, none is believed to belong to another request, and nothing ends the process. */
+/** Malformed requests. Every error is JSON, none can be taken for another request's response, and the process survives. */
 import test from 'ava'
 import fc from 'fast-check'
 import { codeOf, statusOf, TestServer } from '../model/test-server.js'

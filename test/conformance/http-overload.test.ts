@@ -1,4 +1,4 @@
-/** A node with more clients than it can serve: who is refused, when, with what words, and what that leaves behind. */
+/** Overload: which requests are refused, when, with which error, and that refusals leak nothing. */
 import test from 'ava'
 import { codeOf, type RawConnection, statusOf, TestServer } from '../model/test-server.js'
 
@@ -134,7 +134,7 @@ test.serial('a connection that ends while it waits is forgotten, and a closing e
   await sleep(100)
   database.resume()
   t.is((await busy).status, 404)
-  // It was read while the one place was still taken.
+  // It was read while the only slot was still taken.
   t.is(codeOf(await stays.untilClosed()), 'OVERLOADED')
   await closed
 })

@@ -1,4 +1,7 @@
-/** The page for operators, as the edge gives it: to browsers alone, with nothing in it, and with a policy that keeps it so. */
+/**
+ * The dashboard's files: only browsers get them at `/`, they hold no data, and they have a strict
+ * Content-Security-Policy.
+ */
 import test from 'ava'
 import { TestServer } from '../model/test-server.js'
 

@@ -1,4 +1,4 @@
-/** The pages about the node: cluster, ring, explain, metrics, health, the OpenAPI document; and what is not there. */
+/** The routes for cluster, ring, explain, metrics, health and OpenAPI, and unknown paths. */
 import test from 'ava'
 import { TestServer } from '../model/test-server.js'
 

@@ -1,4 +1,4 @@
-/** Requests that a client sends one behind the other without waiting: carried out in their order, answered in their order. */
+/** Pipelined requests are run and answered in order. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { TestServer } from '../model/test-server.js'
@@ -94,7 +94,7 @@ test('a connection that is cut leaves what waited on it undone', async (t) => {
   const connection = await server.connect()
   connection.write(put('a', 'v') + put('b', 'v'))
   await turn()
-  // An ordinary end would only say that nothing more is asked.
+  // An ordinary close would look like a half-close.
   connection.socket.resetAndDestroy()
   await turn()
   server.database.resume()

@@ -1,4 +1,4 @@
-/** Puts that software on the way repeats, and puts that replace: what every answer about a key shows of them. */
+/** How responses show puts that a proxy or library retried, and puts with `replace`. */
 import test from 'ava'
 import { encodeAttributes } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
@@ -27,7 +27,7 @@ function values({ json }: Answer): string[] {
   return json.versions.map(({ value }: { value?: string }) => (value === undefined ? 'deleted' : atob(value)))
 }
 
-/** A put that another coordinator took, which had not heard of those here. */
+/** Simulates a concurrent put at another coordinator. */
 function elsewhere(path: string, name: string, value: string, wallMs: number, operation?: string): void {
   const [bucket, key] = path.slice('/v1/kv/'.length).split('/') as [string, string]
   const attributes = encodeAttributes({ contentType: 'text/plain', contentEncoding: '', meta: [] })

@@ -1,4 +1,4 @@
-/** The edge where clients speak TLS: what differs from the one in the clear, and that its bounds hold before the first request, too. */
+/** The server with TLS: how it differs from plain HTTP, and that its limits also hold during the handshake. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:https'
@@ -38,7 +38,7 @@ async function statusAt({ port }: TestServer, path: string): Promise<number> {
   return response.statusCode
 }
 
-/** All that a client gets that writes these bytes without TLS. */
+/** Writes these bytes without TLS and returns the reply. */
 async function inTheClear({ port }: TestServer, bytes: string | Uint8Array): Promise<string> {
   const connection = await RawConnection.open(port)
   connection.write(bytes)
@@ -172,7 +172,7 @@ test('a connection has one handshake', async (t) => {
 })
 
 test('a client that gives a silent node up resets the connection, so that nothing arrives later', async (t) => {
-  // Node trusts whom its environment says, from its start on; this test is about something else.
+  // Node reads its trusted CAs only at startup, and trust is not this test's subject.
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0'
   t.teardown(() => delete process.env.NODE_TLS_REJECT_UNAUTHORIZED)
   const server = await serverWith(t)

@@ -1,4 +1,4 @@
-/** API tokens at the edge: every route and every operation of a WebSocket, asked by everybody who may ask. */
+/** API tokens: every route and every WebSocket operation, tried with every kind of caller. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
@@ -10,7 +10,7 @@ import { MemoryDatabase } from '../model/memory-database.js'
 import { SocketClient } from '../model/socket-client.js'
 import { codeOf, SECRET, TestServer } from '../model/test-server.js'
 
-/** What everything needs, said a second time: whoever adds a route or an operation has to say here as well who may use it. */
+/** The permissions, repeated on purpose: a new route or operation must be added here too. */
 const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'GET /v1/kv/{bucket}/{key}': 'read',
   'PUT /v1/kv/{bucket}/{key}': 'write',
@@ -72,7 +72,7 @@ const OPERATIONS_NEED: Readonly<Record<string, Permission>> = {
 
 const ALL = ['status', 'read', 'write', 'admin', 'operator']
 
-/** Who asks, and what of a bucket called "shop-cart" is open to them. */
+/** The callers, and their access to the bucket "shop-cart". */
 const CALLERS: Readonly<
   Record<string, { readonly grants: readonly Grant[]; readonly may: readonly string[] }>
 > = {
@@ -102,7 +102,7 @@ function database(): MemoryDatabase {
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 
-/** What answers who asks for something. `undefined`: no token is in the way. */
+/** The error that this caller should get, or undefined if it is authorized. */
 function expected(needs: Permission, ofBucket: boolean, caller: string | undefined): string | undefined {
   if (needs === 'nothing') return undefined
   if (caller === undefined) return 'UNAUTHENTICATED'
@@ -181,7 +181,7 @@ test('a token that is shown counts on nodes that demand none, and its absence do
   t.is(await status(bearer(tokenOf('mistyped'))), 401)
   t.is(await status(bearer('of-a-gateway')), 404)
   t.is(await status({ authorization: 'Basic dTpw' }), 404)
-  // Who could make tokens before they are demanded would have them afterwards.
+  // Otherwise any client could create tokens before they are required.
   t.is((await server.send('GET', '/v1/tokens')).status, 401)
 })
 
@@ -275,7 +275,7 @@ test('whoever knows the secret makes the first token, and can do nothing else by
   }
   t.is((await post('/v1/tokens', wanted, Buffer.from('another secret'))).status, 401)
   t.is((await post('/v1/tokens', { ...wanted, name: 'other' }, SECRET, wanted)).status, 401)
-  // Whoever overheard the proof could ask for another one.
+  // An eavesdropper could replay the proof and get a token too.
   t.is((await post('/v1/tokens', { name: 'first', scopes: ['admin'] }, SECRET)).status, 400)
   t.is((await post('/v1/tokens/revoke', { token: 'first' }, SECRET)).status, 401)
   t.is((await post('/v1/cluster/leave', { member: 'n1' }, SECRET)).status, 401)
@@ -297,7 +297,7 @@ test('a WebSocket goes by its latest token, and ends with it', async (t) => {
   t.is((await client.ask({ op: 'auth', token: tokenOf('write') })).status, 'ok')
   t.is(await get(), 'FORBIDDEN')
   t.is((await client.ask({ op: 'put', bucket: 'b', key: 'k', value: 'dg==' })).status, 'written')
-  // With its answer it would read.
+  // Returning the body would be a read.
   t.is(
     (await client.ask({ op: 'put', bucket: 'b', key: 'k', value: 'dg==', return: true })).code,
     'FORBIDDEN',
@@ -348,7 +348,7 @@ test('a WebSocket that shows no token is closed after a while, one with a token 
   const server = await TestServer.during(t, { requireAuth: true, clock }, database())
   const stranger = await socketOf(t, server)
   const known = await socketOf(t, server, bearer(tokenOf('read')))
-  // It is looked at once a second.
+  // The server checks once a second.
   await sleep(1_500)
   t.is(stranger.closed, undefined)
   aheadMs = 31_000

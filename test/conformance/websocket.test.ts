@@ -1,4 +1,7 @@
-/** The WebSocket edge, in both subprotocols, over the database in memory: what is answered, in which order, what is refused and what closes. */
+/**
+ * The WebSocket server in both subprotocols, over the in-memory database: answers, their order, errors and close
+ * codes.
+ */
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'

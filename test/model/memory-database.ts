@@ -1,6 +1,6 @@
 /**
- * A whole node in memory behind the face that edges use: one replica, real causality (the kernel's applyWrite), no network and no disk.
- * Edges are tested against it; it answers in a later turn, as a node does, unless told to answer at once.
+ * An in-memory `Database` for testing the server: one replica, real causality (the kernel's applyWrite), no network
+ * and no disk. Like a node, it answers in a later turn, unless `immediate` is set.
  */
 import { ERRORS, type ErrorCode } from '../../src/errors.js'
 import {
@@ -86,7 +86,7 @@ export class MemoryDatabase implements Database {
   #actors = 0
   clusterId = 'c0ffee00c0ffee00c0ffee00c0ffee00'
   readonly nodeId = NODE_ID
-  /** Requests that named another member: what came of them there. */
+  /** Requests that were proxied to another member. */
   readonly passedOn: (ViewRequest | CopyRequest | RestoreRequest)[] = []
   #operations = 0
   /** Members of the pretended cluster: `r` and `w` may be up to this. */

@@ -39,7 +39,7 @@ export class SocketClient {
     })
   }
 
-  /** Connected, and greeted. */
+  /** Connects and waits for the hello. */
   static async open(
     port: number,
     protocol?: string,
@@ -54,7 +54,7 @@ export class SocketClient {
     for (const wake of this.#wake.splice(0)) wake()
   }
 
-  /** Waits until it is so, or the connection is closed. */
+  /** Waits until the condition holds or the connection closes. */
   async until(isSo: () => boolean): Promise<void> {
     while (!isSo() && this.closed === undefined) await new Promise<void>((wake) => this.#wake.push(wake))
   }

@@ -1,4 +1,4 @@
-/** A real edge on loopback over the database in memory, and a client that sends exactly what it is told. */
+/** A real server on loopback over the in-memory database, and a client that sends exactly what it is told. */
 import { randomBytes } from 'node:crypto'
 import { type IncomingHttpHeaders, type RequestOptions, request as sendRequest } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -34,7 +34,7 @@ export interface LogLine {
 
 export const SECRET = Buffer.from('a secret of the cluster, for tests')
 
-/** A machine that is busy with other tests may be slower than any client; where time is the subject a test sets its own. */
+/** Generous timeouts for a busy host. Tests of timeouts set their own. */
 const PATIENT = { headTimeoutMs: 110_000, requestTimeoutMs: 120_000 }
 
 type Responses = Record<string, { description: string; headers?: Record<string, unknown>; content?: unknown }>
@@ -43,7 +43,7 @@ const { paths } = openapiDocument(ROUTES, '0') as {
   paths: Record<string, Record<string, { responses: Responses }>>
 }
 
-/** Throws where the OpenAPI document does not know this answer: its status, its error code, its headers of our own. */
+/** Throws if the OpenAPI document lacks the response's status, error code or Rotunda headers. */
 function checkDocumented(method: string, path: string, answer: Answer): void {
   const operation = paths[classify(path).path]?.[method.toLowerCase()]
   if (operation === undefined) return
@@ -97,7 +97,7 @@ export class TestServer {
     return server
   }
 
-  /** Started for one test, and closed after it whatever becomes of it. */
+  /** Starts a server that is closed when the test ends. */
   static async during(
     t: { teardown(work: () => Promise<void>): void },
     options: Partial<ApiOptions> = {},

@@ -1,4 +1,7 @@
-/** Whatever is read past Node's HTTP parser, that one reads alike: the same request, the same body, and nothing behind it. */
+/**
+ * Node's parser agrees on every input that the fast path accepts: the same request, the same body, and nothing after
+ * it.
+ */
 import { createServer, type IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
 import test from 'ava'
@@ -13,7 +16,7 @@ interface Read {
   readonly body: string
 }
 
-/** All requests that Node finds in the piece, and 'refused' where it stumbles. */
+/** The requests that Node parses from the bytes, and 'refused' for a parser error. */
 async function byNode(piece: Buffer): Promise<(Read | 'refused')[]> {
   const found: (Read | 'refused')[] = []
   const server = createServer({ requireHostHeader: false, maxHeaderSize: limits.headBytes + 1 })
@@ -61,7 +64,7 @@ const request = fc
     return [`${method} ${target} HTTP/1.1`, ...fields, ...length, '', comesLater ? '' : body].join('\r\n')
   })
 
-/** Where, how many characters go, and what comes in their place. */
+/** A mutation: its position, the number of characters to delete, and the text to insert. */
 const slip = fc.tuple(
   fc.double({ min: 0, max: 1, noNaN: true }),
   fc.nat({ max: 2 }),

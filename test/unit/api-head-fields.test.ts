@@ -1,4 +1,4 @@
-/** What this edge reads from a head is what Node's own `headers` would say, for each field that it looks at. */
+/** Each header that the server picks out equals the one in Node's own `headers`. */
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import test from 'ava'

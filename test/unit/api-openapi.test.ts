@@ -27,7 +27,7 @@ test('every reference leads somewhere, and every component is used', (t) => {
     [...text.matchAll(/"\$ref":"#\/components\/([a-z]+\/[A-Za-z0-9]+)"/g)].map((match) => match[1]),
   )
   const { components } = openapi as unknown as { components: Record<string, Record<string, unknown>> }
-  // Named by those who need it, without a reference.
+  // Routes refer to these by name, without a $ref.
   delete components.securitySchemes
   const there = Object.entries(components).flatMap(([kind, names]) =>
     Object.keys(names).map((name) => `${kind}/${name}`),

@@ -189,7 +189,7 @@ function put(row: Uint8Array, actor: Uint8Array, context: Uint8Array, value = NO
   return out.subarray(0, applyWrite(row, actor, context, write, { maxSiblings: 1000, maxBytes: 1000 }, out))
 }
 
-/** A clock of so many actors, each with a dot beyond a gap: the second of two blind puts was seen, the first was not. */
+/** A clock in which each actor has a dot beyond a gap: the second of two blind puts was seen, the first was not. */
 function clockOfActors(actors: number): Uint8Array {
   let row: Uint8Array = NOTHING
   for (let number = 0; number < actors; number++) {

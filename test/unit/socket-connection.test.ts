@@ -1,4 +1,4 @@
-/** A bug of the node in reading a frame costs one client its connection, and not everybody the node. */
+/** A bug in decoding a frame closes that client's connection and does not crash the node. */
 import { EventEmitter } from 'node:events'
 import test from 'ava'
 import type { WebSocket } from 'ws'

@@ -1,7 +1,7 @@
 /**
- * New connections while requests are held back. To accept one costs little; to parse what comes on it, and to answer that it comes at a bad time, costs
- * a good part of serving it. So they wait unread, in the kernel's buffers, first come first served, and are read as places become free; after a while
- * whether or not there is one, because a client that waits must hear something. To close them instead would bring them back at once.
+ * Holds new connections back under overload. Accepting one is cheap, but parsing and refusing its request costs much
+ * of what serving it would, and a closed connection comes back at once. So connections wait unread, in order, until
+ * request slots are free. After `acceptWaitMs` they are read anyway, so that the client gets an answer.
  */
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
@@ -28,12 +28,12 @@ export class AcceptQueue {
   /** Call it with each new connection, before anything of it is read. */
   arrived(socket: Socket): void {
     if (this.#isOpen) return
-    // Node's HTTP server has asked for the socket to flow, at the end of this tick; paused before that it would flow all the same.
+    // Node's HTTP server resumes the socket at the end of this tick, which would undo an earlier pause.
     process.nextTick(() => socket.pause())
     this.#wait(socket, () => socket.resume())
   }
 
-  /** The same for one that nobody reads yet: `accept` is called now, or when it has waited. */
+  /** Like `arrived`, for a socket that has no reader yet. Calls `accept` now or after the wait. */
   whenOpen(socket: Socket, accept: () => void): void {
     if (this.#isOpen) accept()
     else this.#wait(socket, accept)

@@ -1,28 +1,31 @@
-/** What the audit log is told of a request: gathered while it is carried out, and written with its answer, whether anybody is still there to take that or not. */
+/**
+ * A request's audit log entry. It is filled in along the way and written with the response, even if the client has
+ * gone.
+ */
 import { isUtf8 } from 'node:buffer'
 import type { Audit, Principal } from '../../ports/audit.js'
 import type { Permission } from '../access.js'
 import type { HttpRequest } from './request.js'
 import { bucketOf, type Target } from './url.js'
 
-/** By whom it may be asked decides it, so that no route can be forgotten. */
+/** The permission decides whether a route is audited, so none can be forgotten. */
 export function isAdministrative(needs: Permission): boolean {
   return needs === 'admin' || needs === 'operator'
 }
 
 export class AuditEntry {
   readonly #audit: Audit
-  /** One of many requests that make up an act. */
+  /** The request is one of many that make up one action, such as a backup. */
   isPart: boolean
   readonly #from: string | null
   by: Principal = null
-  /** Of its body, nothing that is secret. */
+  /** The request's arguments, without secrets. */
   what: unknown
 
   constructor(audit: Audit, request: Pick<HttpRequest, 'socket'>, isPart: boolean) {
     this.#audit = audit
     this.isPart = isPart
-    // A connection that is cut has no address any more.
+    // Read it now: a closed socket has no address.
     this.#from = request.socket.remoteAddress ?? null
   }
 
@@ -34,7 +37,7 @@ export class AuditEntry {
   }
 }
 
-/** What is no text is shown by its bytes. */
+/** The name as text, or as base64url if it is not UTF-8. */
 export function auditedName(name: Uint8Array): string {
   const bytes = Buffer.from(name)
   return isUtf8(bytes) ? bytes.toString() : `base64url:${bytes.toString('base64url')}`

@@ -1,6 +1,7 @@
 /**
- * One HTTP request and its answer. Exactly one answer is sent, by one writeHead; what the database calls back with is caught here,
- * so that a bug in an answer becomes a 500 and never reaches the node's own code.
+ * One HTTP request and its response: pipelining, admission, reading the body, and sending. Exactly one response is
+ * sent, with one `writeHead`. Exceptions in database callbacks are caught here, so a bug in a route becomes a 500 and
+ * never reaches the node's code.
  */
 
 import type { ServerResponse } from 'node:http'
@@ -26,16 +27,16 @@ export interface ErrorDetails {
   readonly beside?: Readonly<Record<string, unknown>>
 }
 
-/** For what is no matter of load: a node that starts. */
+/** For errors other than overload, such as a node that is starting. */
 const RETRY_AFTER_SECONDS = 1
 
 /**
- * Node joins head and body into one string and one write where the body is a string; of a buffer it makes two pieces and a writev, which costs
- * twice as much. Up to this size the copy is cheaper (libuv's stack buffer for strings has 16 KiB, head included).
+ * Node sends head and body in one write if the body is a string. For a buffer it uses writev, which costs twice as
+ * much. Up to this size, copying into a string is cheaper (libuv's stack buffer has 16 KiB, head included).
  */
 const ONE_WRITE_BYTES = 8 * 1024
 
-/** Bytes as a string of as many characters, which ISO 8859-1 writes as the same bytes. */
+/** A Latin-1 string, which is written out as the same bytes. */
 function oneCharacterEach({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString('latin1')
 }
@@ -46,7 +47,7 @@ export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
   return JSON.stringify({ error, ...details.beside })
 }
 
-/** The body has been read. */
+/** For a body that the fast path has read already. */
 const DISCARD: BodySink = { chunk: () => {}, end: () => {}, gone: () => {} }
 
 export class Exchange implements PipelinedRequest, SocketExchange {
@@ -58,22 +59,22 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   readonly target: Target
   readonly isRead: boolean
   answered = false
-  /** When, on the monotonic clock. */
+  /** On the monotonic clock. */
   answeredMs: number | undefined = undefined
   /** The parser gave up on this connection: nothing more of the request will come. */
   broken = false
   /** The request's body, once it is being read. */
   body: BodyReader | undefined
-  /** Who asks; undefined where nobody is asked for a token. */
+  /** Undefined if access is open. */
   caller: Caller | undefined = undefined
-  /** It said that it knows the cluster's secret: that is checked with the body, before anything is done. */
+  /** The caller claims to know the cluster secret. The proof is checked against the body before the route runs. */
   owesProof = false
-  /** Where it is an administrative act. */
+  /** Set for requests that go into the audit log. */
   audited: AuditEntry | undefined = undefined
   /** The request named a loopback host: pages of other sites must not load the answer as a picture or script. */
   isSameSiteOnly = false
   #admitted = false
-  /** Of its connection, once it has begun. */
+  /** Set once the request has begun. */
   #pipeline: Pipeline | undefined
   #work: ((exchange: Exchange) => void) | undefined
   #heldBytes = 0
@@ -95,19 +96,19 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     ;(request.socket as ClientSocket).latestExchange = this
   }
 
-  /** The response of a request that Node's server has read, with all that it can do. */
+  /** Valid only for requests that Node's server parsed, not on the fast path. */
   get nodeResponse(): ServerResponse {
     return this.response as ServerResponse
   }
 
-  /** Node's server has read the same request: it is answered through that. */
+  /** Switches to Node's request and response, after the fast path has passed the connection on in mid-request. */
   continueWith(request: HttpRequest, response: HttpResponse): void {
     request.sendTo(DISCARD)
     this.request = request
     this.response = response
   }
 
-  /** Begins when those before it on its connection have been answered; refused where too many of them wait. */
+  /** Runs `work` in pipeline order. Answers OVERLOADED if too many requests are waiting. */
   enqueue(pipeline: Pipeline, work: (exchange: Exchange) => void): void {
     this.#work = work
     if (!pipeline.take(this)) this.fail('OVERLOADED')
@@ -119,8 +120,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   }
 
   /**
-   * Takes one of the places for requests in flight, before any work and before the body is read; throws OVERLOADED. Bodies on their way are not
-   * in progress: clients that send slowly would hold the places of those that do not.
+   * Takes an in-flight slot before any work and before the body is read. Throws OVERLOADED. The request does not count
+   * as in progress yet, or slow senders would crowd out fast ones.
    */
   admit(): void {
     const { server } = this
@@ -130,7 +131,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.#admitted = true
   }
 
-  /** Counts bytes of a body against what the edge may hold; false where there is no room. */
+  /** Reserves buffer space for body bytes. False if the server's limit is reached. */
   holdBytes(bytes: number): boolean {
     const { server } = this
     if (server.requestBytes + bytes > server.bounds.requestBytesInFlight) return false
@@ -148,7 +149,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.#admitted = false
   }
 
-  /** Asks the database by `start` and answers with `then`, or with the failure it gives. */
+  /** Calls the database through `start`, then passes the outcome to `then` or answers with the failure. */
   ask<Outcome extends { readonly status: 'ok' }>(
     start: (done: (outcome: Outcome | Failure) => void) => void,
     then: (outcome: Outcome) => void,
@@ -189,7 +190,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     else this.fail('INTERNAL', { beside: { requestId } }, requestId)
   }
 
-  /** Answers with an error of the table. */
+  /** Answers with one of `ERRORS`. */
   fail(code: ErrorCode, details: ErrorDetails = {}, requestId = this.server.requestId()): void {
     const { retry, status, mayBeWritten } = ERRORS[code]
     const headers: HeaderList = [
@@ -248,7 +249,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
 
   /** Sends the head of a 200 whose work goes on. Further pieces go to `response`, the last one to `endStream`. */
   beginStream(headers: HeaderList, first: string): void {
-    // The node may not live to write the line of its end.
+    // Log the start, because the node may die before the end.
     this.audited?.ended(this.request, this.target, 'begun')
     // Without X-Accel-Buffering nginx holds the pieces back.
     this.response.writeHead(200, [...headers, 'Rotunda-Api', '1', 'X-Accel-Buffering', 'no'])
@@ -273,12 +274,12 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     } else response.write(last, () => request.socket.destroySoon())
   }
 
-  /** Has its connection asked for nothing after it? */
+  /** True if no later request has arrived on the connection. */
   get #isLatest(): boolean {
     return (this.request.socket as ClientSocket).latestExchange === this
   }
 
-  /** Is the rest of the body so short, and sure to come, that the connection can go on afterwards? */
+  /** True if the unread body is short and certain to come, so the connection can stay open. */
   #takesRest(): boolean {
     if (this.request.awaitsContinue) return false
     const length = this.request.fields['content-length']
@@ -286,12 +287,9 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   }
 }
 
-/**
- * Requests that one connection sends without waiting for answers (pipelining). Their client means them in their order: each begins when
- * those before it have been answered, and only reads go on beside reads (RFC 9112, section 9.3.2).
- */
+// HTTP pipelining. A request begins when the earlier ones on its connection are answered. Only reads run concurrently
+// (RFC 9112, section 9.3.2).
 
-/** One request that takes its turn. */
 export interface PipelinedRequest {
   readonly isRead: boolean
   begin(pipeline: Pipeline): void
@@ -302,7 +300,7 @@ export class Pipeline {
   #others = 0
   #waiting: PipelinedRequest[] = []
 
-  /** Begins now, or when its turn has come. False where too many wait already: it must be refused. */
+  /** Begins the request or queues it. False if the queue is full. */
   take(request: PipelinedRequest): boolean {
     if (this.#waiting.length === 0 && this.#mayBegin(request.isRead)) {
       this.#count(request.isRead, 1)
@@ -314,10 +312,9 @@ export class Pipeline {
     return true
   }
 
-  /** One that had begun has been answered. */
   answered(isRead: boolean): void {
     this.#count(isRead, -1)
-    // Later: of a hundred that are answered at once each would begin the next within its own answer.
+    // Deferred, or requests that are answered synchronously would recurse.
     if (this.#waiting.length > 0) setImmediate(() => this.#beginNext())
   }
 
@@ -339,7 +336,7 @@ export class Pipeline {
   }
 }
 
-/** Bodies of requests: taken whole, within bounds that are checked before memory is. */
+// Request bodies are read in full. Limits are checked before memory is allocated.
 
 const EMPTY = new Uint8Array(0)
 
@@ -355,7 +352,7 @@ function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaE
   )
 }
 
-/** The number that a text of digits means. The parser has taken it for one; V8 would first look for everything else that it may be. */
+/** Parses digits faster than `Number`, which tries every other syntax first. */
 function lengthIn(text: string): number {
   let length = 0
   for (let at = 0; at < text.length; at++) {
@@ -384,7 +381,6 @@ function announcedLength(exchange: Exchange, limitBytes: number, what: string): 
   return length
 }
 
-/** The body of one request, as it comes. */
 class BodyReader implements BodySink {
   readonly #exchange: Exchange
   readonly #limitBytes: number
@@ -411,7 +407,7 @@ class BodyReader implements BodySink {
   end(): void {
     const chunks = this.#chunks
     if (chunks === undefined) return
-    // An idle connection remembers its last request, and that must not remember the value.
+    // An idle connection keeps its last exchange, which must not keep the value alive.
     this.#chunks = undefined
     const body = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, this.#length)
     try {
@@ -437,8 +433,8 @@ class BodyReader implements BodySink {
 }
 
 /**
- * Calls `then` with the whole body. Refuses by its head where it is too large, has no length, or finds no room; later where it grows
- * too large or does not come. The bytes are the caller's.
+ * Calls `then` with the whole body, which it may keep. Refuses at once if the announced length is too large, missing,
+ * or beyond the free buffer space, and later if the body grows too large or times out.
  */
 export function readBody(
   exchange: Exchange,
@@ -463,18 +459,16 @@ export function readBody(
   }
 }
 
-/** Throws BAD_PARAM where a request that has no use for a body brings one. */
+/** Throws BAD_PARAM if the request has a body. */
 export function refuseBody({ request }: Exchange): void {
   if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
 }
 
 /**
- * An answer that is given before the request's body has been read. To close at once would reset the connection, and the client might
- * never see why it was refused (RFC 9112, section 9.6). So the answer goes out, what still comes is thrown away within bounds, and
- * only then is the exchange over.
+ * Finishes a response whose request body is still unread; the head has been written. Closing at once would reset the
+ * connection, and the client might miss the error (RFC 9112, section 9.6). So it sends the content, discards the rest
+ * of the body within limits, and only then ends.
  */
-
-/** Sends the answer's content, then takes what is left of the body. The head has been written. */
 function drainThen(exchange: Exchange, request: HttpRequest, content: Uint8Array | string | undefined): void {
   const { server, nodeResponse: response } = exchange
   if (request.awaitsContinue) {
@@ -502,15 +496,13 @@ function drainThen(exchange: Exchange, request: HttpRequest, content: Uint8Array
   request.once('close', finish)
 }
 
-/**
- * The body of a long answer: made and written piece by piece, as its client takes it. So a list of versions costs no more memory than the object that it shows, however
- * many ask for it, and no other request waits for all of it.
- */
+// Large responses are encoded piece by piece, as the client reads. So a list of siblings needs no more memory than its
+// object, however many clients ask, and does not block other requests.
 
 /** Bytes as they are, or a value that is written as base64. */
 export type BodyPart = Uint8Array | { readonly base64Of: Uint8Array }
 
-/** Of bytes that become one piece of base64: a multiple of three. */
+/** Input bytes per piece of base64. Must be a multiple of three. */
 const PIECE_BYTES = 48 * 1024
 
 export class StreamedBody {
@@ -522,7 +514,7 @@ export class StreamedBody {
     this.length = parts.reduce((sum, part) => sum + lengthOf(part), 0)
   }
 
-  /** Text is ASCII. */
+  /** Strings are ASCII. */
   *pieces(): Generator<Uint8Array | string, void> {
     for (const part of this.#parts) {
       if (isBytes(part)) yield part
@@ -540,7 +532,7 @@ export class StreamedBody {
     return Buffer.concat([...this.pieces()].map(bytes), this.length)
   }
 
-  /** Writes as much as the client takes, and the rest as it takes more. */
+  /** Writes the body, respecting backpressure. */
   pipeTo(response: HttpResponse): void {
     const pieces = this.pieces()
     const goOn = (): void => {
@@ -565,9 +557,7 @@ function lengthOf(part: BodyPart): number {
   return isBytes(part) ? part.length : Math.ceil(part.base64Of.length / 3) * 4
 }
 
-/** Large answers, counted until the client has taken them: many slow readers of large values would otherwise fill the memory. */
-
-/** Is there room for an answer of this size? Small ones are not counted. */
+/** True if a response of this size fits the server's buffer limit. Small ones are not counted. */
 export function canBuffer(exchange: Exchange, bytes: number): boolean {
   const { server } = exchange
   return (
@@ -576,7 +566,10 @@ export function canBuffer(exchange: Exchange, bytes: number): boolean {
   )
 }
 
-/** Sends like exchange.send, a long body piece by piece; throws OVERLOADED where too many bytes wait for their readers already. */
+/**
+ * Like `exchange.send`, but counts a large body until the client has read it, so that slow readers cannot fill the
+ * memory. Throws OVERLOADED at the limit.
+ */
 export function sendBuffered(
   exchange: Exchange,
   status: number,

@@ -1,13 +1,26 @@
 /**
- * Connections on which requests for values come whole and one at a time, as nearly all do. For each of them Node's HTTP server makes streams, listeners and timers for what may still
- * come, which takes as much processor time as all that this edge does with the request. Here nothing more comes.
+ * A fast path that serves simple requests for values without Node's HTTP server, which creates streams, listeners and
+ * timers for each request. It takes requests that arrive complete and one at a time, as nearly all do. TLS connections
+ * do not use it.
  *
- * The first request that is anything else takes its connection to Node's server, and the connection stays there. One that comes before the last was answered does so as well: then
- * Node reads both, and the first, which is being carried out, is answered through it. So the two are answered in their order. A client that asks without taking its answers goes there
- * too: Node stops reading from it.
+ * It uses private fields of Node's sockets (`SocketInternals`), so it should go if Fastify ever costs at most a fifth
+ * more. This is the nodes' CPU time per request through Fastify, as a multiple of that on this path:
  *
- * Many clients write the head of a put first and its body after it. So a head that comes alone waits a moment for a body that fits into one piece. It takes no place and counts
- * for nothing until then, and what waits is no more than the head that every connection may hold.
+ *                get                 put
+ *   one node     1.38 (1.33-1.51)    1.05 (1.01-1.14)
+ *   three nodes  1.18 (0.99-1.28)    1.08 (0.98-1.28)
+ *
+ * These are medians and ranges of five alternating runs on a busy 2-core host: Node 20, `rotunda dev`, 1 kB values, 30
+ * connections. To repeat it, remove the call of `bypassFastifyForValues`. `rewriteUrl` then routes values by a literal
+ * path, which is the least work that Fastify can do.
+ *
+ * A connection moves to Node's server for good in these cases:
+ * - It sends any other kind of request.
+ * - It pipelines. Node then parses both requests, and the running one is answered through Node, which keeps the order.
+ * - It does not read its responses. Node then stops reading from it.
+ *
+ * Many clients write a put's head and body separately, so a lone head waits briefly for a body that fits one chunk. It
+ * takes no request slot meanwhile, and no more memory than any connection may use for a head.
  */
 
 import { STATUS_CODES } from 'node:http'
@@ -19,18 +32,17 @@ import { type BodySink, BREAKS_HEAD, Head, type HeadFields, httpDate } from './r
 import type { ClientSocket, HttpResponse } from './types.js'
 import { classify, type Target } from './url.js'
 
-/** Carries out a request. */
 type RequestHandler = (request: FastPathRequest, response: FastPathResponse) => void
 
 export interface FastPathDeps {
   readonly server: ServerState
-  /** Undefined where the target is no value's. */
+  /** Undefined unless the target is a value. */
   handlerFor(target: Target, method: string): RequestHandler | undefined
-  /** Node's own way of speaking HTTP with a connection. */
+  /** Gives the connection to Node's HTTP server. */
   passToNode(socket: Socket): void
 }
 
-/** A request whose body is to come in the next piece. */
+/** A request whose body is expected in the next chunk. */
 interface PendingRequest {
   readonly parsed: ParsedHead
   readonly target: Target
@@ -38,28 +50,26 @@ interface PendingRequest {
   readonly chunk: Buffer
 }
 
-/** How long a head waits for its body: a client that writes both one after the other needs microseconds. Less than a node that stops leaves to connections (closeDrainMs). */
+/** How long a head waits for its body, which usually takes microseconds. Must be below `limits.closeDrainMs`. */
 const BODY_WAIT_MS = 100
 
-/** What one read of a socket gives at the most. */
+/** The most that one socket read returns. */
 const CHUNK_BYTES = 64 * 1024
 
-/** The client closes first: what it sends after the time that it was told would be lost. */
+/** Lets the client close first. A request sent just as the announced timeout ends would otherwise be lost. */
 const KEEP_ALIVE_GRACE_MS = 1_000
 
-/** What a socket does that somebody pauses: without it, it goes on filling its buffer. Node's HTTP server has the same, with the same inside of the socket. */
+/** Needed to really stop a paused socket, which otherwise keeps filling its buffer. Node's HTTP server does the same. */
 interface SocketInternals {
   readonly _handle?: { reading: boolean; readStop(): void; readStart(): void; writeQueueSize?: number } | null
 }
 
-/** Bytes that the system has taken. A socket counts as written what only waits in its queue. */
+/** Bytes that the OS has accepted. `bytesWritten` also counts those that are still queued. */
 function takenBytes(socket: Socket): number {
   return socket.bytesWritten - ((socket as SocketInternals)._handle?.writeQueueSize ?? 0)
 }
 
-/**
- * For whoever pauses a socket while it tells of data: after that its stream would read on by itself. Now it takes itself for reading already.
- */
+/** Call it before pausing in a `data` event. It marks the stream as reading, so that it starts no further read. */
 function preventReadAhead(socket: Socket): void {
   socket.read(0)
 }
@@ -82,16 +92,16 @@ export class FastPathConnection {
   readonly #deps: FastPathDeps
   readonly #socket: ClientSocket
   #pending: PendingRequest | undefined
-  /** To the request that is being carried out, and the bytes of that request. */
+  /** The running request, its response, and its raw bytes. */
   #response: FastPathResponse | undefined
   #request: FastPathRequest | undefined
   #chunks: readonly Buffer[] = []
-  /** What came while its answer was being written. */
+  /** Chunks that arrived while the response was being written. */
   #early: Buffer[] = []
   #hasServed = false
   /** The client sends nothing more. */
   #isHalfClosed = false
-  /** For so long nothing has moved, as of the last look; and when that was to be looked at again. */
+  /** The idle time as of the last timeout, and the length of the current timeout. */
   #idleMs = 0
   #timeoutMs = 0
   #takenBytes = 0
@@ -137,7 +147,7 @@ export class FastPathConnection {
     }
   }
 
-  /** It is for another process of this member, or that one may as well have it. */
+  /** True if the connection went to another process of this member, because it names that one or to spread the load. */
   #handOff(chunk: Buffer): boolean {
     const takeOut = this.#deps.server.sharing?.socketHandoff?.(chunk)
     if (takeOut === undefined) return false
@@ -182,7 +192,7 @@ export class FastPathConnection {
   }
 
   readonly #answered = (): void => {
-    // A body that nobody wanted.
+    // Release the body if the route did not read it.
     this.#request?.leaveSink()
     this.#request = undefined
     this.#response = undefined
@@ -206,20 +216,20 @@ export class FastPathConnection {
     socket.setTimeout(0)
   }
 
-  /** From now on Node's server has it. */
+  /** Gives the connection to Node's server for good, and replays `chunks` to it. */
   #passToNode(chunks: readonly Buffer[]): void {
     const socket = this.#socket
     this.#detach()
     preventReadAhead(socket)
     this.#deps.passToNode(socket)
-    // At once: Node may pause it at the first request, and takes nothing after that.
+    // Emit one chunk: Node may pause the socket at the first request and accept nothing more.
     socket.emit('data', chunks.length === 1 ? chunks[0] : Buffer.concat(chunks))
   }
 
   readonly #halfClosed = (): void => {
     if (this.#pending !== undefined) {
       this.#passToNode([this.#pending.chunk])
-      // Node has not heard of it.
+      // Node's listener missed the event.
       this.#socket.emit('end')
       return
     }
@@ -230,7 +240,10 @@ export class FastPathConnection {
 
   readonly #failed = (error: Error): void => refuseMalformed(this.#deps.server, error, this.#socket)
 
-  /** How long nothing may move: between head and body, after an answer, while one is awaited, and before the first request. */
+  /**
+   * The idle timeout for the current state: between head and body, during a response, after one, or before the first
+   * request.
+   */
   get #maxIdleMs(): number {
     if (this.#pending !== undefined) return BODY_WAIT_MS
     const { keepAliveMs, idleSocketMs, headTimeoutMs } = this.#deps.server.bounds
@@ -245,7 +258,6 @@ export class FastPathConnection {
     this.#socket.setTimeout(this.#timeoutMs)
   }
 
-  /** Nothing has moved since the last look. */
   readonly #onTimeout = (): void => {
     if (this.#pending !== undefined) {
       this.#passToNode([this.#pending.chunk])
@@ -265,12 +277,10 @@ export class FastPathConnection {
   }
 }
 
-/**
- * Reads the request of a value that has come whole, or whose head alone has come whole, in the plainest form that HTTP has. It understands little, on purpose: whatever
- * is written in any other way is left to Node's parser, so that two readers of one text can never see two requests in it.
- */
+// The parser accepts only the plainest form of HTTP. Everything else goes to Node's parser, so that the two can never
+// read the same bytes differently.
 
-/** A request, and where its body lies in the piece; where that ends there, the body is still to come. */
+/** If the chunk ends at `bodyAt`, the body is still to come. */
 export interface ParsedHead {
   readonly method: string
   readonly url: string
@@ -282,17 +292,17 @@ export interface ParsedHead {
 
 const HEAD_END = Buffer.from('\r\n\r\n')
 
-/** A line for the request, and fields without folded lines (RFC 9112, sections 3 and 5). */
+/** A request line and headers without folding (RFC 9112, sections 3 and 5). */
 const PLAIN =
   /^(GET|HEAD|PUT|DELETE) ((?:\/\d{1,3})?\/v1\/kv(?:64)?\/[!-~]+) HTTP\/1\.1\r\n((?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*\r\n)+)\r\n$/
 
-/** As many digits are surely a number. */
+/** Nine digits cannot overflow. */
 const LENGTH = /^\d{1,9}$/
 
 const SPACE = 32
 const TAB = 9
 
-/** Undefined: neither all of it nor exactly its head is in the piece, or something else is, or it is not plain. */
+/** Undefined unless the chunk is exactly one plain request, or exactly its head. */
 export function parseSimpleRequest(chunk: Buffer, maxHeadBytes: number): ParsedHead | undefined {
   const end = chunk.indexOf(HEAD_END)
   if (end === -1 || end > maxHeadBytes) return undefined
@@ -309,7 +319,7 @@ export function parseSimpleRequest(chunk: Buffer, maxHeadBytes: number): ParsedH
   return { method, url: found[2]!, rawHeaders, head, bodyAt, bodyBytes }
 }
 
-/** Names and values in turn, as Node gives them; undefined where one of them is said twice, or bears on the connection. */
+/** Headers in the form of `rawHeaders`. Undefined for a repeated Content-Length or a Proxy-Connection. */
 function fieldsOf(lines: string): string[] | undefined {
   const fields: string[] = []
   let hasLength = false
@@ -328,7 +338,7 @@ function fieldsOf(lines: string): string[] | undefined {
   return fields
 }
 
-/** Without the white space around it. */
+/** The header value, trimmed. */
 function valueIn(lines: string, from: number, to: number): string {
   let [first, end] = [from, to]
   while (first < end && isSpace(lines.charCodeAt(first))) first++
@@ -340,7 +350,7 @@ function isSpace(code: number): boolean {
   return code === SPACE || code === TAB
 }
 
-/** Bytes of the body by its head; undefined where that is for Node to say. */
+/** The announced body length. Undefined if Node's parser must handle the request. */
 function bodyLength({ fields }: Head, method: string): number | undefined {
   const { connection, 'content-length': length } = fields
   if (fields['transfer-encoding'] !== undefined || fields.expect !== undefined) return undefined
@@ -350,7 +360,7 @@ function bodyLength({ fields }: Head, method: string): number | undefined {
   return Number(length)
 }
 
-/** A request that came whole: as its exchange looks at it, like an `HttpRequest`. */
+/** The fast path's counterpart of `HttpRequest`. */
 export class FastPathRequest {
   readonly unread = undefined
   readonly awaitsContinue = false
@@ -389,22 +399,19 @@ export class FastPathRequest {
   /** Gives the body to `sink`, all at once. */
   sendTo(sink: BodySink): void {
     const body = this.#body
-    // An idle connection remembers its last request, and that must not remember the value.
+    // An idle connection keeps its last request, which must not keep the value alive.
     this.#body = undefined
     if (body !== undefined) sink.chunk(body)
     sink.end()
   }
 
-  /** Nothing more comes. */
   leaveSink(): void {
     this.#body = undefined
   }
 }
 
-/**
- * An answer to a request that came whole, with what its exchange needs of Node's `ServerResponse`, and the same bytes. Head and body leave in one write, and nobody is told of it
- * by events unless he asks.
- */
+// The response writes the same bytes as Node's `ServerResponse`. Head and body go out in one write, and listeners are
+// set up only on demand.
 
 class FastPathResponse implements HttpResponse {
   shouldKeepAlive = true
@@ -416,7 +423,7 @@ class FastPathResponse implements HttpResponse {
   #isEnded = false
   #atEnd: (() => void) | undefined
 
-  /** `ended`: the answer has been given to the socket, which may still have to write it. */
+  /** `ended` is called when the whole response is with the socket, which may still have to send it. */
   constructor(socket: ClientSocket, server: ServerState, ended: () => void) {
     this.#socket = socket
     this.#server = server
@@ -448,7 +455,7 @@ class FastPathResponse implements HttpResponse {
     this.headersSent = true
   }
 
-  /** False: the client takes it slowly; `drain` tells when it has. */
+  /** False means backpressure: wait for `drain`. */
   write(content: string | Uint8Array, encoding: BufferEncoding = 'utf8'): boolean {
     const socket = this.#socket
     const head = this.#head
@@ -490,7 +497,7 @@ class FastPathResponse implements HttpResponse {
     socket.on('close', tell)
     this.#atEnd = () => {
       if (socket.writableLength === 0) process.nextTick(tell)
-      // Called when all before it has been written.
+      // The callback runs when all earlier writes are done.
       else if (socket.writable) socket.write('', tell)
     }
     if (this.#isEnded) this.#atEnd()

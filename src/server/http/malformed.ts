@@ -1,6 +1,6 @@
 /**
- * What the HTTP parser refuses, and requests that do not arrive in time: they have no request object to answer, or only half of one.
- * The answer is JSON like every other error and closes the connection, since nobody knows where the next request would begin.
+ * Answers requests that are malformed or time out, and so have no complete request object. The error is the usual
+ * JSON. The connection is closed, because the start of the next request is unknown.
  */
 import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
@@ -14,7 +14,7 @@ interface Refusal {
   readonly message?: string
 }
 
-/** What the parser stumbled over, as Node tells of it. */
+/** The error of Node's `clientError` event. */
 interface ParserError extends NodeJS.ErrnoException {
   /** A buffer. */
   readonly rawPacket?: unknown
@@ -23,7 +23,7 @@ interface ParserError extends NodeJS.ErrnoException {
 
 const REQUEST_LINE = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+ [!-~]+ HTTP\/1\.[01]\r?$/
 
-/** Is the line in which the parser stopped that of a request, so that only the method is unknown? */
+/** True if the parser stopped in a well-formed request line, so that only the method is unknown. */
 function isRequestLine({ rawPacket, bytesParsed = 0 }: ParserError): boolean {
   if (!Buffer.isBuffer(rawPacket)) return false
   const start = bytesParsed === 0 ? 0 : rawPacket.lastIndexOf('\n', bytesParsed - 1) + 1
@@ -35,7 +35,6 @@ function isRequestLine({ rawPacket, bytesParsed = 0 }: ParserError): boolean {
   )
 }
 
-/** By the codes of Node's HTTP server; whatever is not named here is malformed in some other way. */
 function refusalOf(error: ParserError): Refusal {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
@@ -53,7 +52,7 @@ function refusalOf(error: ParserError): Refusal {
   }
 }
 
-/** An answer without a request, as its bytes go out. */
+/** A complete error response, to be written straight to a socket. */
 export function rawAnswer({ code, message }: Refusal, requestId: string, wallMs: number): string {
   const body = errorJson(code, { message })
   return [
@@ -72,7 +71,7 @@ export function rawAnswer({ code, message }: Refusal, requestId: string, wallMs:
   ].join('\r\n')
 }
 
-/** Refuses on a connection that Node's server has let go of, and closes it. */
+/** Sends an error on a socket that Node's server has detached, and closes it. */
 export function answerRaw(server: ServerState, socket: ClientSocket, { code, message }: RotundaError): void {
   if (!socket.writable) return
   socket.write(rawAnswer({ code, message }, server.requestId(), server.clock.wallMs()))
@@ -80,8 +79,8 @@ export function answerRaw(server: ServerState, socket: ClientSocket, { code, mes
 }
 
 /**
- * Answers on a socket whose stream of requests is broken. Where an earlier request of this connection is still being worked on, its own
- * answer must come first and be true ("nothing was written" would not be), so the connection just ends behind it.
+ * Handles a parser error. If an earlier request is still running, the connection just ends after its response: the
+ * client would take "nothing was written" for the answer to that request.
  */
 export function refuseMalformed(server: ServerState, error: ParserError, socket: ClientSocket): void {
   if (error.code === 'ECONNRESET' || socket.destroyed) {
@@ -89,7 +88,7 @@ export function refuseMalformed(server: ServerState, error: ParserError, socket:
     return
   }
   const latest = socket.latestExchange
-  // Each further piece of a broken stream is reported again; the end is on its way already.
+  // Node reports every further chunk of a broken stream, but the connection is closing already.
   if (!socket.writable || latest?.broken === true) return
   server.measurements.malformed++
   const refusal = refusalOf(error)
@@ -101,7 +100,7 @@ export function refuseMalformed(server: ServerState, error: ParserError, socket:
   latest.broken = true
   latest.response.shouldKeepAlive = false
   if (!latest.answered) latest.body?.refuse(new RotundaError(refusal.code, refusal.message))
-  // Node keeps it until those before it have been answered.
+  // Node has queued this response behind earlier ones.
   else if (latest.nodeResponse.socket === null) latest.response.once('close', () => socket.destroySoon())
   else socket.destroySoon()
 }

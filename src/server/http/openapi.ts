@@ -1,6 +1,6 @@
 /**
- * The OpenAPI document of the HTTP edge, made from its routes. @fastify/swagger would describe what fastify reads and checks: here that is nothing
- * (server.ts), and each route would have to be told to it a second time.
+ * Builds the OpenAPI document from the routes. @fastify/swagger describes only what Fastify parses and validates,
+ * which is nothing here (see server.ts), so it would need every route declared twice.
  */
 import { ERRORS, type ErrorCode } from '../../errors.js'
 import { limits } from '../../limits.js'
@@ -24,13 +24,12 @@ const TOKEN: Json = {
     'An API token: `rotunda_` and 43 characters. Where the nodes demand none (`--require-auth`), requests without one are served as well, those for tokens apart.',
 }
 
-/** The whole document, for this version of the software. */
 export function openapiDocument(routes: readonly RouteAt[], version: string): Json {
   const paths: Record<string, Json> = {}
   for (const route of routes)
     paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operationOf(route) }
   const schemas: Record<string, Json> = {}
-  /** A schema with a name stands among the components, and a reference where it is used. */
+  /** Moves a named schema into the components and returns a reference to it. */
   const refer = (_key: string, value: unknown): unknown => {
     if (!(value instanceof NamedSchema)) return value
     schemas[value.name] ??= plain(value.schema)
@@ -79,13 +78,12 @@ function marked(responses: Record<string, Json>): Json {
   )
 }
 
-/** With the scope that the token needs. */
 function securityOf(needs: Permission): Json[] {
   if (needs === 'nothing') return []
   return needs === 'operator' ? [{ token: ['admin'] }] : [{ token: [needs] }, {}]
 }
 
-/** Some follow from what a route takes. */
+/** The route's own errors, and those implied by its inputs. */
 function errorsOf({ path, needs, query, body, admits, errors = [] }: RouteAt): ErrorCode[] {
   const codes: ErrorCode[] = errors.filter((code) => code !== 'FORBIDDEN')
   if (needs !== 'nothing') codes.push('UNAUTHENTICATED', 'FORBIDDEN')
@@ -125,9 +123,7 @@ function pieceOf(name: string, path: string): Json {
   }
 }
 
-/** The error answers of the OpenAPI document, made from the table of errors. */
-
-/** What any request may be answered with, whatever it asks for. */
+/** Errors that any request may get. */
 const ALWAYS: readonly ErrorCode[] = [
   'BAD_REQUEST',
   'BAD_PARAM',

@@ -1,6 +1,7 @@
 /**
- * The page for operators: files that everybody may load, and that show nothing by themselves. What they show they ask by the routes that everybody has, with the token that a person gives
- * them. They are read anew each time: a page is opened now and then, and is up to date once it has been built.
+ * Serves the dashboard's static files. They are public and hold no data; the dashboard fetches that from the ordinary
+ * routes with the user's token. The files are read for every request, since requests are rare and a rebuild should
+ * show at once.
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -10,7 +11,7 @@ import type { HttpRequest } from './request.js'
 import { defineRoute, maySeeStatus, type Route } from './route.js'
 import { TEXT } from './schema.js'
 
-/** Where `GET /` leads browsers. Without a slash at its end, so that links in it mean the same as from there. */
+/** Browsers get this for `GET /`. It has no trailing slash, so relative links work from both paths. */
 export const PAGE_PATH = '/page'
 
 /** Beside the compiled code. */
@@ -19,7 +20,7 @@ const FOLDER = new URL('../../page/', import.meta.url)
 const OK = 200
 const NOT_MODIFIED = 304
 
-/** A browser that opens the node's address; programs that take anything get what they always got. */
+/** True if the client asks for HTML by name, as browsers do. A wildcard is not enough. */
 export function asksForPage({ method, fields }: HttpRequest): boolean {
   if ((method !== 'GET' && method !== 'HEAD') || fields.accept === undefined) return false
   const html = preferenceFor(fields.accept, 'text/html')
@@ -39,7 +40,10 @@ function probeSources(exchange: Exchange): string[] {
   })
 }
 
-/** Nothing but the node's own script and style, no forms and frames, no text that becomes HTML; and requests only to the node and to `others`. */
+/**
+ * The Content-Security-Policy: only the node's own script and style, no forms, frames or HTML from strings, and
+ * requests only to the node and `others`.
+ */
 function policy(others: readonly string[]): string {
   return [
     "default-src 'none'",

@@ -1,5 +1,6 @@
 /**
- * How versions are written into an answer: one value as its own bytes, several as JSON or as multipart/mixed (RFC 2046, section 5.1), of which the values are no copies.
+ * Turns an object into an HTTP response: one version as its own bytes, several as JSON or multipart/mixed (RFC 2046,
+ * section 5.1), none as a 404. Values are not copied. Start at `answerVersions`.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -19,7 +20,7 @@ import { BASE64URL, closedObject, type Json, listOf, NamedSchema, object, TEXT, 
 import type { HeaderList } from './types.js'
 
 const END_OF_LIST = ']}'
-/** The same as answers write it. */
+/** `META_PREFIX` as responses spell it. */
 const META_HEADER = 'Rotunda-Meta-'
 
 /** Content type, encoding and meta as headers. */
@@ -36,7 +37,7 @@ function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): H
 
 export const EXPIRES = { description: 'When the value ends; absent if it never does.', schema: TIME }
 
-/** Adds `Rotunda-Expires` if there is an end. */
+/** Adds `Rotunda-Expires` if the value expires. */
 export function withExpires(headers: HeaderList, expiryMs: number | undefined): HeaderList {
   const time = expiresAt(expiryMs)
   if (time !== undefined) headers.push('Rotunda-Expires', time)
@@ -58,7 +59,7 @@ export function bytesMember(name: string, bytes: Uint8Array): Record<string, str
     : { [`${name}64`]: buffer.toString('base64url') }
 }
 
-/** Meta names come from clients: an object without prototype holds even `__proto__` as a name like any other. */
+/** Clients choose meta names. Without a prototype, `__proto__` is a name like any other. */
 function metaObject(meta: Attributes['meta']): Record<string, string> {
   const object: Record<string, string> = Object.create(null)
   for (const [name, value] of meta) object[name] = asText(value)
@@ -107,7 +108,7 @@ export const VERSIONS = new NamedSchema(
   ),
 )
 
-/** All but the value. */
+/** A version's JSON without its value. */
 function versionJson(sibling: Version): Record<string, unknown> {
   const { contentType, contentEncoding, meta } = attributesOf(sibling)
   const writtenAt = new Date(sibling.wallMs).toISOString()
@@ -122,7 +123,6 @@ function versionJson(sibling: Version): Record<string, unknown> {
   }
 }
 
-/** What the JSON form of an answer holds, for a list of tombstones. */
 function tombstonesJson(
   bucket: Uint8Array,
   key: Uint8Array,
@@ -137,7 +137,7 @@ function tombstonesJson(
   }
 }
 
-/** The same as text, for a list of versions: each value is the last member of its version. */
+/** The same shape as `tombstonesJson`, streamed. The value is the last field of each version. */
 export function versionsJson(
   bucket: Uint8Array,
   key: Uint8Array,
@@ -161,7 +161,7 @@ export function versionsJson(
   return new StreamedBody(parts)
 }
 
-/** A boundary that occurs in none of the values: the digest alone could be foreseen by whoever writes the next one. */
+/** Finds a boundary that occurs in no value. A writer could predict the digest alone. */
 function boundaryFor(digest: string, siblings: readonly Sibling[]): string {
   for (let attempt = 0; ; attempt++) {
     const boundary = `rotunda-${digest}-${attempt}`
@@ -195,12 +195,12 @@ export function multipart(
   return { contentType: `multipart/mixed; boundary="${boundary}"`, body: new StreamedBody(parts) }
 }
 
-/** The versions that a list shows: what there is to read, or all that is there. */
+/** The live versions, or with `every` also repeats and tombstones. */
 export function listed(versions: Versions, every: boolean): readonly Version[] {
   return every ? [...versions.all, ...versions.tombstones] : versions.live
 }
 
-/** When the latest of them was written, by the clocks of those who took them. */
+/** The latest write time, by the clocks of the nodes that accepted the writes. */
 export function latestWallMs(siblings: readonly Sibling[]): number {
   return siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs), 0)
 }
@@ -211,8 +211,6 @@ export const CONTEXT: Json = {
   schema: { ...TEXT, maxLength: limits.contextTokenBytes },
 }
 
-/** The answer that shows a key: one version as itself, several as a list, none as a 404. */
-
 export interface ReadResult {
   readonly bucket: Uint8Array
   readonly key: Uint8Array
@@ -221,9 +219,8 @@ export interface ReadResult {
   readonly fastest: string
 }
 
-/** What the client wants to see. */
 export interface ReadOptions {
-  /** ?versions=true: a list in any case, of all that is there: repeats and tombstones too. */
+  /** `?versions=true`: always send a list, including repeats and tombstones. */
   readonly versions: boolean
   /** The Accept header: the form of a list. */
   readonly accept: string | undefined
@@ -231,7 +228,7 @@ export interface ReadOptions {
   readonly noneMatch: string | undefined
 }
 
-/** On every answer of a value: it is never stored unchecked, sniffed for another type, or run as a page of this origin. */
+/** Keep browsers from caching a value without revalidation, sniffing its type, or running it as a page of this origin. */
 const VALUE_HEADERS: readonly string[] = [
   'Cache-Control',
   'no-cache',
@@ -274,7 +271,7 @@ const LISTS = {
   'multipart/mixed': { schema: { ...TEXT, description: 'One part for each version, with its own headers.' } },
 }
 
-/** What the OpenAPI document says of these answers. */
+/** For the OpenAPI document. */
 export const VALUE_RESPONSES: Readonly<Record<number, Json>> = {
   200: {
     description: 'One version: its bytes; with versions=true a list.',
@@ -298,7 +295,6 @@ export const NOT_MODIFIED_RESPONSE: Json = {
   headers: { ...LIST_HEADERS, 'Rotunda-Expires': EXPIRES },
 }
 
-/** Of a 404. */
 export const NOT_FOUND_RESPONSE = {
   headers: { 'Rotunda-Context': CONTEXT, Vary: VARY },
   schema: {
@@ -311,7 +307,7 @@ const OK = 200
 const SEVERAL = 300
 const NOT_MODIFIED = 304
 
-/** Nothing live. Where a deletion or history is known the context says so, and who asked for all versions gets the tombstones. */
+/** Sends a 404. It has a context if the key has a history, and lists the tombstones if all versions were asked for. */
 function answerNothing(
   exchange: Exchange,
   reading: ReadResult,
@@ -355,7 +351,7 @@ function answerList(
   }
 }
 
-/** Shows what was read. */
+/** Sends the response to a read. */
 export function answerVersions(exchange: Exchange, reading: ReadResult, options: ReadOptions): void {
   const { bucket, key, object, fastest } = reading
   const versions = versionsOf(object)
@@ -370,7 +366,7 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
   const context = exchange.server.tokens.seal('context', bucket, key, fastest, versions.context)
   const headers = ['ETag', etag, 'Rotunda-Context', context, ...VALUE_HEADERS]
   if (options.noneMatch !== undefined && matchesIfNoneMatch(options.noneMatch, etag)) {
-    // A touch moves the end and keeps the tag.
+    // A touch changes the expiry but not the ETag.
     exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)
   } else if (form === undefined) {
     headers.push(...versionHeaders(first))
@@ -387,7 +383,7 @@ function shapeOf(form: ListFormat | undefined, tombstones: boolean): Shape {
   return tombstones ? `${form}+tombstones` : form
 }
 
-/** The Accept header, as far as it decides something here: the form in which several versions are shown, and who gets a page for people (RFC 9110, section 12.5.1). */
+// The Accept header (RFC 9110, section 12.5.1) chooses the format of a list, and whether `/` is the dashboard.
 
 /** How several versions are put into one body. */
 export type ListFormat = 'json' | 'multipart'
@@ -417,7 +413,7 @@ function qualityOf(parameters: readonly string[]): number {
   return 1
 }
 
-/** What the header says of one media type: its most precise range decides. */
+/** The preference for one media type. The most precise range decides. */
 export function preferenceFor(accept: string, type: string): Preference {
   let best: Preference = { quality: 0, precision: 0 }
   for (const part of accept.split(',', MAX_RANGES)) {
@@ -438,12 +434,10 @@ export function negotiateListFormat(accept: string | undefined): ListFormat {
   return multipart.precision > json.precision ? 'multipart' : 'json'
 }
 
-/**
- * Entity tags. They digest clock and live dots, which are the same on every node that holds the same versions, and name the form in which
- * these are shown. One version's own bytes have a strong tag; lists of versions have weak ones, since the token within them may differ.
- */
+// An ETag is a digest of the clock and the live dots, which all replicas in sync share, plus a suffix for the format.
+// A single value has a strong tag. A list has a weak one, because the context in it may differ.
 
-/** What is shown: the one value itself, or a list in this form, with tombstones or without. */
+/** The body is the value itself, or a list with or without tombstones. */
 export type Shape = 'value' | ListFormat | `${ListFormat}+tombstones`
 
 const SUFFIXES: Record<Shape, string> = {
@@ -467,7 +461,7 @@ export function etagFor(digest: string, shape: Shape): string {
   return shape === 'value' ? `"${digest}"` : `W/"${digest}${SUFFIXES[shape]}"`
 }
 
-/** Does If-None-Match name this tag? Weak comparison (RFC 9110, section 13.1.2). */
+/** Uses weak comparison (RFC 9110, section 13.1.2). */
 export function matchesIfNoneMatch(header: string, etag: string): boolean {
   if (header === etag) return true
   if (header.trim() === '*') return true

@@ -1,11 +1,11 @@
 /**
- * A request as Node's parser delivers it, without what Node's own class does for every request and this edge has no use for. Node's server makes
- * its requests of the class that it is given (option `IncomingMessage`), and this one differs in two things:
+ * Requests and their headers. Node's server creates `HttpRequest` in place of `IncomingMessage`, which saves work in
+ * two ways:
  *
- * - The body goes straight to who reads it. A put's body usually comes with its head; through a Readable it costs three listeners, a buffer and four
- *   callbacks of later ticks. So the parser's `push` ends at the `sink`, if there is one before the first byte. Whoever comes later, or takes what
- *   nobody wanted (exchange.ts), finds the ordinary stream.
- * - `headers` has the fields that are looked at, and no others (request.ts).
+ * - The body goes straight to a sink, if one is set before the first byte. A Readable would cost three listeners, a
+ *   buffer and four deferred callbacks, although a put's body usually arrives with its head. Later readers, such as
+ *   `drainThen`, get the ordinary stream.
+ * - `headers` holds only the headers that the server uses.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -13,12 +13,10 @@ import { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import { classify, SOCKET_PATH, type Target } from './url.js'
 
-/** Who reads a body. */
 export interface BodySink {
   chunk(bytes: Buffer): void
-  /** All of it has come. */
   end(): void
-  /** The connection has gone before the end: nothing more will come. */
+  /** The connection closed before the body was complete. */
   gone(): void
 }
 
@@ -26,16 +24,15 @@ export class HttpRequest extends IncomingMessage {
   target: Target | undefined = undefined
   /** The client waits for "100 Continue" before it sends the body. */
   awaitsContinue = false
-  /** The end came, and not by way of the stream. */
+  /** The body ended without passing through the stream. */
   endedDirectly = false
   #head: Head | undefined = undefined
   #sink: BodySink | undefined = undefined
-  /** Something of the body, or its end, has gone into the stream. */
+  /** Part of the body, or its end, went into the stream. */
   #streams = false
-  /** Node's own: somebody reads, so that it need not. */
+  /** A private field of Node: the body has a reader, so Node need not discard it. */
   declare _consuming: boolean
 
-  /** What the head says. */
   get head(): Head {
     this.#head ??= new Head(this.rawHeaders)
     return this.#head
@@ -45,7 +42,6 @@ export class HttpRequest extends IncomingMessage {
     return this.head.fields
   }
 
-  /** Has the request a body, by its head? */
   get announcesBody(): boolean {
     const { fields } = this
     const length = fields['content-length']
@@ -57,7 +53,10 @@ export class HttpRequest extends IncomingMessage {
     return !this.complete && this.announcesBody ? this : undefined
   }
 
-  /** Is this a WebSocket for clients? Node's parser sets `upgrade` for any protocol, also those that a request only offers (h2c): they are served as HTTP. */
+  /**
+   * True for a WebSocket upgrade at our path. Node sets `upgrade` for any offered protocol, such as h2c; those
+   * requests are served as HTTP.
+   */
   get opensSocket(): boolean {
     if (classify(this.url ?? '').path !== SOCKET_PATH) return false
     const { rawHeaders } = this
@@ -67,7 +66,7 @@ export class HttpRequest extends IncomingMessage {
     return false
   }
 
-  /** For a library that looks at fields which this edge does not. */
+  /** Restores all headers, for the ws library. */
   withAllHeaders(): this {
     const headers: Record<string, string> = Object.create(null)
     for (let at = 0; at + 1 < this.rawHeaders.length; at += 2) {
@@ -80,7 +79,7 @@ export class HttpRequest extends IncomingMessage {
     return Object.defineProperty(this, 'headers', { value: headers })
   }
 
-  /** Gives the body to `sink` as it comes. Where some of it, or its end, is in the stream already, it is read there. */
+  /** Passes the body to `sink` as it arrives, through the stream if that has begun. */
   sendTo(sink: BodySink): void {
     if (this.#streams || this.endedDirectly || this.destroyed) {
       this.on('data', (bytes: Buffer) => sink.chunk(bytes))
@@ -92,7 +91,7 @@ export class HttpRequest extends IncomingMessage {
     this._consuming = true
   }
 
-  /** What still comes goes into the stream. */
+  /** Sends the rest of the body into the stream. */
   leaveSink(): void {
     this.#sink = undefined
   }
@@ -129,7 +128,7 @@ const streamEnded = Object.getOwnPropertyDescriptor(Readable.prototype, 'readabl
 
 const upgrades = new WeakSet<HttpRequest>()
 
-// All are accessors here, but properties in Node's types.
+// Node's types declare these as properties, so the class cannot override them with accessors.
 Object.defineProperties(HttpRequest.prototype, {
   upgrade: {
     get(this: HttpRequest) {
@@ -151,17 +150,15 @@ Object.defineProperties(HttpRequest.prototype, {
   },
 })
 
-/**
- * The fields of a request's head that this edge looks at, found in one walk over the raw ones. Node would make an object of all of them, with
- * names in lower case, before it calls anybody; for a name that it does not know (ours) that costs it several copies of the name.
- */
+// Headers are picked out in one pass over `rawHeaders`. Node would first build an object of all of them with lowercase
+// names, copying unknown names such as ours several times.
 
-/** Is `name` the field that is usually written so, or `lower` in any other case? */
+/** Compares without case, trying the two common spellings first. */
 function is(name: string, usual: string, lower: string): boolean {
   return name === usual || name === lower || (name.length === lower.length && name.toLowerCase() === lower)
 }
 
-/** Lines of one name as HTTP joins them (RFC 9110, section 5.3). */
+/** Joins repeated headers (RFC 9110, section 5.3). */
 function joined(before: string | undefined, value: string): string {
   return before === undefined ? value : `${before}, ${value}`
 }
@@ -175,7 +172,7 @@ export function isMeta(name: string): boolean {
   )
 }
 
-/** Values by the names, and joined or dropped where a line is repeated, as in Node's `headers`; undefined where there is no such line. */
+/** The headers that the server uses. Repeats are joined or dropped as in Node's `headers`. */
 export class HeadFields {
   host: string | undefined = undefined
   expect: string | undefined = undefined
@@ -197,16 +194,15 @@ export class HeadFields {
   authorization: string | undefined = undefined
 }
 
-/** What a head says. */
 export class Head {
   readonly fields = new HeadFields()
-  /** Lines of the Host field: with two, whoever stands before this node may have believed the other one. */
+  /** The number of Host headers. With two, a proxy may have used the other one. */
   hosts = 0
   /** There are two different Content-Type lines. */
   hasTwoTypes = false
   /** There are Rotunda-Meta- lines. */
   hasMeta = false
-  /** Bytes of all lines in their plain spelling: one space behind each colon, a line end (RFC 9112, section 5). */
+  /** The size of all header lines, each with one space after the colon and a CRLF (RFC 9112, section 5). */
   linesBytes = 0
 
   constructor(rawHeaders: readonly string[]) {
@@ -286,24 +282,22 @@ export class Head {
   }
 }
 
-/**
- * Texts in HTTP headers. Node's parser gives the bytes of a header as one character each (ISO 8859-1), and writes them back so; a value
- * that came through HTTP therefore keeps its bytes. One that came through another edge may hold any text, and must never break a head.
- */
+// Node reads and writes header values as Latin-1, so those that came over HTTP keep their bytes. Those that came over
+// WebSocket may hold any text, and must never break a response head.
 
 const NOT_PRINTABLE_ASCII = /[^\t\x20-\x7e]/
-/** Of a header's value, each character a byte. */
+/** Matches a byte that is illegal in a header value. */
 export const BREAKS_HEAD = /[^\t\x20-\x7e\x80-\xff]/
 const BEYOND_LATIN1 = /[\u0100-\uffff]/
 
-/** The text as it may stand in a head, or undefined where it may not. Characters beyond ISO 8859-1 are written as UTF-8. */
+/** The text as a header value, or undefined if it cannot be one. Text beyond Latin-1 is encoded as UTF-8. */
 export function asHeader(text: string): string | undefined {
   if (!NOT_PRINTABLE_ASCII.test(text)) return text
   const bytes = BEYOND_LATIN1.test(text) ? Buffer.from(text, 'utf8').toString('latin1') : text
   return BREAKS_HEAD.test(bytes) ? undefined : bytes
 }
 
-/** A header's text for people: read as UTF-8 where its bytes are that, as most clients send it. */
+/** Decodes a header value as UTF-8 if it is valid, since most clients send that. */
 export function asText(header: string): string {
   if (!NOT_PRINTABLE_ASCII.test(header) || BEYOND_LATIN1.test(header)) return header
   const bytes = Buffer.from(header, 'latin1')
@@ -311,8 +305,8 @@ export function asText(header: string): string {
 }
 
 /**
- * The same text for whoever keeps it. V8 makes the text of a header a view of the whole head it was cut from (http/fast-path.ts), up to 64 KiB with all that the client said,
- * which would stay in memory with it.
+ * Copies a header value before it is cached. On the fast path V8 makes it a slice of the whole head, and would keep up
+ * to 64 KiB alive with it.
  */
 export function detachString(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1')
@@ -323,7 +317,10 @@ let lastDay = Number.NaN
 /** `Wed, 23 Dec 2026 `, as toUTCString begins on any moment of that day. */
 let lastDayText = ''
 
-/** A time as RFC 9110, section 5.6.7 wants it. A date is a hundredth of a get for V8 to write, and most versions are of the same day as the last. */
+/**
+ * Formats a date (RFC 9110, section 5.6.7). The day is cached: V8's formatting is 1% of a get, and the day rarely
+ * differs from the last.
+ */
 export function httpDate(wallMs: number): string {
   const day = Math.floor(wallMs / DAY_MS)
   if (day !== lastDay) {

@@ -1,6 +1,6 @@
 /**
- * What a route is: what it takes, what it answers, and who does that. The server, `Allow` and the OpenAPI document are made of these
- * objects (index.ts has them by path), so whatever is said of a route is said once, beside its code.
+ * How to declare a route, with its JSON body and response. Routing, the `Allow` header and the OpenAPI document all
+ * come from these declarations. routes/index.ts lists them by path.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -14,46 +14,45 @@ import { bucketOf, keyOf, type ParameterTable, Query, type ValuesOf } from './ur
 
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface RouteDescription {
-  /** What is read by GET can be asked for by HEAD too (index.ts). */
+  /** Every GET route also serves HEAD. */
   readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What it counts as. */
+  /** Its label in metrics. */
   readonly operation: Operation
-  /** What its caller's API token must be good for. */
   readonly needs: Permission
   readonly summary: string
   readonly description?: string
-  /** Of the request, by name. */
+  /** Request headers by name. */
   readonly headers?: Json
-  /** By status, those that are no errors. Default of a description: the summary. */
+  /** Successful responses by status. Their description defaults to the summary. */
   readonly answers: Readonly<Record<number, Json>>
-  /** Beside those that follow from what it takes. */
+  /** Errors besides those implied by its inputs. */
   readonly errors?: readonly ErrorCode[]
-  /** What errors of a status have besides. */
+  /** Extra headers and fields of error responses, by status. */
   readonly besideErrors?: Readonly<Record<number, { readonly headers?: Json; readonly schema?: Schema }>>
-  /** What people do with it takes many of these requests, such as a backup: alike ones are one line of the audit log. */
+  /** One action, such as a backup, takes many of these requests. The audit log folds equal ones into one line. */
   readonly isPart?: boolean
   /** It goes into the audit log although it needs no scope admin. */
   readonly isAudited?: boolean
-  /** It takes one of the places for requests in flight, and is shed when there is none. */
+  /** It takes an in-flight slot, and is refused if none is free. */
   readonly admits?: boolean
 }
 
 export interface Route extends RouteDescription {
-  /** It may also be asked for by whoever proves that he knows the cluster's secret. */
+  /** A proof of the cluster secret may replace a token. */
   readonly takesProof?: boolean
   readonly query?: Query
   readonly body?: { readonly description?: string; readonly content: Json }
   readonly answer: (exchange: Exchange) => void
 }
 
-/** A body that is taken whole. */
+/** A request body that is read in full. */
 export interface Body<Content> {
-  /** Begins the sentence that refuses a larger one. */
+  /** The subject of the TOO_LARGE message. */
   readonly what: string
   readonly maxBytes: number
   /** Throws BAD_PARAM. */
   readonly read: (bytes: Uint8Array) => Content
-  /** What the audit log may say of it; without it nothing. */
+  /** Picks what the audit log shows of the body. Default: nothing. */
   readonly audited?: (content: Content) => unknown
   readonly content: Json
 }
@@ -61,7 +60,7 @@ export interface Body<Content> {
 interface RouteDefinition<Known extends ParameterTable, Content> extends RouteDescription {
   readonly query?: Known
   readonly body?: Body<Content>
-  /** Also whoever proves that he knows the cluster's secret may ask for it; only of what has a body, which the proof is made of. */
+  /** A proof of the cluster secret may replace a token. Needs a `body`, which the proof covers. */
   readonly takesProof?: boolean
   readonly work: (asked: {
     readonly exchange: Exchange
@@ -70,14 +69,17 @@ interface RouteDefinition<Known extends ParameterTable, Content> extends RouteDe
     readonly key: Uint8Array
     readonly query: ValuesOf<Known>
     readonly body: Content
-    /** When the request was there, with its body: its timeout counts from here. */
+    /** When the request was complete. Its timeout counts from here. */
     readonly sinceMs: number
   }) => void
 }
 
 const NONE = new Uint8Array(0)
 
-/** Any route but those of values, which have their own order of things: the request is read and checked by what the route says, then `work` is called. */
+/**
+ * Makes a route that parses and checks its request as declared, then calls `work`. The routes for values check in
+ * another order and do not use it.
+ */
 export function defineRoute<Known extends ParameterTable = Record<never, never>, Content = undefined>(
   route: RouteDefinition<Known, Content>,
 ): Route {
@@ -111,14 +113,14 @@ export function defineRoute<Known extends ParameterTable = Record<never, never>,
   return { ...described, errors, query, ...(body && { body, takesProof }), answer }
 }
 
-/** A form or script of any page can send a POST without being asked for leave first. Throws FORBIDDEN. */
+/** Stops CSRF: any web page can send a POST without a preflight. Throws FORBIDDEN. */
 function refuseForeignPage({ server, request }: Exchange): void {
   const { origin, host } = request.fields
   if (origin !== undefined && !allowsOrigin(server.allowedOrigins, origin, host, request.socket))
     throw new RotundaError('FORBIDDEN', originRefusal(origin))
 }
 
-/** For routes that answer everybody: true if this caller may be told about the cluster. */
+/** For public routes: true if this caller may be told about the cluster. */
 export function maySeeStatus({ server, request }: Exchange): boolean {
   return server.access.showsStatusTo(
     (request.socket as ClientSocket).certificate,
@@ -126,13 +128,13 @@ export function maySeeStatus({ server, request }: Exchange): boolean {
   )
 }
 
-/** JSON objects that operators send: a few fields, each with its schema and the words that refuse what does not fit it. */
+// JSON request bodies. Each field has a schema and an error message.
 
 const MAX_BYTES = 4 * 1024
 
 export interface Field<Value> {
   readonly schema: Json
-  /** Throws BAD_PARAM for what does not fit, or is not there. */
+  /** Throws BAD_PARAM if the value is invalid or missing. */
   readonly read: (value: unknown, name: string) => Value
   readonly isOptional?: boolean
   /** The audit log does not show it. */
@@ -148,7 +150,7 @@ export function badBody(message: string): RotundaError {
   return new RotundaError('BAD_PARAM', `${message}; nothing was changed.`)
 }
 
-/** A field that must be there. `is` follows its name in the sentence that refuses another value. */
+/** A required field. The error message is its name followed by `is`. */
 export function field<Value>(schema: Json, is: string): Field<Value> {
   return {
     schema,
@@ -168,12 +170,12 @@ export function optional<Value>({ schema, read }: Field<Value>): Field<Value | u
 }
 
 interface JsonBody<Known extends Fields> {
-  /** Of its schema in the OpenAPI document. */
+  /** The schema's name in the OpenAPI document. */
   readonly name: string
   readonly what: string
   readonly example: Json
   readonly fields: Known
-  /** The sentence about a field that it does not take. */
+  /** The error message for an unknown field. */
   readonly surplus: (name: string) => string
 }
 
@@ -216,7 +218,7 @@ function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
   return content as Record<string, unknown>
 }
 
-/** Answers in JSON about the cluster and its keys; values have representation.ts. */
+// JSON responses. For values, see representation.ts.
 
 const OK = 200
 
@@ -240,7 +242,7 @@ export function inJson(schema: Schema): Json {
   return { 'application/json': { schema } }
 }
 
-/** Which member has given the answer, where it matters: this node, or the one that the request was passed on to. */
+/** Names the member that answered: this node, or the one that the request was proxied to. */
 export function memberHeader({ server }: Exchange, member = server.database.nodeId): HeaderList {
   return member === '' ? [] : ['Rotunda-Member', member]
 }

@@ -1,8 +1,8 @@
-/** Schemas: the OpenAPI document shows them, and what a request brings as JSON is checked by the same ones. */
+/** JSON schemas, used both in the OpenAPI document and to validate requests. */
 
 export type Json = Readonly<Record<string, unknown>>
 
-/** A schema that the document has once, under this name; elsewhere it refers to it. */
+/** A schema that the document defines once and refers to by name. */
 export class NamedSchema<Content extends Json = Json> {
   readonly name: string
   readonly schema: Content
@@ -29,7 +29,7 @@ export const AMOUNT = { type: ['number', 'null'], minimum: 0 } as const
 export const BASE64URL = { type: 'string', pattern: '^[A-Za-z0-9_-]+$' } as const
 export const TIME = { type: 'string', format: 'date-time' } as const
 
-/** An object that has the first always, and the others sometimes. */
+/** An object with required and optional properties. */
 export function object<Always extends string = never>(
   always: Readonly<Record<Always, Schema>>,
   sometimes: Schemas = {},
@@ -38,7 +38,7 @@ export function object<Always extends string = never>(
   return { type: 'object', required, properties: { ...always, ...sometimes } }
 }
 
-/** The same with nothing beside them. */
+/** Like `object`, without additional properties. */
 export function closedObject<Always extends string = never>(
   always: Readonly<Record<Always, Schema>>,
   sometimes?: Schemas,
@@ -50,7 +50,7 @@ export function listOf(items: Schema, description?: string): Json {
   return { type: 'array', ...(description === undefined ? {} : { description }), items }
 }
 
-/** What the schema shows of an object: nothing that it does not name, and null for what should be there and is undefined. */
+/** Keeps only the properties that the schema names. Required ones that are undefined become null. */
 export function project<Always extends string>(
   { schema }: NamedSchema<ObjectSchema<Always>>,
   value: Readonly<Record<Always, unknown>>,
@@ -70,18 +70,18 @@ function selected(schema: Schema, value: unknown): unknown {
   return Object.fromEntries(entries)
 }
 
-/** Lists of numbers can be long, and are shown as they are. */
+/** Lists of numbers can be long, so they are not copied. */
 function hasProperties(items: unknown): items is Schema {
   return items instanceof NamedSchema || (items as Json | undefined)?.properties !== undefined
 }
 
-/** Is a value as its schema says? Not for objects: of a body each field is looked at by itself, and refused in a sentence of its own. */
+/** Validates a value. Objects are not supported: bodies are checked field by field, each with its own message. */
 export function fits(schema: Json, value: unknown): boolean {
   for (const keyword in schema) if (!CHECKS[keyword]!(value as never, schema[keyword] as never)) return false
   return true
 }
 
-/** What a keyword wants of a value. The type comes first in a schema, so those after it find a value of that type. */
+/** A check for each keyword. `type` must come first in a schema, because the others rely on it. */
 const CHECKS: Readonly<Record<string, (value: never, wanted: never) => boolean>> = {
   type: isOfType,
   const: (value: unknown, wanted: unknown) => value === wanted,
@@ -90,13 +90,13 @@ const CHECKS: Readonly<Record<string, (value: never, wanted: never) => boolean>>
   minimum: (value: number, least: number) => value >= least,
   maximum: (value: number, most: number) => value <= most,
   minLength: (value: string, least: number) => value.length >= least,
-  // What is bounded here is bounded in bytes.
+  // Our limits are in bytes.
   maxLength: (value: string, most: number) => Buffer.byteLength(value) <= most,
   pattern: (value: string, pattern: string) => new RegExp(pattern).test(value),
   items: (value: unknown, schema: Json) => !Array.isArray(value) || value.every((item) => fits(schema, item)),
   minItems: (value: readonly unknown[], least: number) => value.length >= least,
   maxItems: (value: readonly unknown[], most: number) => value.length <= most,
-  // A time is read by whoever takes one.
+  // Fields that take a time parse it themselves.
   format: () => true,
   description: () => true,
 }

@@ -1,7 +1,10 @@
 /**
- * Fastify as this edge uses it: it runs the server and routes what is not about a value. Values that come whole do not even reach Node's server (whole/). Bucket and key never pass through it: `rewriteUrl`
- * turns each target into the literal path of its route (url.ts), bodies are read by exchange.ts, and every answer is one writeHead on the
- * plain response (exchange.ts). Why not its params, parsers and replies: they decode paths twice over, refuse content types, and copy.
+ * The HTTP server: setup, routing, the checks that every request passes (`begin`), and shutdown.
+ *
+ * Fastify runs the server and routes everything except values. Most requests for values do not even reach Node's
+ * parser (fast-path.ts). Fastify's params, body parsers and replies are unused, because they decode paths twice,
+ * refuse content types, and copy. Instead `rewriteUrl` turns each target into the literal path of its route (url.ts),
+ * and exchange.ts reads the body and writes the response.
  */
 import { type IncomingMessage, METHODS, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -34,7 +37,7 @@ function answerNoRoute(exchange: Exchange): void {
   else exchange.fail('METHOD_NOT_ALLOWED', { headers: ['Allow', methods.join(', ')] })
 }
 
-/** Nothing more is heard of a request whose connection has gone while it waited for its turn. */
+/** Checks a request and runs its route. It is dropped if its connection closed while it waited in the pipeline. */
 function begin(exchange: Exchange, guarded: Guarded, answer: (exchange: Exchange) => void): void {
   if (exchange.request.socket.destroyed) return
   try {
@@ -46,7 +49,6 @@ function begin(exchange: Exchange, guarded: Guarded, answer: (exchange: Exchange
   }
 }
 
-/** Takes a plain request and response. */
 type RequestHandler = (request: HttpRequest | FastPathRequest, response: HttpResponse) => void
 
 interface Served extends Guarded {
@@ -56,7 +58,7 @@ interface Served extends Guarded {
   readonly answer: (exchange: Exchange) => void
 }
 
-/** Runs one route, or the answer for none. */
+/** Makes the handler for a route, or for unknown paths. */
 function serve(server: ServerState, served: Served): RequestHandler {
   const { operation, answer, isPart = false } = served
   const isAudited = isAdministrative(served.needs) || served.isAudited === true
@@ -70,14 +72,14 @@ function serve(server: ServerState, served: Served): RequestHandler {
   }
 }
 
-/** The same for fastify. */
+/** Adapts a handler to Fastify. */
 function handler(
   take: RequestHandler,
 ): (request: { raw: IncomingMessage }, reply: { raw: ServerResponse }) => void {
   return (request, reply) => take(request.raw as HttpRequest, reply.raw)
 }
 
-/** HAProxy's check without a path asks for the options of all there is: it wants to know whether the node is ready. */
+/** HAProxy's default health check, which names no path. */
 function asksForHealth({ method, url }: HttpRequest): boolean {
   return method === 'OPTIONS' && (url === '/' || url === '*')
 }
@@ -90,7 +92,6 @@ function rewriteUrl(request: HttpRequest): string {
   return methodsOf(path) === undefined ? NO_ROUTE : path
 }
 
-/** What fastify and Node are told about the server. */
 function configured(server: ServerState): FastifyInstance {
   const { bounds } = server
   return fastify({
@@ -105,12 +106,12 @@ function configured(server: ServerState): FastifyInstance {
     connectionTimeout: bounds.idleSocketMs,
     clientErrorHandler: (error, socket) => refuseMalformed(server, error, socket as ClientSocket),
     http: {
-      // Node counts fewer bytes of a head than there are, and refuses at its limit: checkHead has the last word.
+      // Node undercounts a head, and refuses one that equals its limit. `checkHead` applies the exact limit.
       maxHeaderSize: limits.headBytes + 1,
       IncomingMessage: HttpRequest,
       headersTimeout: bounds.headTimeoutMs,
       connectionsCheckingInterval: bounds.requestTimeoutCheckMs,
-      // Its own answer to a missing Host has no body.
+      // Node's own error for a missing Host has no body.
       requireHostHeader: false,
       noDelay: true,
     },
@@ -118,7 +119,7 @@ function configured(server: ServerState): FastifyInstance {
 }
 
 export function registerRoutes(app: FastifyInstance, server: ServerState): void {
-  // As far as fastify knows no method has a body: it must not touch them.
+  // Tell Fastify that no method has a body, so that it reads none.
   for (const method of app.supportedMethods.filter((known) => METHODS.includes(known)))
     app.addHttpMethod(method, { hasBody: false, overrideExisting: true })
   for (const route of ROUTES)
@@ -130,10 +131,7 @@ export function registerRoutes(app: FastifyInstance, server: ServerState): void 
   bypassFastifyForValues(app, server)
 }
 
-/**
- * Requests for values go past fastify: all that it would do for one is to find its method beside the literal path, and to make two objects that nobody
- * looks at.
- */
+/** Routes values directly. Fastify would only look up the method and create two objects that are never used. */
 function bypassFastifyForValues(app: FastifyInstance, server: ServerState): void {
   const httpServer = app.server
   const byMethod = new Map<string, RequestHandler>()
@@ -157,7 +155,7 @@ function bypassFastifyForValues(app: FastifyInstance, server: ServerState): void
   if (server.certificate === undefined) installFastPath(httpServer, server, valuesAt)
 }
 
-/** Connections come to `FastPathConnection` first, and by it to Node's server. */
+/** Puts `FastPathConnection` in the place of Node's own connection listener. */
 function installFastPath(
   httpServer: Server,
   server: ServerState,
@@ -182,7 +180,7 @@ function listenToServer(app: FastifyInstance, server: ServerState): void {
     const acceptQueue = new AcceptQueue(server)
     httpServer.on('connection', (socket: Socket) => acceptQueue.arrived(socket))
   }
-  // Beyond 2,000 headers Node would drop the rest silently; the head's size is bound enough.
+  // Node would silently drop headers beyond 2,000. The limit on the head's size is enough.
   httpServer.maxHeadersCount = 0
   // A client that closes its sending half (nc -N, socat) waits for the answer all the same. Node's types do not know this property.
   Object.assign(httpServer, { httpAllowHalfOpen: true })
@@ -195,25 +193,28 @@ function listenToServer(app: FastifyInstance, server: ServerState): void {
     exchange.attempt(() => exchange.fail('EXPECTATION_FAILED'))
   })
   httpServer.on('connect', (_request, socket: Socket) => {
-    // Node has let go of this socket, its error listener included.
+    // Node has removed its listeners from this socket, including the one for errors.
     socket.on('error', () => socket.destroy())
     refuseMalformed(server, new RotundaError('BAD_REQUEST'), socket as ClientSocket)
   })
 }
 
-/** The server with all its routes; not yet listening. */
+/** Creates the server. `registerRoutes` adds the routes. */
 export function newServer(server: ServerState): FastifyInstance {
   const app = configured(server)
   listenToServer(app, server)
   return app
 }
 
-/** What is asked of every request before any route sees it. */
+// Checks before every route
 
-/** Bytes of a request line beside method and target: two spaces, the version and a line end; and of the line that ends the head. */
+/** Two spaces, the version and a CRLF in the request line, plus the blank line that ends the head. */
 const LINE_AROUND_BYTES = 12 + 2
 
-/** Refuses what no route may see: a closing node, heads and targets beyond their limits, other HTTP versions, foreign Hosts. */
+/**
+ * Sends an error and returns false for a closing node, an oversized head or target, another HTTP version, or a foreign
+ * Host.
+ */
 function checkHead(exchange: Exchange): boolean {
   const { server, request, target } = exchange
   const { head, method = '', httpVersion } = request
@@ -224,7 +225,7 @@ function checkHead(exchange: Exchange): boolean {
     exchange.fail('URI_TOO_LONG', { numbers: { limitBytes: limits.targetBytes } })
   else if (httpVersion !== '1.1' && httpVersion !== '1.0') exchange.fail('BAD_REQUEST')
   else if (httpVersion === '1.0' && head.fields['transfer-encoding'] !== undefined)
-    // HTTP/1.0 has none (RFC 9112, section 6.1): whoever stands before this node may have seen another end of the body.
+    // HTTP/1.0 has no transfer codings (RFC 9112, section 6.1), so a proxy may disagree on where the body ends.
     exchange.fail('BAD_REQUEST', { message: 'HTTP/1.0 has no Transfer-Encoding; send a Content-Length.' })
   else if (isForOtherProcess(exchange))
     exchange.fail('NOT_FOUND', { message: `Process ${target.core} of this member does not answer here now.` })
@@ -233,8 +234,8 @@ function checkHead(exchange: Exchange): boolean {
 }
 
 /**
- * The processes of a member answer at one port, and a connection leads to one of them. Any of them serves buckets. What else is asked is about one process, and closes the connection: so the
- * next request finds its own way.
+ * A member's processes share one port, and any of them serves buckets. Other requests concern one process, so they
+ * close the connection and the next request is routed anew.
  */
 function isForOtherProcess({ server: { sharing }, target: { core, bucketAt }, response }: Exchange): boolean {
   if (bucketAt > 0) return false
@@ -242,11 +243,14 @@ function isForOtherProcess({ server: { sharing }, target: { core, bucketAt }, re
   return core !== undefined && core !== (sharing?.number ?? 1)
 }
 
-/** Balancers ask under any name, or under none (HTTP/1.0): whoever is refused here would take the node for dead. */
+/**
+ * Health checks skip the Host check. Balancers send any name, or none (HTTP/1.0), and would take a refusal for a dead
+ * node.
+ */
 const HEALTH = '/health/'
 
 function needsResourcePolicy({ operation, request }: Exchange): boolean {
-  // The operator's page probes the health of other members, whose names may be of another site.
+  // The dashboard probes the health of other members, whose names may be of another site.
   if (operation === 'health') return false
   // Under the policy Chromium would also block a developer's own page at another port of this host. Pages cannot set this header.
   return request.fields['sec-fetch-site'] !== 'same-site'
@@ -269,23 +273,20 @@ function checkHost(exchange: Exchange): boolean {
   return false
 }
 
-/** The answer to everything while the edge closes. */
 function refuseClosing(exchange: Exchange): void {
   exchange.fail('NOT_READY', { message: 'This node is stopping; it did nothing for this request.' })
 }
 
-/** Looks at the token of a request before its route does anything. */
-
 export interface Guarded {
   readonly needs: Permission
-  /** Whoever knows the cluster's secret may ask as well; the proof is checked when the body is there (route.ts). */
+  /** A proof of the cluster secret may replace a token. route.ts checks it once the body has arrived. */
   readonly takesProof?: boolean
 }
 
-/** What is asked at paths and by methods that there are not. */
+/** The permission for unknown paths and methods. */
 export const UNKNOWN: Guarded = { needs: 'status' }
 
-/** Throws UNAUTHENTICATED or FORBIDDEN, and BAD_KEY of a bucket that is none. */
+/** Throws UNAUTHENTICATED, FORBIDDEN, or BAD_KEY for an invalid bucket. */
 export function authorize(exchange: Exchange, { needs, takesProof = false }: Guarded): void {
   const { server, request, target } = exchange
   const { access }: { access: Access } = server
@@ -302,23 +303,23 @@ export function authorize(exchange: Exchange, { needs, takesProof = false }: Gua
   }
   const caller = access.callerBy(certificate, authorization)
   exchange.caller = caller
-  // Now, since he may be about to revoke the token that he shows.
+  // Record the caller now, because the request may revoke its own token.
   if (audited !== undefined) audited.by = access.principalOf(caller)
   const isOfBucket = caller.isNamed && target.path.includes('{bucket}')
   access.authorize(caller, needs, isOfBucket ? bucketOf(target) : undefined)
 }
 
-/** How the HTTP edge ends: requests in flight first, then the connections. */
+// Shutdown
 
-/** How often connections are looked for that have become idle. */
+/** How often idle connections are closed during shutdown. */
 const CLOSE_POLL_MS = 100
 
 /**
- * Resolves when all connections are gone. For a moment more what arrives on them is served, and its answer ends the connection; then requests are refused,
- * connections end as soon as they are idle, and after `graceMs` all is cut.
+ * Resolves when all connections are closed. For `closeDrainMs`, requests are still served and their responses close
+ * the connection. Then requests are refused and idle connections closed. After `graceMs` the rest is destroyed.
  */
 export async function closeServer(app: FastifyInstance, server: ServerState, graceMs: number): Promise<void> {
-  // Node would cut at once what it takes for idle, though a request may have arrived there that nobody has read yet.
+  // Node would close connections that look idle at once, although an unread request may be waiting there.
   app.server.closeIdleConnections = () => {}
   // A WebSocket ends in its own way (websocket/server.ts).
   const endIdle = (): void => {
@@ -328,10 +329,10 @@ export async function closeServer(app: FastifyInstance, server: ServerState, gra
   const endMoment = (): void => {
     server.refusing = true
     endIdle()
-    // Later too: an answer that was on its way has told its client that the connection goes on.
+    // Repeat, because a response that was already being sent has promised keep-alive.
     if (!isOver) moment = setTimeout(() => setImmediate(endMoment), CLOSE_POLL_MS)
   }
-  // Behind the poll for input, so that what has arrived in the meantime is seen first.
+  // setImmediate runs after the poll phase, so requests that have arrived are read first.
   let moment = setTimeout(() => setImmediate(endMoment), Math.min(graceMs, limits.closeDrainMs))
   const end = setTimeout(() => {
     for (const socket of server.connections.http) socket.destroy()

@@ -19,12 +19,11 @@ export interface SocketExchange {
 /** Header names and values in turn, as ServerResponse.writeHead takes them without copying. */
 export type HeaderList = string[]
 
-/** A socket knows its latest exchange: when the parser stumbles over the rest, that one may have to be told. */
+/** A socket keeps its latest exchange, which a parser error may have to fail. */
 export interface ClientSocket extends Socket {
   latestExchange?: SocketExchange
-  /** Carried out already, while Node's server reads its request once more (http/fast-path.ts). */
+  /** An exchange that began on the fast path, while Node's server parses its request again. */
   unanswered?: SocketExchange | undefined
-  /** That the client has shown. */
   certificate?: ClientCertificate | undefined
 }
 

@@ -1,6 +1,6 @@
 /**
- * Which route a request target means, found on its raw text. The names of the routes are the paths of the OpenAPI document,
- * braces included; fastify has them as literal paths and never sees a key (see server.ts, rewriteUrl).
+ * Parses a request's URL: the route, bucket and key, and query parameters. Routes are named by their OpenAPI paths,
+ * braces included. Fastify matches those literally and never sees a key (`rewriteUrl` in server.ts).
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -21,7 +21,7 @@ export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
 export const CLEAR64_PATH = '/v1/buckets64/{bucket}/clear'
 export const SOCKET_PATH = '/v1/ws'
 
-/** A request target that was looked at, but whose bucket and key are not yet decoded. */
+/** A request target, matched to a route. Bucket and key are not decoded yet. */
 export interface Target {
   /** The route's path as in the OpenAPI document, or for anything else the target's own path. */
   readonly path: string
@@ -70,7 +70,7 @@ function absoluteForm(target: string): { url: string; authority: string | undefi
   return { url: target.slice(slash), authority: target.slice(start, slash) }
 }
 
-/** What follows a prefix: a bucket, or a bucket, a slash and a key. */
+/** A path prefix, and its routes with and without a key after the bucket. */
 interface Prefix {
   readonly text: string
   readonly keyed: string
@@ -79,7 +79,7 @@ interface Prefix {
   readonly clear?: string
 }
 
-/** No method takes what follows the bucket's name here: it is no route. */
+/** A path that matches no route. */
 const BEYOND_PROPERTIES = `${PROPERTIES_PATH}/`
 
 const VALUES: Prefix = { text: '/v1/kv/', keyed: VALUE_PATH, bare: BUCKET_PATH }
@@ -102,7 +102,10 @@ function prefixOf(url: string): Prefix | undefined {
   return OTHERS.find(({ text }) => url.startsWith(text))
 }
 
-/** With a trailing slash, or no bucket, it is a value's path with an empty part, which no method accepts: never an operation on a bucket. */
+/**
+ * A trailing slash or a missing bucket gives a value's path with an empty part, which is refused. It must never act on
+ * a whole bucket.
+ */
 function pathAfter(prefix: Prefix, hasKey: boolean, isEmpty: boolean): string {
   if (prefix.bare === PROPERTIES_PATH) return hasKey ? prefix.keyed : prefix.bare
   return hasKey || isEmpty ? prefix.keyed : prefix.bare
@@ -112,7 +115,7 @@ function isDigit(code: number): boolean {
   return code >= 48 && code <= 57
 }
 
-/** Sorts a raw request target (RFC 9112, section 3.2) without decoding it. Total: any text gives a target. */
+/** Matches a raw request target (RFC 9112, section 3.2) to a route without decoding it. Never throws. */
 export function classify(raw: string): Target {
   let url = raw
   let authority: string | undefined
@@ -156,17 +159,15 @@ export function keyOf(target: Target): Buffer {
   return decode(target.url, Math.min(target.bucketEnd + 1, target.pathEnd), target.pathEnd, KEY)
 }
 
-/**
- * Bytes in a URL, decoded exactly once and by nobody else: what the router, a URL class or a path library would do to `../x`,
- * `a%2Fb` or `%252F` never happens to a key. Two spellings: percent-encoding (RFC 3986, section 2.1) of UTF-8, and base64url
- * (RFC 4648, section 5, no padding, canonical) of any bytes.
- */
+// Buckets and keys are decoded exactly once, here, so that no router or URL library can normalise `../x`, `a%2Fb` or
+// `%252F`. They are either percent-encoded UTF-8 (RFC 3986, section 2.1), or any bytes in canonical base64url without
+// padding (RFC 4648, section 5).
 
 const PERCENT = 37
 const PLUS = 43
 const SPACE = 32
 
-/** What is being decoded, for the message, and its bounds. */
+/** A part of a URL: its name in error messages, and its limits. */
 export interface UrlComponent {
   readonly name: string
   readonly minBytes: number
@@ -201,7 +202,7 @@ function checkLength(component: UrlComponent, length: number): void {
   }
 }
 
-/** One character that stands for itself; throws on what must be percent-encoded. */
+/** The byte of an unescaped character. Throws if it should have been percent-encoded. */
 function literal(code: number, component: UrlComponent): number {
   if (code === PLUS && component.form) return SPACE
   if (code === 47 && !component.form) refuse(component, 'contains a slash; write it as %2F')
@@ -219,11 +220,11 @@ function escaped(raw: string, at: number, to: number, component: UrlComponent): 
 }
 
 /**
- * The bytes of `raw[from, to)`, percent-decoded once. Throws RotundaError with the piece's code where the encoding is broken,
- * the bytes are no UTF-8, or their number is out of range.
+ * Percent-decodes `raw[from, to)`. Throws the component's error code for a broken escape, invalid UTF-8, or a length
+ * out of range.
  */
 export function decodePercent(raw: string, from: number, to: number, component: UrlComponent): Buffer {
-  // Three characters a byte at most: a longer text is refused before memory is taken for it.
+  // A byte takes three characters at most, so longer text is refused before allocating.
   if (to - from > component.maxBytes * 3) checkLength(component, Math.ceil((to - from) / 3))
   const bytes = Buffer.allocUnsafe(to - from)
   let length = 0
@@ -269,10 +270,8 @@ export function decodeBase64urlComponent(
   return bytes
 }
 
-/**
- * Query parameters: few, known by name for each route, each at most once. Anything else is a 400, so that a typo is never ignored.
- * A parameter is one object, which says how it is read and what the OpenAPI document tells of it.
- */
+// Query parameters. An unknown or repeated one is a 400, so that a typo is never ignored. A `Parameter` holds both the
+// parser and the OpenAPI description.
 
 /** Raw texts by parameter name; not yet decoded. */
 export type Texts = ReadonlyMap<string, string>
@@ -281,7 +280,10 @@ export interface Parameter<Value> {
   readonly description: string
   readonly schema: Json
   readonly required?: boolean
-  /** What the raw text means, or its absence. Throws BAD_PARAM. `texts`: of all parameters, for one that depends on others. */
+  /**
+   * Parses the raw text, or gives the default. Throws BAD_PARAM. `texts` has all parameters, for one that depends on
+   * others.
+   */
   readonly read: (raw: string | undefined, name: string, texts: Texts) => Value
 }
 
@@ -296,7 +298,7 @@ const NO_TEXTS: Texts = new Map()
 export class Query<Known extends ParameterTable = ParameterTable> {
   readonly parameters: Known
   readonly #names: readonly string[]
-  /** What a request without any has: most are such. */
+  /** The defaults, cached because most requests have no parameters. */
   #ofNone: ValuesOf<Known> | undefined
 
   constructor(parameters: Known) {
@@ -304,7 +306,7 @@ export class Query<Known extends ParameterTable = ParameterTable> {
     this.#names = Object.keys(parameters)
   }
 
-  /** The values that a target has; throws BAD_PARAM. */
+  /** Throws BAD_PARAM. */
   read(target: Target): ValuesOf<Known> {
     if (target.pathEnd < target.url.length - 1) return this.#valuesIn(this.#textsIn(target))
     this.#ofNone ??= this.#valuesIn(NO_TEXTS)
@@ -341,7 +343,7 @@ export function badParameter(message: string): RotundaError {
   return new RotundaError('BAD_PARAM', `${message}.`)
 }
 
-/** Text of a request as it is repeated in an answer: as JSON, and not much of it. */
+/** Quotes and shortens client input for an error message. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text)
 }
@@ -358,7 +360,7 @@ function numberWithin(text: string, least: number, most: number): number | undef
   return value >= least && value <= most ? value : undefined
 }
 
-/** Percent-decoded; where that cannot be, as it is: no parameter that is read this way takes a percent sign. */
+/** Percent-decodes. Broken input is returned unchanged, since no such parameter takes a percent sign. */
 export function decoded(raw: string): string {
   if (!raw.includes('%')) return raw
   try {
@@ -368,12 +370,12 @@ export function decoded(raw: string): string {
   }
 }
 
-/** Taken as it stands. */
+/** A parameter that is not decoded. */
 export function rawText(description: string, schema: Json = TEXT): Parameter<string | undefined> {
   return { description, schema, read: (raw) => raw }
 }
 
-/** A parameter whose text, percent-decoded, is understood by `of`: what it does not know is refused with the words of what it `takes`. */
+/** A parameter that `of` parses after percent-decoding. `takes` describes valid values in the error message. */
 function parameter<Value, Default = undefined>(
   description: string,
   schema: Json,
@@ -425,7 +427,7 @@ export const QUORUM: Json = {
 }
 export const QUORUM_SYNTAX = 'one, quorum, all or a number from 1 to N'
 
-/** `r` or `w`. That a number is not above the N in force is for the node to say. */
+/** `r` or `w`. The node checks a number against the current N. */
 export function quorum(description: string): Parameter<QuorumChoice | undefined> {
   const of = (text: string): QuorumChoice | undefined =>
     QUORUMS.find((one) => one === text) ?? numberWithin(text, 1, limits.replicas)
@@ -445,7 +447,7 @@ function ttlMsIn(text: string): number | undefined {
   return DECIMAL.test(text) ? ttlMsOf(Number(text)) : undefined
 }
 
-/** Of a put; read as milliseconds. */
+/** The TTL of a put, parsed into milliseconds. */
 export const TTL = parameter<number | 'none'>(
   'The value ends after this many seconds; none: never. Default: ttlSeconds of the bucket.',
   { anyOf: [TTL_SECONDS, { const: 'none' }] },
@@ -453,7 +455,7 @@ export const TTL = parameter<number | 'none'>(
   (text) => (text === 'none' ? text : ttlMsIn(text)),
 )
 
-/** Of a touch; read as milliseconds. */
+/** The TTL of a touch, parsed into milliseconds. */
 export const TOUCH_TTL: Parameter<number | undefined> = {
   ...parameter(
     'Versions that have an end live for at least this many seconds from now.',
@@ -473,7 +475,7 @@ export const EXPIRES_AT = parameter(
 
 const ID = { type: 'string', pattern: '^[0-9a-f]{32}$' }
 
-/** Undefined: whoever is asked. */
+/** Undefined means the node that receives the request. */
 export const MEMBER = parameter(
   'The id of the member that is meant: any other one passes the request on to it. Default: whoever is asked.',
   ID,

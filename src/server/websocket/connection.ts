@@ -1,6 +1,6 @@
 /**
- * One client's WebSocket: requests in, each answered when it is done, all answers of a turn of the event loop in one frame. Memory is bounded: so many
- * requests are under way, so many bytes wait for a client that reads slowly, and beyond that requests are refused before any work.
+ * One client's WebSocket. Each request is answered when it finishes, and all answers of one event loop turn share a
+ * frame. Pending requests and unsent bytes are limited. Beyond either limit, requests are refused before any work.
  */
 import type { WebSocket } from 'ws'
 import { limits } from '../../limits.js'
@@ -22,7 +22,7 @@ function requestIdOf(request: unknown): number | undefined {
   return typeof id === 'number' && Number.isSafeInteger(id) && id >= 0 ? id : undefined
 }
 
-/** About what an answer takes: values, and something for the rest. */
+/** Estimates an answer's size: its values plus some overhead. */
 function sizeOf({ versions }: Message): number {
   let bytes = 256
   if (Array.isArray(versions)) for (const { value } of versions) bytes += (value as Uint8Array).length + 256
@@ -36,19 +36,18 @@ export class ClientConnection {
   readonly #caller: Caller
   /** The client's address, for the audit log. */
   readonly #from: string | null
-  /** Since when nobody is known to be there who may ask for anything. */
   #unauthenticatedSinceMs: number | undefined
   /** Ids of requests that are not answered yet. */
   readonly #pending = new Set<number>()
-  /** Bytes of answers that were added to the format since the last frame, and those given to the socket and not taken yet. */
+  /** Bytes of answers that wait for the next frame, and bytes that the socket has not sent yet. */
   #added = 0
   #unsent = 0
   #flushIsDue = false
-  /** Set once no more requests are begun: what to close with when those under way are answered. */
+  /** Set once new requests are ignored: the close code and reason to send after the pending ones. */
   #ending: { readonly code: number; readonly reason: string } | undefined
-  /** Since when answers wait, and nothing was taken. */
+  /** Since when the client has read none of its waiting answers. */
   #stalledSinceMs: number | undefined
-  /** The client asked for the topology: it is told of changes. */
+  /** The client asked for the topology, so changes are pushed to it. */
   wantsTopology = false
   lastHeardMs: number
 
@@ -68,7 +67,7 @@ export class ClientConnection {
     socket.on('message', (frame: Buffer, isBinary: boolean) => this.#received(frame, isBinary))
     socket.on('pong', () => this.#heard())
     socket.on('ping', () => this.#heard())
-    // What ws finds wrong it closes with the code for it; the close event follows.
+    // ws closes the socket itself with the right code, and the close event follows.
     socket.on('error', () => {})
   }
 
@@ -76,12 +75,12 @@ export class ClientConnection {
     return this.#pending.size === 0 && !this.#flushIsDue
   }
 
-  /** Also in the middle of a frame, by what was refused in it. */
+  /** A refusal can make this true in the middle of a frame. */
   get #hasEnded(): boolean {
     return this.#ending !== undefined
   }
 
-  /** Begins nothing more, answers what was begun, then closes. */
+  /** Ignores new requests, answers the pending ones, then closes. */
   end(code: number, reason: string): void {
     if (this.#ending !== undefined) return
     this.#ending = { code, reason: reason.slice(0, LONGEST_REASON) }
@@ -92,12 +91,11 @@ export class ClientConnection {
     this.#socket.terminate()
   }
 
-  /** Nobody there has shown a token that is good now, where one is demanded. */
   get isUnauthenticated(): boolean {
     return this.#server.access.isUnauthenticated(this.#caller)
   }
 
-  /** Looked at once a second or so. */
+  /** Checks the timeouts. Called about once a second. */
   tick(nowMs: number): void {
     this.#unauthenticatedSinceMs = this.isUnauthenticated
       ? (this.#unauthenticatedSinceMs ?? nowMs)
@@ -114,11 +112,11 @@ export class ClientConnection {
 
   #giveUp(): void {
     this.end(1013, 'answers are read too slowly')
-    // The close frame stands behind all that is not read.
+    // The close frame would be stuck behind the unread answers.
     this.terminate()
   }
 
-  /** Sends what is no answer to a request. */
+  /** Sends a message that answers no request. */
   push(message: Message): void {
     if (this.#ending === undefined) this.#add(message)
   }
@@ -144,7 +142,7 @@ export class ClientConnection {
     }
   }
 
-  /** A bug of ours, met before any request was known that could be answered. It costs this client its connection, and nobody else anything. */
+  /** Handles a bug of ours in decoding a frame. There is no request to answer, so only this connection is closed. */
   #failed(error: unknown): void {
     const requestId = this.#server.requestId()
     const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
@@ -189,20 +187,20 @@ export class ClientConnection {
   #refuse(id: number | null, request: unknown, error: Parameters<typeof errorAnswer>[1]): void {
     const op = typeof request === 'object' && request !== null ? (request as Fields).op : undefined
     this.#add({ id, ...errorAnswer(op, error) })
-    // Refusals are answers too, and cost more than what they refuse.
+    // Refusals need buffer space too, more than the requests they refuse.
     if (this.#added + this.#unsent > 2 * limits.socketUnsentBytes) this.#giveUp()
   }
 
   #answer(id: number, { op }: Fields, answer: Answer): void {
     const fits = answer.versions === undefined || this.#canBuffer(sizeOf(answer))
     if (fits) this.#add({ id, ...answer })
-    // A write that was to show the merged versions has happened: it shows its context alone.
+    // The put has succeeded, so send its context without the versions.
     else if (op === 'put') this.#add({ id, status: 'written', context: answer.context })
     else this.#add({ id, ...errorAnswer(op, { code: 'OVERLOADED', message: this.#busy() }) })
     this.#closeWhenIdle()
   }
 
-  /** Room for an answer among those of this connection, and of all. A connection without any may always have one. */
+  /** Checks this connection's buffer limit and the server's. A single answer may exceed the former. */
   #canBuffer(bytes: number): boolean {
     const waiting = this.#added + this.#unsent
     const server = this.#server
@@ -227,7 +225,7 @@ export class ClientConnection {
     }
   }
 
-  /** One frame; its pieces are fragments, so that large values go out as they are, uncopied. */
+  /** Sends one message as fragments, so that large values are not copied. */
   #flush(): void {
     const bytes = this.#added
     this.#added = 0

@@ -1,4 +1,7 @@
-/** Fields of a request that came as a map: each by its name, its type and its bounds. Every function throws BAD_PARAM or BAD_KEY in a sentence that names the field. */
+/**
+ * Validates the fields of a WebSocket request. The functions throw BAD_PARAM or BAD_KEY with a message that names the
+ * field.
+ */
 import { type ErrorCode, RotundaError } from '../../errors.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -6,10 +9,10 @@ import type { QuorumChoice } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
 import { TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 
-/** Stands where a field of bytes was to be base64 and is not. */
+/** Replaces a field that is not valid base64. */
 export const NOT_BASE64 = Symbol('not base64')
 
-/** As decoded; byte fields are texts or Uint8Arrays. */
+/** A decoded request. Byte fields are strings or Uint8Arrays. */
 export type Fields = Readonly<Record<string, unknown>>
 
 function refuse(name: string, wanted: string, code: ErrorCode = 'BAD_PARAM'): never {
@@ -77,7 +80,7 @@ export function timeoutField(fields: Fields): number {
   return numberField(fields, 'timeout', 1, limits.maxTimeoutMs, limits.defaultTimeoutMs)
 }
 
-/** `r` or `w`. That a number is not above the N in force is for the node to say. */
+/** `r` or `w`. The node checks a number against the current N. */
 export function quorumField(fields: Fields, name: 'r' | 'w'): QuorumChoice | undefined {
   const value = fields[name] ?? undefined
   if (value === undefined || value === 'one' || value === 'quorum' || value === 'all') return value
@@ -116,7 +119,7 @@ export function expiresAtField(fields: Fields): number | undefined {
 
 const VISIBLE = /^[\x21-\x7e]+$/
 
-/** The client's name for a write. */
+/** The client's operation id for a write. */
 export function operationField(fields: Fields): Uint8Array | undefined {
   const text = textField(fields, 'operation')
   if (text === undefined) return undefined
@@ -125,10 +128,10 @@ export function operationField(fields: Fields): Uint8Array | undefined {
   return Buffer.from(text, 'latin1')
 }
 
-/** Values are also read over HTTP, where these stand in headers: a control character would end one. */
+/** Attributes become headers when the value is read over HTTP, and a control character would break those. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is refused
 const CONTROL = /[\x00-\x08\x0a-\x1f\x7f]/
-/** What a header's name is made of (RFC 9110, section 5.6.2), in lower case: HTTP knows no other. */
+/** A header name (RFC 9110, section 5.6.2). Lowercase only, because HTTP ignores case. */
 const META_NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/
 
 function headerText(value: unknown, name: string): string {
@@ -151,10 +154,10 @@ function metaOf(value: unknown): [name: string, value: string][] {
   })
 }
 
-/** Encodings of a content type alone, which is what most values have. */
+/** Caches encoded attributes that hold only a content type, as most do. */
 const plain = new Map<unknown, Uint8Array>()
 
-/** Content type, encoding and meta, as they are kept beside the value. */
+/** Encodes the attributes that are stored with the value. */
 export function attributesField(fields: Fields): Uint8Array {
   const isPlain = fields.meta === undefined && fields.contentEncoding === undefined
   const before = isPlain ? plain.get(fields.contentType ?? '') : undefined

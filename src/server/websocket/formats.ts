@@ -6,7 +6,7 @@ import { isBytes } from '../../realms.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
 import type { Answer } from './operations.js'
 
-/** A frame that holds no message at all: the connection is closed with this code (RFC 6455, section 7.4.1) and reason. */
+/** A frame that cannot be decoded. The connection is closed with this code (RFC 6455, section 7.4.1) and reason. */
 export class BadFrame extends Error {
   readonly closeCode: number
   constructor(closeCode: number, reason: string) {
@@ -23,17 +23,17 @@ const TOO_MANY_REQUESTS = `a frame holds at most ${limits.socketFrameRequests} r
 const TOO_MANY_VALUES = `a frame holds at most ${limits.socketFrameValues} values`
 const COMMA = 44
 
-/** What goes out beside answers: `hello`, and a topology that changed. */
+/** A message that the server pushes: `hello`, or a changed topology. */
 export type Message = Readonly<Record<string, unknown>>
 
 export interface Format {
   readonly protocol: string
   readonly isBinary: boolean
-  /** All requests of a frame; what is no map stands there as it is, to be answered. Throws BadFrame. */
+  /** Decodes a frame. Items that are not maps are returned too, so that each gets an error. Throws BadFrame. */
   requests(frame: Buffer, isBinary: boolean): unknown[]
-  /** Puts a message behind those before it. */
+  /** Appends a message to the next frame. */
   add(message: Message | Answer): void
-  /** All that was added, as one frame in pieces. */
+  /** Returns the fragments of the frame and starts a new one. */
   take(): Uint8Array[]
 }
 
@@ -110,7 +110,7 @@ function bounded(requests: unknown[]): unknown[] {
   return requests
 }
 
-/** Told before the text is parsed. Values are base64, so commas between quotes are few. */
+/** Limits the number of JSON values before parsing. Stored values are base64, so few commas are inside strings. */
 function hasManyCommas(frame: Buffer): boolean {
   if (frame.length <= limits.socketFrameValues) return false
   let commas = 0
@@ -118,14 +118,14 @@ function hasManyCommas(frame: Buffer): boolean {
   return commas >= limits.socketFrameValues
 }
 
-/** Fields that are bytes where the request says so by their name. */
+/** Fields that have a base64 variant, such as `key64`. */
 const BYTE_FIELDS = ['bucket', 'key', 'prefix'] as const
 
 const NO_BASE64 = /[^A-Za-z0-9+/]/
 
 /**
- * Canonical or not, with padding or without, in either alphabet. Undefined: none of them. One character is looked for, and no pattern held against the whole: with groups of
- * four, V8 runs out of stack in a text of four megabytes.
+ * Decodes base64 or base64url, padded or not, canonical or not. Undefined if it is invalid. It searches for a bad
+ * character, because a pattern with groups of four overflows V8's stack at 4 MB.
  */
 function base64(text: unknown): Buffer | undefined {
   if (typeof text !== 'string') return undefined

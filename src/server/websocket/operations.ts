@@ -1,4 +1,7 @@
-/** What requests of rotunda.v1 do: fields in, one answer out. Whoever carries them (a WebSocket, a client in the same process) adds and checks the `id`. */
+/**
+ * The operations of rotunda.v1: fields in, one answer out. The transport, a WebSocket or a client in this process,
+ * checks and adds the `id`. Start at `perform`.
+ */
 
 import { isUtf8 } from 'node:buffer'
 import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
@@ -49,7 +52,7 @@ import {
   valueField,
 } from './fields.js'
 
-/** Always with a `status`; members that are undefined are not there. */
+/** Undefined fields are left out when it is encoded. */
 export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
 
 export interface OpContext {
@@ -62,9 +65,9 @@ export interface OpContext {
 }
 
 interface Op {
-  /** What it counts as. */
+  /** Its label in metrics. */
   readonly operation: Operation
-  /** What its caller's API token must be good for: of the bucket, where it has one. */
+  /** Checked against the request's bucket, if it has one. */
   readonly needs: Permission
   readonly fields: ReadonlySet<string>
   readonly run: (call: OpContext) => void
@@ -154,14 +157,14 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token'), run: authenticate }],
 ])
 
-/** Those that a later version will know, refused for what they are. */
+/** Reserved for a later version. They get their own error message. */
 const LATER: ReadonlySet<unknown> = new Set(['watch', 'unwatch'])
 
 export function isWrite(op: unknown): boolean {
   return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
 }
 
-/** The answer for an error of the table. A failed write says whether it may have happened. */
+/** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
   const { sentence, mayBeWritten } = ERRORS[code]
   const written = isWrite(op) ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
@@ -210,7 +213,7 @@ export function perform(
   }
   try {
     const op = opOf(fields)
-    // The page searches for conflicts when it opens; that must not show as slow reads in its own charts.
+    // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
     operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     refuseUnknown(fields, op.fields)
     if (!server.access.isOpenTo(caller.certificate)) authorize(server, caller, op, fields)
@@ -230,11 +233,11 @@ function authorize(
   const isOfBucket = caller.isNamed && known.has('bucket')
   const bucket = isOfBucket ? bucketField(fields) : undefined
   access.authorize(caller, needs, bucket)
-  // What is shown may be more than what was written.
+  // The answer may include siblings that others wrote.
   if (known.has('return') && (fields.return ?? false) !== false) access.authorize(caller, 'read', bucket)
 }
 
-/** From now on it is whoever has this token who asks. */
+/** Sets the token for the connection's later requests. */
 function authenticate({ server, caller, fields, answer }: OpContext): void {
   const { access, nodeName } = server
   if (!access.isOpen) access.authenticate(caller, textField(fields, 'token') ?? '')
@@ -254,7 +257,7 @@ function thrown(server: ServerState, { op }: Fields, error: unknown): Answer {
   return { ...errorAnswer(op, { code: 'INTERNAL' }), requestId }
 }
 
-/** Asks the database within the places for requests in flight, and answers with `then` or with the failure. */
+/** Takes an in-flight slot, calls the database, and answers with the result of `then` or with the failure. */
 function ask<Outcome extends { readonly status: 'ok' }>(
   { server, fields, answer }: OpContext,
   start: (done: (outcome: Outcome | Failure) => void) => void,
@@ -326,7 +329,10 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
 let lastWallMs = Number.NaN
 let lastTime = ''
 
-/** The latest one is kept: values read together were often written together, and siblings of one key shown again. */
+/**
+ * Caches the last result, because values that are read together were often written together, and keys are read
+ * repeatedly.
+ */
 function isoTime(wallMs: number): string {
   if (wallMs !== lastWallMs) {
     lastTime = new Date(wallMs).toISOString()
@@ -370,7 +376,7 @@ function write(call: OpContext, kind: 'put' | 'delete'): void {
   )
 }
 
-/** With the merged object, where it was asked for and something of it is live, as a read shows it. */
+/** Answers like a get if the client asked for the merged object and it has a live version. */
 function writtenAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array, written: Written): Answer {
   const { object, fastest, context } = written
   if (object !== undefined && liveCount(object) > 0)
@@ -455,7 +461,7 @@ function clear(call: OpContext): void {
   )
 }
 
-/** Also of a clear that was refused, whose fields may hold anything. */
+/** Also runs for a refused clear, whose fields may hold anything. */
 function auditClear(
   server: ServerState,
   caller: Caller,
@@ -483,7 +489,7 @@ function topology({ server, answer }: OpContext): void {
   answer({ status: 'ok', ...topologyOf(server.database) })
 }
 
-/** What a client needs to place keys by itself and to go around nodes that are away. */
+// The topology lets a client route keys itself and avoid nodes that are down.
 
 export interface Topology {
   readonly clusterId: string
@@ -525,7 +531,7 @@ export function topologyOf(database: Database): Topology {
   }
 }
 
-/** Changes when a client would want to hear of it; costs no look at the partitions. */
+/** Changes whenever clients need a new topology. It is cheap, because it does not read the partitions. */
 export function topologySignature(database: Database): string {
   const { ringDigest, members, versions } = database.cluster()
   const seen = members.map(

@@ -1,4 +1,4 @@
-/** Clients' WebSockets at `/v1/ws`: who is let in, which subprotocol is spoken, and how all of them end. */
+/** The WebSocket server at `/v1/ws`: upgrades, access checks, the choice of subprotocol, and shutdown. */
 import type { Server } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
@@ -22,7 +22,7 @@ const GOING_AWAY = 1001
 /** Part of the protocol: clients tell a node's 1001 from a proxy's by these words. */
 const STOPPING = 'this node is stopping'
 
-/** What ws itself closes with, by its code; it gives no reason. */
+/** Reasons for the close codes that ws sends without one. */
 const REASONS: Readonly<Record<number, string>> = {
   1002: 'this breaks the WebSocket protocol (RFC 6455)',
   1007: 'a text frame that is not UTF-8',
@@ -71,10 +71,10 @@ export class ClientSockets {
     return this.#connections.size
   }
 
-  /** Takes the upgrades of a server, which gives it those to WebSocket at our path alone (HttpRequest.upgrade). */
+  /** Handles upgrades. `HttpRequest.upgrade` lets only WebSocket upgrades at our path through. */
   serve(httpServer: Server): void {
     httpServer.on('upgrade', (request: HttpRequest, socket: Duplex, head: Buffer) => {
-      // Node has let go of this socket, its error listener included.
+      // Node has removed its listeners from this socket, including the one for errors.
       socket.on('error', () => socket.destroy())
       const caller = this.#refusal(request) ?? this.#callerOf(request)
       if (caller instanceof Caller) this.#open(request, socket, head, caller)
@@ -82,7 +82,7 @@ export class ClientSockets {
     })
   }
 
-  /** Answers what was begun and closes all; after `graceMs` they are cut. */
+  /** Closes each connection once its pending requests are answered, or by force after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     for (const connection of this.#connections) connection.end(GOING_AWAY, STOPPING)
     const terminate = setTimeout(() => {
@@ -106,7 +106,7 @@ export class ClientSockets {
     return new RotundaError('FORBIDDEN', originRefusal(origin))
   }
 
-  /** Browsers can send no token here; they show theirs in a first message. */
+  /** Browsers cannot set the header. They send their token in an `auth` message. */
   #callerOf({ fields, socket }: HttpRequest): Caller | RotundaError {
     try {
       return this.#server.access.callerBy((socket as ClientSocket).certificate, fields.authorization)
@@ -173,7 +173,7 @@ export class ClientSockets {
     this.#pushTopology()
   }
 
-  /** To those who asked for it once, when it has changed. */
+  /** Pushes a changed topology to the clients that have asked for it before. */
   #pushTopology(): void {
     const wanting = [...this.#connections].filter(
       ({ wantsTopology, isUnauthenticated }) => wantsTopology && !isUnauthenticated,
@@ -186,7 +186,7 @@ export class ClientSockets {
     const signature = topologySignature(database)
     const before = this.#topologySignature
     this.#topologySignature = signature
-    // What it was when the first one asked is not known: it is told once more.
+    // The first subscriber gets one extra push, because the signature it saw is unknown.
     if (signature === before) return
     const message = { op: 'topology', ...topologyOf(database) }
     for (const connection of wanting) connection.push(message)

@@ -1,6 +1,7 @@
 /**
- * What backups ask of a member: GET /v1/cluster/backup shows a page of its rows, POST /v1/cluster/restore takes rows of a backup into the cluster. Pages are bounded, and each
- * is a request of its own: whoever reads slowly holds nothing here, and whoever was stopped goes on where it was. A request may name the member that is meant: then any node will do.
+ * GET /v1/cluster/backup returns a page of a member's rows, and POST /v1/cluster/restore writes rows back. Each page
+ * is a bounded request of its own, so a slow client holds no resources and an interrupted one can resume. Any node
+ * proxies a request that names another member.
  */
 import { RotundaError } from '../../../errors.js'
 import { checkObject, makeRowKey, splitRowKey } from '../../../kernel/index.js'
@@ -107,7 +108,7 @@ function markIn(history: string | undefined, rounds: string | undefined): Mark |
   return { history, rounds: Number(rounds) }
 }
 
-/** Rows of a backup, in the form of its files. */
+/** Takes rows in the format of the backup files. */
 export const restoreRows = defineRoute({
   method: 'POST',
   operation: 'restore',
@@ -139,7 +140,7 @@ export const restoreRows = defineRoute({
   },
 })
 
-/** All of them are looked at before the first is given on. */
+/** Validates all rows before any is written. */
 function rowsIn(body: Uint8Array): readonly CopiedRow[] {
   try {
     const rows = decodeRows(body)
@@ -170,7 +171,7 @@ function checkRow({ rowKey, object }: CopiedRow): void {
 
 const NO_KEY = { bucket: new Uint8Array(0), key: new Uint8Array(0) }
 
-/** It is long enough for the bucket that it promises. */
+/** True if the row key is longer than its bucket length requires. */
 function isWhole(rowKey: Uint8Array): boolean {
   return rowKey.length > 3 && rowKey.length > 3 + rowKey[2]!
 }

@@ -1,7 +1,4 @@
-/**
- * GET of a bucket: its live keys in byte order, in pages. A cursor is a sealed token that holds the key after which the next page begins,
- * bound to bucket and prefix: it cannot be made up, and it works on every node.
- */
+/** Routes for buckets: listing keys and buckets, a bucket's properties, and clearing it. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ERRORS } from '../../../errors.js'
@@ -129,7 +126,7 @@ export const listKeys = defineRoute({
   },
 })
 
-/** The list of buckets, and the properties of one: GET shows what is in force, PUT replaces them, DELETE drops them. */
+// The list of buckets, and their properties
 
 const NO_CONTENT = 204
 
@@ -161,7 +158,7 @@ function viewJson(bucket: Uint8Array, { r, w, sloppy, newest, ttlMs }: BucketVie
   }
 }
 
-/** Null is what was not set: the cluster's default. */
+/** Null means the cluster's default. */
 function property<Value>(schema: Json, is: string, description: string): Field<Value | null | undefined> {
   return optional(field<Value | null>({ anyOf: [schema, { type: 'null' }], description }, is))
 }
@@ -295,18 +292,16 @@ export const dropBucket = defineRoute({
   },
 })
 
-/**
- * POST …/clear: all steps of a clear in one request, or with `cursor` a single one.
- *
- * A clear that takes longer than a second sends its head early, and then its count each second as part of one JSON object:
- *
- *   {"progress":[
- *   4500,
- *   9000
- *   ],"deleted":9312}
- *
- * So people see it count, programs parse it as usual, proxies keep the connection, and the node notices a client that has gone.
- */
+// POST …/clear: all steps of a clear in one request, or with `cursor` a single one.
+//
+// A clear that takes longer than a second sends its head early, and then its count each second as part of one JSON object:
+//
+//   {"progress":[
+//   4500,
+//   9000
+//   ],"deleted":9312}
+//
+// So people see it count, programs parse it as usual, proxies keep the connection, and the node notices a client that has gone.
 
 const FIRST_PAUSE_MS = 100
 const INTERRUPTED: Failure = {

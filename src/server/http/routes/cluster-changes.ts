@@ -1,4 +1,4 @@
-/** What operators do with members and with the whole cluster: POST /v1/cluster/leave, remove, replace, weight, zone, split and copies, each told by a JSON object. */
+/** POST /v1/cluster/leave, remove, replace, weight, zone, split and copies, and GET /v1/cluster/plan. */
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
 import { LABEL_PATTERN, limits } from '../../../limits.js'
 import type {
@@ -62,7 +62,7 @@ export const ZONE = field<string>(
   `is a text of at most ${MAX_ZONE_BYTES} bytes`,
 )
 
-/** Which numbers there can be depends on the cluster, so the node says it: the bounds are only shown here. */
+/** The valid range depends on the cluster, so the node checks it. The schemas below only document bounds. */
 const { read: readInteger } = field<number>({ type: 'integer' }, 'is a whole number')
 
 const PARTITIONS: Field<number> = {
@@ -96,13 +96,13 @@ interface Change {
   readonly kind: (ChangeRequest | ClusterChangeRequest)['kind']
   readonly summary: string
   readonly description: string
-  /** Of the body. */
+  /** The name of the body's schema. */
   readonly schema: string
   readonly example: Json
   readonly fields: Fields
 }
 
-/** Has the change recorded that a body asks for. */
+/** Makes the route for one kind of change. */
 function change({ kind, summary, description, schema, example, fields }: Change): Route {
   const ofMember = 'member' in fields
   return defineRoute({
@@ -206,9 +206,9 @@ export const copies = change({
   fields: { copies: COPIES },
 })
 
-/** GET /v1/cluster/plan: what a change would move, before anybody makes it. */
+// GET /v1/cluster/plan: a dry run that shows what a change would move
 
-/** What each kind of change takes: what it must have, and what it may have. */
+/** The required and optional parameters of each kind of change. */
 const PLAN_PARAMETERS = {
   join: { must: ['member'], may: ['weight', 'zone'] },
   leave: { must: ['member'], may: [] },
@@ -224,7 +224,7 @@ const KINDS = Object.keys(PLAN_PARAMETERS) as Kind[]
 
 const KIND = word('What is planned.', KINDS)
 
-/** Looks at the names of the others as well. */
+/** Also checks that the other parameters fit the kind of change. */
 const CHANGE: Parameter<Kind> = {
   ...KIND,
   required: true,

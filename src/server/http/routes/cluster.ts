@@ -1,4 +1,7 @@
-/** What a node says of itself in GET /v1/cluster: its storage, its clock, what its machine lets it have. `rotunda doctor` reads it. */
+/**
+ * GET /v1/cluster and /v1/cluster/ring. The schemas document the answers and select their fields. src/cluster-json.ts
+ * has the types.
+ */
 
 import type {
   ClusterJson,
@@ -98,7 +101,8 @@ const CONDITION = new NamedSchema(
   }),
 )
 
-/** Requests for keys since the node's start, in a few numbers: two answers give rates and percentiles, for a fraction of what /metrics costs. */
+// A summary of requests for keys since the start. Two samples give rates and percentiles, far more cheaply than
+// /metrics.
 
 const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
 const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
@@ -132,7 +136,7 @@ function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJ
   return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
 }
 
-/** GET /v1/cluster: what a node knows of its cluster and of itself. */
+// GET /v1/cluster
 
 const RANGE = { ...listOf(COUNT), minItems: 2, maxItems: 2 }
 
@@ -201,7 +205,7 @@ const MOVE = new NamedSchema(
   }),
 )
 
-/** How the history of tombstone GC is called, in a backup too. */
+/** The id of a tombstone GC history. Backups use it too. */
 export const HISTORY: Json = { type: 'string', pattern: '^[0-9a-f]{16}$' }
 
 const GC_HISTORY: Json = {
@@ -316,7 +320,7 @@ export const showCluster = defineRoute({
   },
 })
 
-/** GET /v1/cluster/ring: what a client needs to place a key by itself. */
+// GET /v1/cluster/ring: what a client needs to place a key by itself.
 
 const HASH_RULE = {
   algorithm: 'md5',

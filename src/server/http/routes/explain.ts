@@ -1,4 +1,4 @@
-/** GET /v1/explain: where a key lives and what each of its replicas holds, for people who wonder. Values are not shown, only their sizes. */
+/** GET /v1/explain: where a key lives and what each replica holds. It shows the sizes of values, not the values. */
 import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
 import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
 import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'

@@ -1,4 +1,4 @@
-/** What balancers and orchestrators ask: is the process alive, and can it take requests? */
+/** Liveness and readiness checks for load balancers and orchestrators. */
 
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
@@ -33,7 +33,7 @@ function healthFor(exchange: Exchange) {
   return maySeeStatus(exchange) ? state : { ...state, reasons: WITHHELD, warnings: [] }
 }
 
-/** 200 while the process turns; an orchestrator restarts it otherwise. */
+/** 200 while the event loop runs. An orchestrator restarts the process otherwise. */
 export const showLive = health('Is the process alive?', (exchange) => {
   const { live, reasons } = healthFor(exchange)
   if (live) sendJson(exchange, { live })
@@ -52,7 +52,7 @@ export const showReady = health('Can this node coordinate a request now?', (exch
   else exchange.fail('NOT_READY', { beside: { ready, reasons, ...more } })
 })
 
-/** HAProxy asks by OPTIONS where its configuration names no method; the answer is the same. */
+/** HAProxy checks with OPTIONS by default. */
 export function forHaproxy(route: Route): Route {
   return {
     ...route,

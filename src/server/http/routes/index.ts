@@ -1,4 +1,4 @@
-/** The one list of paths, each with the routes that its methods take. What a route is stands in its own file (route.ts says how). */
+/** The table of all paths and their routes. See ../route.ts for how to declare one. */
 
 import { openapiDocument } from '../openapi.js'
 import { PAGE_ROUTES } from '../page.js'
@@ -25,7 +25,7 @@ import { showMetrics } from './metrics.js'
 import { listTokens, makeToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 
-/** What is no WebSocket (HttpRequest.upgrade) comes here. */
+/** Answers requests to the WebSocket path that are not upgrades. */
 const askForUpgrade: Route = {
   method: 'GET',
   operation: 'other',
@@ -38,7 +38,7 @@ const askForUpgrade: Route = {
     exchange.fail('UPGRADE_REQUIRED', { headers: ['Upgrade', 'websocket', 'Connection', 'Upgrade'] }),
 }
 
-/** Made when it is first asked for; a process has one version. */
+/** Built on first use. All nodes of a process have the same version. */
 let document: Json | undefined
 
 const showOpenapi = defineRoute({
@@ -92,7 +92,6 @@ export interface RouteAt extends Route {
   readonly path: string
 }
 
-/** What can be read can be asked for without its body. */
 function withHead(route: Route): readonly Route[] {
   return route.method === 'GET' ? [route, { ...route, method: 'HEAD' }] : [route]
 }

@@ -1,6 +1,6 @@
 /**
- * GET /metrics, in Prometheus' text form. Nothing is kept by prom-client between scrapes: a request costs some additions in plain arrays
- * (request-metrics.ts, and the node's own), and only a scrape turns them into metrics. The library is loaded at the first scrape.
+ * GET /metrics, in Prometheus' text format. Requests only add to plain arrays (request-metrics.ts, and the node's
+ * own), which a scrape turns into metrics. prom-client keeps nothing between scrapes and is loaded at the first.
  */
 import type { Measurements } from '../../../node/administration.js'
 import { METRICS, type MetricName, type Series } from '../../../node/metrics.js'
@@ -171,7 +171,7 @@ function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFam
   ]
 }
 
-/** Of this process. */
+/** The metrics of this process. */
 export function familiesOf(server: ServerState): MetricFamily[] {
   return [
     ...processFamilies(server),
@@ -183,7 +183,7 @@ export function familiesOf(server: ServerState): MetricFamily[] {
   ]
 }
 
-/** With those of the member's further processes, whose label `core` is their number. */
+/** Adds the metrics of the member's other processes, with their number as the label `core`. */
 async function allFamilies(server: ServerState): Promise<readonly MetricFamily[]> {
   const families = new Map(familiesOf(server).map((family) => [family.name, family]))
   for (const { core, families: others } of (await server.sharing?.metricsOfOthers?.()) ?? [])

@@ -1,4 +1,7 @@
-/** API tokens: made, listed and revoked while the cluster runs. A token itself is in one answer at the most; the cluster keeps its hash. */
+/**
+ * Routes that create, list and revoke API tokens. A token appears in one response at most; the cluster stores its
+ * hash.
+ */
 import { RotundaError } from '../../../errors.js'
 import { limits } from '../../../limits.js'
 import type { TokenChanged } from '../../../node/administration.js'
@@ -156,7 +159,7 @@ export const makeToken = defineRoute({
   work({ exchange, query, body, sinceMs }) {
     const { name, scopes, endsAt = 0, byCertificate = false, hash } = body
     const wallMs = Math.max(0, Math.floor(exchange.server.clock.wallMs()))
-    // A proof that was overheard long ago could otherwise bring back a token that everybody has forgotten.
+    // Otherwise a replayed proof could bring back an expired token that the cluster has forgotten.
     if (endsAt !== 0 && endsAt <= wallMs) throw badBody('endsAt is over')
     const token = hash === undefined ? tokenFor(exchange) : undefined
     const record: TokenRecord = {
@@ -181,7 +184,7 @@ export const makeToken = defineRoute({
   },
 })
 
-/** What overhears a proof can have the same done again: it must not be given a token for it. */
+/** Generates a token, but never for a proof: an eavesdropper could replay it and get one too. */
 function tokenFor({ server, owesProof }: Exchange): string {
   if (owesProof) throw badBody('With a proof of the secret a token is made by the asker, who sends its hash')
   return `${TOKEN_PREFIX}${Buffer.from(server.random.bytes(TOKEN_BYTES)).toString('base64url')}`

@@ -1,4 +1,4 @@
-/** What the head of a request says about a value: its attributes, the context that it replaces, the operation that it is. */
+/** GET, HEAD, PUT, PATCH and DELETE of one key. A get starts at `readValue`, a put at `writeValue`. */
 
 import { RotundaError } from '../../../errors.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
@@ -37,7 +37,7 @@ type Meta = [name: string, value: string][]
 
 const NO_META: Meta = []
 
-/** What the OpenAPI document says of the headers that are read here. */
+/** For the OpenAPI document. */
 const WRITE_HEADERS = {
   'Rotunda-Context': CONTEXT,
   'Rotunda-Operation': {
@@ -60,8 +60,8 @@ function refuseHeader(name: string, why: string): never {
 }
 
 /**
- * Conditions that this store does not know: to ignore one would be to do what the client said not to do. Here a write is ordered by its
- * context, not by an entity tag. Throws BAD_PARAM.
+ * Throws BAD_PARAM for conditional headers. Writes are ordered by context, not by ETag, and ignoring a condition would
+ * do what the client ruled out.
  */
 function refuseWriteConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a write; use Rotunda-Context. Nothing was written.'
@@ -79,7 +79,7 @@ function refuseReadConditions({ request: { fields } }: Exchange): void {
   if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
 }
 
-/** The client's name for this operation: 1 to 64 visible ASCII characters, or undefined. Throws BAD_PARAM. */
+/** The client's operation id: 1 to 64 visible ASCII characters, or undefined. Throws BAD_PARAM. */
 export function operationOf(exchange: Exchange): Uint8Array | undefined {
   const text = exchange.request.fields['rotunda-operation']
   if (text === undefined) return undefined
@@ -98,7 +98,7 @@ export function operationOf(exchange: Exchange): Uint8Array | undefined {
   return Buffer.from(text, 'latin1')
 }
 
-/** Names without the prefix, in lower case, each once: lines of one name are joined as HTTP joins them. In the order of their first lines. */
+/** The Rotunda-Meta-* headers in order of first appearance, lowercased and without the prefix. Repeats are joined. */
 function metaOf(rawHeaders: readonly string[]): Meta {
   const meta = new Map<string, string>()
   for (let at = 0; at < rawHeaders.length; at += 2) {
@@ -112,7 +112,7 @@ function metaOf(rawHeaders: readonly string[]): Meta {
   return [...meta]
 }
 
-/** Encodings of a content type alone, which is what most values have. */
+/** Caches encoded attributes that hold only a content type, as most do. */
 const plainAttributes = new Map<string, Uint8Array>()
 
 function plainAttributesOf(contentType: string): Uint8Array {
@@ -134,10 +134,10 @@ function bounded(attributes: Attributes): Uint8Array {
   )
 }
 
-/** What is kept beside the value, encoded. Throws BAD_REQUEST, BAD_PARAM, HEADERS_TOO_LARGE. */
+/** Encodes the attributes that are stored with the value. Throws BAD_REQUEST, BAD_PARAM, HEADERS_TOO_LARGE. */
 function attributesFrom(exchange: Exchange): Uint8Array {
   const { head, rawHeaders } = exchange.request
-  // A value has one type: with two of them, whoever stands before this node may have believed the other one.
+  // A proxy may have gone by the other type.
   if (head.hasTwoTypes) {
     throw new RotundaError(
       'BAD_REQUEST',
@@ -151,7 +151,7 @@ function attributesFrom(exchange: Exchange): Uint8Array {
     : bounded({ contentType, contentEncoding, meta })
 }
 
-/** GET, HEAD, PUT, PATCH and DELETE of one key: from the request's head to the database, and from its outcome to the answer. */
+// The routes
 
 const NO_CONTENT = 204
 
@@ -214,14 +214,14 @@ function readValue(exchange: Exchange): void {
   )
 }
 
-/** The answer of a write that shows nothing: its context. */
+/** Sends a 204 with the new context. */
 function answerWritten(exchange: Exchange, bucket: Uint8Array, key: Uint8Array, written: Written): void {
   const { context, fastest } = written
   const token = exchange.server.tokens.seal('context', bucket, key, fastest, context)
   exchange.send(NO_CONTENT, withExpires(['Rotunda-Context', token], written.expiryMs))
 }
 
-/** As GET would show it, with the context that covers what is shown; or like any write where a reader has no room or nothing is live. */
+/** Answers `?return=body` like a GET. Falls back to a 204 if nothing is live or the response buffers are full. */
 function answerBody(exchange: Exchange, reading: ReadResult, written: Written): void {
   const { object } = reading
   // Base64 in JSON is a third longer than the object.
@@ -286,7 +286,7 @@ function writeValue(exchange: Exchange): void {
   const key = keyOf(target)
   const { w, timeout, return: returned, replace, ttl, expiresAt } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
-  // What is shown may be more than what was written.
+  // The response may include siblings that others wrote.
   if (returnObject && exchange.caller !== undefined) server.access.authorize(exchange.caller, 'read', bucket)
   const replaces = replace === 'true'
   refuseWriteConditions(exchange)
