@@ -126,7 +126,7 @@ test('after the grace the rest is cut, and closing twice is closing once', async
   await server.close()
 })
 
-test('an edge that never listened closes too; one whose port is taken says so', async (t) => {
+test('a server that never listened closes too; one whose port is taken says so', async (t) => {
   await new TestServer().close()
   const first = await TestServer.start()
   const second = new TestServer()

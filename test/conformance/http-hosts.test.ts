@@ -77,7 +77,7 @@ test('a target in absolute form counts as a Host', async (t) => {
     t.is(codeOf(await ask(target, host)), 'BAD_HOST', target)
 })
 
-test('health is told to whoever asks: under any Host or none, by GET, HEAD and OPTIONS', async (t) => {
+test('health checks are answered under any Host or none, by GET, HEAD and OPTIONS', async (t) => {
   const server = await TestServer.during(t)
   const hosts = [
     '',

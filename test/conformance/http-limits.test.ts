@@ -62,7 +62,7 @@ test.serial('siblings: 8 MiB of them are taken, one byte more is a 409', async (
   })
 })
 
-test.serial('siblings: 128 of them are taken, one more is a 409 until somebody merges', async (t) => {
+test.serial('siblings: 128 of them are taken, one more is a 409 until a client merges', async (t) => {
   await withServer(t, {}, async (server) => {
     const put = (value: string, headers = {}) => server.put('/v1/kv/b/k', value, headers)
     for (let number = 0; number < limits.siblings; number++) t.is((await put(`${number}`)).status, 204)

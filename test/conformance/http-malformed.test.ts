@@ -169,7 +169,7 @@ for (const [name, bytes, status, code] of REFUSED) {
   })
 }
 
-test('an upgrade that nobody offers is an ordinary request', async (t) => {
+test('an upgrade to an unknown protocol is an ordinary request', async (t) => {
   const received = await server.exchangeBytes(
     `GET /health/live ${HEAD.replace('close', 'upgrade, close')}Upgrade: websocket\r\n\r\n`,
   )
@@ -287,7 +287,7 @@ test('100-continue: asked for only when the body will be taken', async (t) => {
   t.false(refused.includes('100 Continue'))
 })
 
-test('a client that goes away while it is worked on harms nobody', async (t) => {
+test('a client that goes away while it is worked on does no harm', async (t) => {
   const own = await TestServer.during(t)
   own.database.paused = true
   const gone = [

@@ -103,7 +103,7 @@ test.serial(
   },
 )
 
-test.serial('nobody waits unread for longer than a moment: then they are told', async (t) => {
+test.serial('a connection waits unread only briefly, then it is answered', async (t) => {
   const server = await TestServer.during(t, { bounds: { acceptWaitMs: 100 } })
   const { database } = server
   database.requestLimit = 1
@@ -118,23 +118,26 @@ test.serial('nobody waits unread for longer than a moment: then they are told', 
   t.is((await busy).status, 404)
 })
 
-test.serial('a connection that ends while it waits is forgotten, and a closing edge reads all', async (t) => {
-  const server = await TestServer.during(t, { bounds: { acceptWaitMs: 60_000 } })
-  const { database } = server
-  database.requestLimit = 1
-  database.paused = true
-  const busy = server.get('/v1/kv/b/k')
-  await untilWaiting(server, 1)
-  const gone = await server.connect()
-  const stays = await server.connect()
-  stays.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
-  gone.destroy()
-  await sleep(50)
-  const closed = server.close(5_000)
-  await sleep(100)
-  database.resume()
-  t.is((await busy).status, 404)
-  // It was read while the only slot was still taken.
-  t.is(codeOf(await stays.untilClosed()), 'OVERLOADED')
-  await closed
-})
+test.serial(
+  'a connection that ends while it waits is forgotten, and a closing server reads all',
+  async (t) => {
+    const server = await TestServer.during(t, { bounds: { acceptWaitMs: 60_000 } })
+    const { database } = server
+    database.requestLimit = 1
+    database.paused = true
+    const busy = server.get('/v1/kv/b/k')
+    await untilWaiting(server, 1)
+    const gone = await server.connect()
+    const stays = await server.connect()
+    stays.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
+    gone.destroy()
+    await sleep(50)
+    const closed = server.close(5_000)
+    await sleep(100)
+    database.resume()
+    t.is((await busy).status, 404)
+    // It was read while the only slot was still taken.
+    t.is(codeOf(await stays.untilClosed()), 'OVERLOADED')
+    await closed
+  },
+)

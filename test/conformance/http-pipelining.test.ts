@@ -61,7 +61,7 @@ test('a write waits for all that came before it, and what comes after waits for 
   )
 })
 
-test('on other connections nobody waits', async (t) => {
+test('requests on other connections do not wait', async (t) => {
   const server = await TestServer.during(t)
   server.database.paused = true
   const [one, two] = [await server.connect(), await server.connect()]

@@ -69,7 +69,7 @@ test('requests and WebSockets', async (t) => {
   await once(socket, 'close')
 })
 
-test('whoever speaks HTTP in the clear is told that the port speaks TLS', async (t) => {
+test('a plain HTTP client is told that the port speaks TLS', async (t) => {
   const server = await serverWith(t)
   const long = `PUT /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 300000\r\n\r\n${'x'.repeat(300_000)}`
   for (const bytes of [GET, long, 'G', '\r\n']) {
@@ -142,7 +142,7 @@ test('a client that says no more still gets its answer', async (t) => {
   await once(client, 'close')
 })
 
-test('an edge that closes does not wait for handshakes', async (t) => {
+test('a server that closes does not wait for handshakes', async (t) => {
   const server = await serverWith(t)
   const stuck = [await RawConnection.open(server.port), await RawConnection.open(server.port)]
   stuck[1]!.write((await clientHello()).subarray(0, 100))

@@ -264,7 +264,7 @@ test('bad descriptions of tokens change nothing', async (t) => {
   t.is(server.database.tokenBook, before)
 })
 
-test('whoever knows the secret makes the first token, and can do nothing else by it', async (t) => {
+test('the cluster secret creates the first token, and allows nothing else', async (t) => {
   const server = await TestServer.during(t, { requireAuth: true })
   const token = tokenOf('first')
   const wanted = { name: 'first', scopes: ['admin'], hash: hashOf(token) }
