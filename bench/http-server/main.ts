@@ -1,7 +1,7 @@
 /**
  * What the HTTP edge alone costs: µs of processor time for a put or a get (of a key that is not there), over a database that does nothing.
  *
- *   node dist/bench/edge/main.js [put|get] [ROOT …]     of this build, or of the builds in these checkouts, in turns
+ *   node dist/bench/http-server/main.js [put|get] [ROOT …]     of this build, or of the builds in these checkouts, in turns
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
