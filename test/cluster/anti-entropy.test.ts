@@ -1,6 +1,6 @@
 /**
- * Three real nodes on RocksDB; one is killed, the others go on writing and deleting, it comes back, and nobody reads. All three must come to
- * hold the same bytes: looked at in their databases, when they have stopped.
+ * Three real nodes on RocksDB. One is killed, misses writes and deletes, and returns. Without any reads, all three
+ * databases must end up with the same bytes.
  */
 import { join } from 'node:path'
 import test from 'ava'
@@ -21,7 +21,7 @@ async function put(node: TestNode, key: string, body: string, context?: string):
   return reply.headers['rotunda-context'] as string
 }
 
-/** What each node holds of a key, as it says itself; asking repairs nothing. */
+/** Each node's own report of a key. Asking triggers no repair. */
 async function held(node: TestNode, key: string): Promise<string[]> {
   const { replicas } = await node.json<{ replicas: Record<string, unknown>[] }>(
     `/v1/explain/${BUCKET}/${key}`,
@@ -72,7 +72,7 @@ test.serial('a node that was away holds the same bytes as the others again, and 
   n3.launch()
   await cluster.untilWhole()
   await until('all three hold the same of every key', () => isAlike(n1, keys), 60_000)
-  // What had been written on the one that was killed is in trees that were built by a scan.
+  // The killed node had to rebuild its trees by a scan.
   t.true(n3.lines.some((line) => line.includes('trees-building')))
   await until('each pair has found itself alike', async () => {
     const same = await Promise.all(

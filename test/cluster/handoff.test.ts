@@ -1,4 +1,4 @@
-/** Hinted handoff with real processes: most of a cluster dies, writes go on, and everything finds its way home. */
+/** Hinted handoff with real processes: most of a cluster dies, writes go on, and all of them reach their owners later. */
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -54,7 +54,7 @@ test.serial(
     t.true(explained.every(({ replicas }) => replicas.filter(({ answer }) => answer === 'down').length >= 1))
     const kept = explained.flatMap(({ replicas }) => replicas.filter(({ hint }) => hint))
     t.true(kept.length > 0 && kept.every(({ answer, versions }) => answer === 'ok' && versions.length === 1))
-    // What was acknowledged on hints survives those that hold them.
+    // Writes acknowledged through hints survive a crash of the fallbacks.
     await Promise.all([n1.kill(), n2.kill()])
     for (const node of cluster.nodes) node.launch()
     await cluster.untilWhole()

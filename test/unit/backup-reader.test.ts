@@ -1,4 +1,4 @@
-/** Pages of rows for a backup: what a node shows, and when it says that there may be more. */
+/** The pages that a node reads for a backup, and when it marks them as incomplete. */
 import test from 'ava'
 import { digestOf, makeRowKey, rowObject, sealRow, setIncomplete } from '../../src/kernel/index.js'
 import type { CopiedRange, CopyRequest } from '../../src/node/administration.js'

@@ -1,4 +1,4 @@
-/** A rate that an operator set, kept over time, with nobody left waiting for ever. */
+/** The byte rate is kept over time, and no stream starves. */
 import test from 'ava'
 import { ByteRate, type StreamKind } from '../../src/protocol/background/byte-rate.js'
 
@@ -6,7 +6,7 @@ const KiB = 1024
 const MiB = 1024 * KiB
 const TICK_MS = 25
 
-/** What leaves, and when, in virtual time. */
+/** Records sends in virtual time. */
 class World {
   readonly rate: ByteRate
   nowMs = 0

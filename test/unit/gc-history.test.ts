@@ -1,4 +1,4 @@
-/** What a member remembers of rounds of reaping: enough to say that nothing of a range can have gone since, and never more. */
+/** The GC history reports a key as untouched only if no round can have collected it. */
 import test from 'ava'
 import fc from 'fast-check'
 import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'

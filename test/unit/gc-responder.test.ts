@@ -1,4 +1,4 @@
-/** What a member looks at before it vouches for a key, one thing after the other: each of them must keep it from doing so. */
+/** The checks of a member before it confirms a key. Each one alone must prevent the confirmation. */
 import test from 'ava'
 import { digestOf, makeRowKey } from '../../src/kernel/index.js'
 import type { LocalRow } from '../../src/node/replica/replica.js'
@@ -20,7 +20,7 @@ const GONE = objectOf('x', { tombstone: true })
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const TOMBSTONE: LocalRow = { object: GONE, known: true, incomplete: false }
 
-/** A member that owns the key and holds the tombstone that it will be asked about; every part can be made another. */
+/** A member that owns the key and holds the proposed tombstone. Tests can change any part of it. */
 function member() {
   const said: GcMessage[] = []
   const dropped: { rowKey: Uint8Array; ticket: number }[] = []
@@ -86,7 +86,7 @@ function member() {
   const flushed = (complete = true) => {
     for (const done of flushes.splice(0)) done(complete)
   }
-  /** Asked, and everything that was sent has arrived: is the key clean? */
+  /** Asks, completes the flush, and returns whether the key is clean. */
   const vouches = () => {
     ask()
     flushed()

@@ -34,7 +34,7 @@ function begin() {
   return { round, out }
 }
 
-/** What has left since the last look: to whom, and of which type. */
+/** The recipient and type of each message sent since the last call. */
 function sent(out: GcEffect[]): string[] {
   const found = out.flatMap((effect) =>
     effect.kind === 'send' ? [`${effect.message.type} ${effect.to}`] : [],
@@ -95,7 +95,7 @@ test('one member that is away, refuses or is silent stops the round and is named
     }),
     [{ member: 'd', reason: 'silent' }],
   )
-  // It has answered already; and whoever is no member has no say.
+  // Repeated answers and answers of non-members are ignored.
   t.is(
     stopped((round, out) => {
       answer(round, 'd', 'gcAnswer', 3, out)
@@ -136,7 +136,7 @@ test('whatever touches a key spoils it for the rounds that watch it, and for no 
   t.deepEqual(keysIn(gcWatchList.cleanOf('a', 7)!.clean, 2), [0])
   t.deepEqual(keysIn(gcWatchList.cleanOf('b', 9)!.clean, 1), [0])
   t.is(gcWatchList.cleanOf('a', 8), undefined)
-  // What the conductor has not found clean everywhere does not become clean again.
+  // A key that the coordinator has ruled out stays out.
   t.deepEqual(keysIn(gcWatchList.cleanOf('a', 7, Uint8Array.of(2))!.clean, 2), [])
   gcWatchList.begin('a', 8, STATE, keys, 0)
   t.is(gcWatchList.cleanOf('a', 7), undefined)

@@ -69,7 +69,7 @@ test('clients are slowed down by no more than half, and the work goes on at more
   world.run(10, 1_000, 10, 0, 0)
   t.true(Math.abs(world.governor.quietMs - 10) < 2, `quiet ${world.governor.quietMs}`)
   const before = world.units
-  // At a grant of 5,000 clients would take twice as long.
+  // At a rate limit of 5,000 clients would take twice as long.
   world.run(60, 1_000, 10, 2)
   t.true(world.settledMs <= 15, `p99 ${world.settledMs}`)
   const rate = (world.units - before) / 60
@@ -108,7 +108,7 @@ test('no task takes what belongs to another, and a large step is paid off', (t) 
   const units = new Map(TASKS.map((task) => [task, 0]))
   for (let i = 0; i < 400; i++, nowMs += TICK_MS) {
     governor.tick(nowMs)
-    // Enough answers, too slow ones: the grant goes to the least.
+    // Enough slow samples bring the rate limit down to its minimum.
     for (let answer = 0; answer < 25; answer++) governor.served(i < 80 ? 10 : 1_000)
     for (const task of TASKS) {
       const cost = task === 'rebuild' ? 64 : 1
@@ -134,7 +134,7 @@ test('clients who go away while it listens do not stop the work', (t) => {
   const world = new World()
   world.run(30, 400, 10, 1_000)
   t.is(world.governor.rateLimit, OPTIONS.least)
-  // At the least grant every tenth window is made quiet. Nobody is heard in the next one, or hardly anybody.
+  // At the lowest limit every tenth window is a probe. The next one gets few samples or none.
   for (let again = 0; again < 20; again++) {
     while (world.governor.rateLimit > 0) world.run(TICK_MS / 1_000, 400, 10, 1_000)
     const before = world.units

@@ -1,4 +1,4 @@
-/** What a node keeps for others, above a real guard on a scripted engine. */
+/** The hint store, on a real guard and a scripted engine. */
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
 import { type FallbackRead, Hints } from '../../src/node/hints/hints.js'

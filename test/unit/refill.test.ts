@@ -19,7 +19,7 @@ function refill(owners: readonly (readonly string[])[]): TreeRefill {
   return new TreeRefill('a', { owners }, sharedPartitions(owners, 'a'))
 }
 
-/** Whom it asks, one after the other, as long as there is somebody; each exchange ends as `outcomes` says of the peer. */
+/** The peers that it asks, in order, until none is left. `outcomes` gives the result for each. */
 function course(one: TreeRefill, outcomes: Readonly<Record<string, ExchangeOutcome>>, nowMs = 0): string[] {
   const asked: string[] = []
   for (let chunk = one.next(nowMs, everybody); chunk !== undefined; chunk = one.next(nowMs, everybody)) {

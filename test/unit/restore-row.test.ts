@@ -1,4 +1,4 @@
-/** One row on its way into the cluster: it counts with a quorum of every list in force, and ends with the table that it was begun under. */
+/** A restored row needs a quorum in every list of owners, and a ring change ends the attempt. */
 import test from 'ava'
 import { RestoreRowMachine, type RowRestored } from '../../src/protocol/backup/restore-row.js'
 import type { Effect, Input, Placement } from '../../src/protocol/effects.js'

@@ -1,4 +1,4 @@
-/** Rows of a backup at a node: which are simply joined, for which the owners are read first, and which are left out. */
+/** Which rows a restore simply merges, for which it reads the owners first, and which it holds back. */
 import test from 'ava'
 import { objectClock, rowObject } from '../../src/kernel/index.js'
 import type { Restored } from '../../src/node/administration.js'

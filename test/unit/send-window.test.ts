@@ -1,4 +1,4 @@
-/** Bulk on its way to other nodes: never more of it on one link than allowed, in order, and nothing is left behind. */
+/** The send window keeps to its limit per peer, preserves order, and sends everything in the end. */
 import test from 'ava'
 import fc from 'fast-check'
 import { SendWindow } from '../../src/protocol/background/send-window.js'

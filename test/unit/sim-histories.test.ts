@@ -39,7 +39,7 @@ test('and says of a later history that it does not go back to the foundation, an
   t.throws(() => readHistory(HEAD), { instanceOf: UnreadableBytes })
 })
 
-/** What the clock still knows of a replaced value is shed; then a backup with that value is joined. */
+/** Prunes a replaced value from the version vector, then merges a backup that holds it. */
 function shedAndJoin(operation: { readonly operation?: string }) {
   const settled = { beforeMs: 0, table: NOTHING }
   const old = putRow(NOTHING, 'a', { value: 'old', settled, ...operation })

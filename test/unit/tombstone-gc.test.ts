@@ -1,4 +1,4 @@
-/** Who conducts rounds of reaping yields to clients: none begins, no page is scanned, beyond what is granted; and a round is no larger than that. */
+/** Tombstone GC obeys the background rate limit in its scans, and in the start and size of its rounds. */
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'

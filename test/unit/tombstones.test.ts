@@ -1,4 +1,4 @@
-/** Where tombstones are is known over restarts: what a start has to look at is what the stop before it names, and nothing where there is nothing. */
+/** Tombstone tracking across restarts: a start scans only the ranges that the previous stop recorded. */
 import test from 'ava'
 import { loadTrees, TreeStore } from '../../src/node/anti-entropy/tree-store.js'
 import { RECORDS } from '../../src/node/records.js'
@@ -77,7 +77,7 @@ class Node {
     this.world.timeline.run()
   }
 
-  /** Lets the search go on until it rests; how many pages it has read. */
+  /** Runs the scan until it is idle, and returns the number of pages read. */
   search(): number {
     const { timeline, engine } = this.world
     const before = scansOf(engine.calls)
@@ -108,7 +108,7 @@ function scansOf(calls: readonly string[]): number {
   return calls.filter((call) => call === 'scan').length
 }
 
-/** Forty keys, of which some are deleted; cleanly left. */
+/** A cleanly closed disk with forty keys, some of them deleted. */
 function deferred(...deleted: string[]): Disk {
   const node = new Node(new Disk())
   for (const key of KEYS) node.put(key)
@@ -181,7 +181,7 @@ test('a record that is missing, damaged, or of an earlier stop says nothing: all
 
 test('those for which there is no room are found when the others have gone, also over a restart', (t) => {
   const deleted = KEYS.slice(0, 12)
-  // For a few of them.
+  // Enough for only a few of them.
   const mostBytes = 700
   const node = new Node(deferred(...deleted), undefined, mostBytes)
   const gone = new Set<string>()

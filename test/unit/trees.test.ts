@@ -1,4 +1,4 @@
-/** Trees follow every commit, beside a scan and after every doubt, and are then what a scan of the same rows gives. */
+/** After any mix of commits, scans and invalidations, the trees equal those built from the same rows. */
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../bench/entropy/replica.js'
 import { type ScannedPage, type TreePage, Trees } from '../../src/protocol/anti-entropy/trees.js'
@@ -26,7 +26,7 @@ class Database {
     this.trees = new Trees(PARTITIONS, isEmpty)
   }
 
-  /** `unseen`: what is replaced could not be read. */
+  /** `unseen`: the replaced row was unreadable. */
   put({ rowKey, row }: StoredRow, unseen = false): void {
     const before = unseen ? 'unreadable' : this.rows.get(text(rowKey))
     this.rows.set(text(rowKey), row as Uint8Array)
