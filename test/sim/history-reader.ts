@@ -20,7 +20,7 @@ export interface ReadHistory {
 export function readHistory(bytes: Uint8Array): ReadHistory {
   const record = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const isWhole = record.length >= RANGES_AT && (record.length - RANGES_AT) % RANGE_BYTES === 0
-  if (!isWhole || record[HEAD_BYTES] !== 1) throw new UnreadableBytes('not a history of reaping')
+  if (!isWhole || record[HEAD_BYTES] !== 1) throw new UnreadableBytes('not a GC history')
   const rounds = new Map<number, number>()
   for (let at = RANGES_AT; at < record.length; at += RANGE_BYTES)
     rounds.set(record.readUInt16LE(at), Number(record.readBigUInt64LE(at + 2)))

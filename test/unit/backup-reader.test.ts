@@ -23,7 +23,7 @@ function node() {
     records: { ...WHOLE, records: [] } as RecordPage,
     isEmpty: false,
     lacksRows: false,
-    grants: true,
+    isAllowed: true,
     spent: 0,
     nowMs: 0,
     scans: 0,
@@ -59,7 +59,7 @@ function node() {
       },
     },
     governor: {
-      may: () => state.grants,
+      may: () => state.isAllowed,
       spend: (_: string, units: number) => {
         state.spent += units
       },
@@ -147,17 +147,17 @@ test('what is kept for others is shown; a record for this node’s own row holds
   t.deepEqual(pageOf('kept').rows, [])
 })
 
-test('a page waits until it is granted, and is refused when time is up; where nothing is kept nothing is granted', (t) => {
+test('a page waits for the rate limit, and is refused when time is up; an empty page of hints does not wait', (t) => {
   const { state, timers, ask } = node()
-  state.grants = false
+  state.isAllowed = false
   const waiting = ask('rows')
   timers.shift()!()
   t.is(waiting(), undefined)
-  state.grants = true
+  state.isAllowed = true
   timers.shift()!()
   t.is(waiting()?.status, 'ok')
   t.true(state.spent > 1)
-  state.grants = false
+  state.isAllowed = false
   const late = ask('rows')
   state.nowMs = 2_000
   timers.shift()!()
@@ -168,7 +168,7 @@ test('a page waits until it is granted, and is refused when time is up; where no
 
 test('more pages than fit are refused at once', (t) => {
   const { state, ask } = node()
-  state.grants = false
+  state.isAllowed = false
   for (let page = 0; page < 32; page++) t.is(ask('rows')(), undefined)
   t.like(ask('rows')()!, { status: 'error', code: 'OVERLOADED' })
 })

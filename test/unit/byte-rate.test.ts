@@ -96,7 +96,7 @@ test('a row larger than all that is kept goes too, and is paid for before the ne
   t.is(world.left.length, 2)
 })
 
-test('lanes take turns: an answer does not wait behind all that is given, and the other way round', (t) => {
+test('streams take turns: an answer does not wait behind all that is given, and the other way round', (t) => {
   const world = new World(MiB)
   for (let i = 0; i < 2_000; i++) world.send('given', `g${i}`, 16 * KiB)
   world.send('asked', 'answer', 128 * KiB)

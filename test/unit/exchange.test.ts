@@ -103,7 +103,7 @@ test('segments with few rows between them are read in one scan, others each in o
   t.true(many.a.spent < 60, `${many.a.spent} units for 20 rows`)
 })
 
-test('a list of rows waits until it is granted', async (t) => {
+test('a list of rows waits for the rate limit', async (t) => {
   const { a, b } = pair(rows(0, 20), [])
   b.granted = false
   const conversation = new Conversation(a, b, ALL)

@@ -7,7 +7,7 @@ import { WireError } from '../../src/wire/bytes.js'
 const NAME = '00112233aabbccdd'
 const key = (first: number, second: number) => Uint8Array.of(first, second, 1, 98, 107)
 
-test('a key that was vouched for may have gone after any earlier mark, and not after a later one', (t) => {
+test('a key that was confirmed may have gone after any earlier mark, and not after a later one', (t) => {
   const history = new GcHistory(NAME, false, 1)
   history.recordRound([key(0x12, 0x34)])
   history.recordRound([key(0xff, 0xff)])

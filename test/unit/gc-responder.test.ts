@@ -87,7 +87,7 @@ function member() {
     for (const done of flushes.splice(0)) done(complete)
   }
   /** Asks, completes the flush, and returns whether the key is clean. */
-  const vouches = () => {
+  const confirms = () => {
     ask()
     flushed()
     const answer = said.at(-1)
@@ -97,19 +97,19 @@ function member() {
       keysIn(answer.clean, 1).length === 1
     )
   }
-  return { answers, world, said, dropped, gcWatchList, reads, flushes, writes, ask, flushed, vouches }
+  return { answers, world, said, dropped, gcWatchList, reads, flushes, writes, ask, flushed, confirms }
 }
 
-test('an owner with just this tombstone, or with nothing, vouches for it; another member with nothing, too', (t) => {
-  t.true(member().vouches())
+test('an owner with just this tombstone, or with nothing, confirms it; another member with nothing, too', (t) => {
+  t.true(member().confirms())
   const empty = member()
   empty.world.row = MISSING
-  t.true(empty.vouches())
+  t.true(empty.confirms())
   empty.world.owners = ['b']
-  t.true(empty.vouches())
+  t.true(empty.confirms())
 })
 
-test('whatever may hold something older keeps it from vouching', (t) => {
+test('whatever may hold something older keeps it from confirming', (t) => {
   type World = ReturnType<typeof member>['world']
   const spoils: Record<string, (world: World) => void> = {
     'another object': (world) =>
@@ -120,7 +120,7 @@ test('whatever may hold something older keeps it from vouching', (t) => {
     'a row that is incomplete': (world) => Object.assign(world, { row: { ...TOMBSTONE, incomplete: true } }),
     'a row of a node that is no owner': (world) => Object.assign(world, { owners: ['b'] }),
     'a row that is in memory only': (world) => Object.assign(world, { durable: false }),
-    'a lane at work': (world) => Object.assign(world, { busy: true }),
+    'a busy key queue': (world) => Object.assign(world, { busy: true }),
     'a conversation under way': (world) => Object.assign(world, { talking: [KEY] }),
     'a hint': (world) => Object.assign(world, { hint: true }),
     'a fenced storage': (world) => Object.assign(world, { state: 'fenced' }),
@@ -128,9 +128,9 @@ test('whatever may hold something older keeps it from vouching', (t) => {
     'another membership': (world) => Object.assign(world, { digest: new Uint8Array(16) }),
   }
   for (const [what, spoil] of Object.entries(spoils)) {
-    const { world, vouches } = member()
+    const { world, confirms } = member()
     spoil(world)
-    t.false(vouches(), what)
+    t.false(confirms(), what)
   }
 })
 
@@ -165,13 +165,13 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   t.deepEqual(said[3]?.type === 'gcAnswer' && [...said[3].clean], [0])
 })
 
-test('it lets go of nothing in a round that it does not know, and says what has gone when it has', (t) => {
-  const { answers, said, dropped, world, vouches } = member()
+test('it drops nothing in a round that it does not know, and says what has gone when it has', (t) => {
+  const { answers, said, dropped, world, confirms } = member()
   answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
   t.like(said[0], { type: 'gcDropped', status: ReplicaStatus.missing })
   t.like(said[1], { type: 'gcAnswer', status: ReplicaStatus.missing })
-  t.true(vouches())
+  t.true(confirms())
   world.state = 'fenced'
   answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
   t.like(said.at(-1), { type: 'gcDropped', status: ReplicaStatus.unavailable })
@@ -194,11 +194,11 @@ test('more keys than a round has are refused', (t) => {
   t.like(said[0], { type: 'gcAnswer', status: ReplicaStatus.refused })
 })
 
-test('what may go because of its word is written down before it gives it, and what is touched meanwhile it does not vouch for', (t) => {
-  const { answers, said, world, writes, gcWatchList, vouches } = member()
+test('what may go because of its word is written down before it gives it, and what is touched meanwhile it does not confirm', (t) => {
+  const { answers, said, world, writes, gcWatchList, confirms } = member()
   const history = new GcHistory('00112233aabbccdd', true, 1)
   world.history = history
-  t.true(vouches())
+  t.true(confirms())
   t.is(history.rounds, 0)
   const agree = () => answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
   const before = said.length
@@ -217,7 +217,7 @@ test('what may go because of its word is written down before it gives it, and wh
   writes[1]!.done()
   t.deepEqual(keysIn((said.at(-1) as { clean: Uint8Array }).clean, 1), [])
 
-  t.true(vouches())
+  t.true(confirms())
   agree()
   writes[2]!.done(new StorageFault('failed', 'the disk'))
   t.like(said.at(-1)!, { type: 'gcAnswer', status: ReplicaStatus.unavailable })

@@ -54,7 +54,7 @@ function answer(
   round.step({ kind: 'answer', from, message: { type, id: 7, status, clean: Uint8Array.of(clean) } }, out)
 }
 
-test('nothing goes before every member has vouched twice, and the conductor lets go last', (t) => {
+test('nothing goes before every member has confirmed twice, and the coordinator drops last', (t) => {
   const { round, out } = begin()
   t.deepEqual(sent(out), ['gcAsk a', 'gcAsk b', 'gcAsk c', 'gcAsk d'])
   for (const member of ['a', 'b', 'c']) answer(round, member, 'gcAnswer', 3, out)

@@ -43,7 +43,7 @@ class World {
   }
 
   /** The mean of the latter half. */
-  get settledMs(): number {
+  get steadyP99Ms(): number {
     const half = this.p99s.slice(this.p99s.length / 2)
     return half.reduce((sum, ms) => sum + ms, 0) / half.length
   }
@@ -71,7 +71,7 @@ test('clients are slowed down by no more than half, and the work goes on at more
   const before = world.units
   // At a rate limit of 5,000 clients would take twice as long.
   world.run(60, 1_000, 10, 2)
-  t.true(world.settledMs <= 15, `p99 ${world.settledMs}`)
+  t.true(world.steadyP99Ms <= 15, `p99 ${world.steadyP99Ms}`)
   const rate = (world.units - before) / 60
   t.true(rate > 3 * OPTIONS.least && rate < 4_000, `${rate} a second`)
 })
@@ -99,7 +99,7 @@ test('work that is there from the start does not pass for quiet', (t) => {
   const world = new World()
   world.run(90, 1_000, 10, 2)
   t.true(world.governor.quietMs < 14, `quiet ${world.governor.quietMs}`)
-  t.true(world.settledMs <= 16, `p99 ${world.settledMs}`)
+  t.true(world.steadyP99Ms <= 16, `p99 ${world.steadyP99Ms}`)
 })
 
 test('no task takes what belongs to another, and a large step is paid off', (t) => {
@@ -121,7 +121,7 @@ test('no task takes what belongs to another, and a large step is paid off', (t) 
   }
 })
 
-test('a clock that stands or goes back grants nothing', (t) => {
+test('a clock that stands or goes back adds no tokens', (t) => {
   const governor = new Governor(1_000, OPTIONS)
   governor.spend('trees', 10)
   for (let i = 0; i < 100; i++) governor.tick(1_000)

@@ -33,7 +33,7 @@ class Scene {
     return commit
   }
 
-  settled(): string[] {
+  outcomes(): string[] {
     const faults = this.out.flatMap((effect) => (effect.kind === 'committed' ? [effect.fault ?? 'ok'] : []))
     this.out.length = 0
     return faults
@@ -54,14 +54,14 @@ test('what is kept is merged, target by target, and nothing is settled before it
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   scene.submit(keep(objectOf('y', { value: 'two' }), B))
-  t.deepEqual(scene.settled(), [])
+  t.deepEqual(scene.outcomes(), [])
   const commit = scene.commit()!
   t.deepEqual(valuesIn(commit.record), ['one', 'two'])
   t.deepEqual(commit.record.targets, [A, B])
-  t.deepEqual(scene.settled(), ['ok', 'ok'])
+  t.deepEqual(scene.outcomes(), ['ok', 'ok'])
 })
 
-test('a target that has what was kept is let go; with the last one the record goes', (t) => {
+test('a target that has what was kept is released; with the last one the record goes', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A, B))
   const { number } = scene.commit()!.record
@@ -84,7 +84,7 @@ test('a release for an earlier state releases nothing: there is something newer 
   const commit = scene.commit()!
   t.deepEqual(commit.gone, [])
   t.deepEqual(commit.record.targets, [A])
-  t.deepEqual(scene.settled(), ['ok', 'ok', 'ok'])
+  t.deepEqual(scene.outcomes(), ['ok', 'ok', 'ok'])
 })
 
 test('a release for a record that has gone bad since releases nothing of what took its place', (t) => {
@@ -99,7 +99,7 @@ test('a release for a record that has gone bad since releases nothing of what to
   t.deepEqual(scene.record, { ...(scene.record as unknown as FallbackRecord), targets: [A] })
 })
 
-test('nor does one for a record of an earlier process that was read to be delivered', (t) => {
+test('nor does one for a record of an earlier process that was read to be replayed', (t) => {
   const scene = new Scene()
   scene.queues.sawNumber(7)
   for (const value of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) scene.submit(keep(objectOf(value, { value }), A))
@@ -123,10 +123,10 @@ test('what is kept already is not written again, but rests on the batch that hol
   scene.submit(keep(object, A))
   const [commit] = scene.queues.flush()
   scene.submit(keep(object, A))
-  t.deepEqual(scene.settled(), [])
+  t.deepEqual(scene.outcomes(), [])
   t.deepEqual(scene.queues.flush(), [])
   scene.queues.committed(commit!, undefined, scene.out)
-  t.deepEqual(scene.settled(), ['ok', 'ok'])
+  t.deepEqual(scene.outcomes(), ['ok', 'ok'])
   t.is(scene.queues.size, 0)
 })
 
@@ -160,7 +160,7 @@ test('over a record that cannot be read now nothing is written', (t) => {
   const scene = new Scene()
   scene.record = 'unreadable'
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
-  t.deepEqual(scene.settled(), ['unavailable'])
+  t.deepEqual(scene.outcomes(), ['unavailable'])
   t.deepEqual(scene.queues.flush(), [])
   t.is(scene.queues.size, 0)
 })
@@ -171,14 +171,14 @@ test('a failed batch takes all that stood on it', (t) => {
   const [commit] = scene.queues.flush()
   scene.submit(keep(objectOf('y', { value: 'two' }), A))
   scene.queues.committed(commit!, 'unavailable', scene.out)
-  t.deepEqual(scene.settled(), ['unavailable', 'unavailable'])
+  t.deepEqual(scene.outcomes(), ['unavailable', 'unavailable'])
   t.deepEqual(scene.queues.flush(), [])
 })
 
 test('bytes that are no object are refused', (t) => {
   const scene = new Scene()
   scene.submit(keep(Buffer.from('rubbish'), A))
-  t.deepEqual(scene.settled(), ['refused'])
+  t.deepEqual(scene.outcomes(), ['refused'])
   t.deepEqual(scene.queues.flush(), [])
 })
 
@@ -186,7 +186,7 @@ test('what is kept anew in the turn in which the last hint goes does not replace
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   const { number } = scene.commit()!.record
-  t.deepEqual(scene.settled(), ['ok'])
+  t.deepEqual(scene.outcomes(), ['ok'])
   scene.submit(release(A, number))
   scene.submit(keep(objectOf('y', { value: 'two' }), A, B))
   const commits = scene.queues.flush()
@@ -198,8 +198,8 @@ test('what is kept anew in the turn in which the last hint goes does not replace
     ],
   )
   t.deepEqual(valuesIn(commits[1]!.record), ['two'])
-  t.deepEqual(scene.settled(), [])
+  t.deepEqual(scene.outcomes(), [])
   for (const commit of commits) scene.queues.committed(commit, undefined, scene.out)
-  t.deepEqual(scene.settled(), ['ok', 'ok'])
+  t.deepEqual(scene.outcomes(), ['ok', 'ok'])
   t.is(scene.queues.size, 0)
 })

@@ -74,7 +74,7 @@ test('a target is being handed its hints as long as it takes them', (t) => {
   t.false(other.isReplayingTo('a'), 'one of a whole round could not be read')
 })
 
-test('pages are delivered in order, a bounded number and bounded bytes at a time', (t) => {
+test('pages are replayed in order, a bounded number and bounded bytes at a time', (t) => {
   const handoff = new ReplayScheduler()
   tick(handoff, 0)
   const all = hints(60)
@@ -90,7 +90,7 @@ test('pages are delivered in order, a bounded number and bounded bytes at a time
   t.is(page(new ReplayScheduler(), hints(1, 2 ** 30), undefined, 0).length, 0, 'nobody asked for this page')
 })
 
-test('a batch is granted as a whole, and holds a bounded number of bytes', (t) => {
+test('a batch passes the rate limit as a whole, and holds a bounded number of bytes', (t) => {
   const asked: [number, number][] = []
   const handoff = new ReplayScheduler((count, bytes) => {
     asked.push([count, bytes])
@@ -98,7 +98,7 @@ test('a batch is granted as a whole, and holds a bounded number of bytes', (t) =
   })
   tick(handoff, 0)
   t.is(page(handoff, hints(20, 30_000), undefined, 0).length, 2)
-  t.is(tick(handoff, 25).length, 16, 'while there is room for a whole batch')
+  t.is(tick(handoff, 25).length, 16, 'while a whole batch fits')
   t.deepEqual(asked, Array<[number, number]>(10).fill([2, 60_000]))
 })
 

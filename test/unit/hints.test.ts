@@ -24,8 +24,8 @@ class Scene {
     this.world.open()
     this.world.engine.calls.length = 0
     const log = { debug() {}, info() {}, warn() {}, error() {} }
-    const parts = { guard, scheduler: timeline.scheduler, log, hintBytes, lost: 'nothing' } as const
-    this.hints = new Hints(parts, new ActorSource('11'.repeat(8), 1), {
+    const deps = { guard, scheduler: timeline.scheduler, log, hintBytes, lost: 'nothing' } as const
+    this.hints = new Hints(deps, new ActorSource('11'.repeat(8), 1), {
       hintEffect: (effect) => this.#effect(effect),
       wake: () => {},
     })

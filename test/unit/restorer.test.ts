@@ -23,7 +23,7 @@ function world() {
     readFails: false,
     written: [] as Uint8Array[],
     outcomes: [] as RowRestored[],
-    granted: Number.POSITIVE_INFINITY,
+    unitsLeft: Number.POSITIVE_INFINITY,
     nowMs: 0,
   }
   const timers: (() => void)[] = []
@@ -50,16 +50,16 @@ function world() {
         else done({ status: 'ok', object: state.held, fastest: '' })
       },
     },
-    governor: { take: () => state.granted-- > 0 },
+    governor: { take: () => state.unitsLeft-- > 0 },
     history: () => state.history,
   }
   const restorer = new Restorer(deps as unknown as RestorerDeps)
   const restored = (
     object: Uint8Array,
-    wish: { allowReaped?: boolean; rounds?: number; times?: number } = {},
+    options: { allowReaped?: boolean; rounds?: number; times?: number } = {},
   ) => {
     let outcome: Restored | Failure | undefined
-    const { allowReaped = false, rounds = 0, times = 1 } = wish
+    const { allowReaped = false, rounds = 0, times = 1 } = options
     const rows = Array.from({ length: times }, () => ({ rowKey: KEY, object }))
     const mark = { history: NAME, rounds }
     restorer.begin({ rows, mark, allowReaped, deadlineMs: 1_000 }, (found) => {
@@ -154,12 +154,12 @@ test('under another table the row is looked at anew', (t) => {
   t.like(outcome()!, { held: 1, written: 0 })
 })
 
-test('rows wait for what the governor grants, and fail when time is up', (t) => {
+test('rows wait for the rate limit, and fail when time is up', (t) => {
   const { state, timers, restored } = world()
-  state.granted = 3
+  state.unitsLeft = 3
   const outcome = restored(VALUE, { times: 5 })
   t.is(state.written.length, 3)
-  state.granted = 1
+  state.unitsLeft = 1
   timers.shift()!()
   t.is(state.written.length, 4)
   t.is(outcome(), undefined)
@@ -170,7 +170,7 @@ test('rows wait for what the governor grants, and fail when time is up', (t) => 
 
 test('more batches than fit are refused at once', (t) => {
   const { state, restored } = world()
-  state.granted = 0
+  state.unitsLeft = 0
   const waiting = Array.from({ length: 8 }, () => restored(VALUE))
   t.like(restored(VALUE)()!, { status: 'error', code: 'OVERLOADED' })
   t.true(waiting.every((outcome) => outcome() === undefined))

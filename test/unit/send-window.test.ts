@@ -11,7 +11,7 @@ function harbour(mostBytes: number) {
   return { sendWindow, left, send }
 }
 
-test('what fits leaves at once, the rest when there is room again; links know nothing of each other', (t) => {
+test('what fits leaves at once, the rest as the window frees up; links know nothing of each other', (t) => {
   const { sendWindow, left, send } = harbour(100)
   send('a', 1, 60)
   send('a', 2, 40)

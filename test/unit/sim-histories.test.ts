@@ -19,7 +19,7 @@ function rowKey(first: number, second: number): Uint8Array {
   return Uint8Array.of(first, second, 1, 98, 107)
 }
 
-test("the simulator's own reader reads a history of reaping as the node writes it", (t) => {
+test("the simulator's own reader reads a GC history as the node writes it", (t) => {
   const history = new GcHistory('0123456789abcdef', true, 7)
   history.recordRound([rowKey(0xab, 0xc0)])
   history.recordRound([rowKey(0xff, 0xff), rowKey(0xab, 0xd1)])
@@ -40,14 +40,14 @@ test('and says of a later history that it does not go back to the foundation, an
 })
 
 /** Prunes a replaced value from the version vector, then merges a backup that holds it. */
-function shedAndJoin(operation: { readonly operation?: string }) {
+function pruneAndMerge(operation: { readonly operation?: string }) {
   const settled = { beforeMs: 0, table: NOTHING }
   const old = putRow(NOTHING, 'a', { value: 'old', settled, ...operation })
   const backup = rowObject(old)
   const newer = { value: 'new', operation: 'w2', settled, context: readContext(backup) }
   const full = rowObject(putRow(old, 'b', newer))
-  const room = Buffer.alloc(full.length)
-  const pruned = room.subarray(0, pruneObject(full, room))
+  const buffer = Buffer.alloc(full.length)
+  const pruned = buffer.subarray(0, pruneObject(full, buffer))
   const joined = Buffer.alloc(mergeObjectsBound(pruned, backup))
   const values = valuesOf(joined.subarray(0, mergeObjects(pruned, backup, joined)))
   const value = readObject(backup).siblings[0]!
@@ -55,9 +55,9 @@ function shedAndJoin(operation: { readonly operation?: string }) {
 }
 
 test('a replaced value of a backup that a client had named is kept out without its clock entry, and the simulator knows it', (t) => {
-  t.deepEqual(shedAndJoin({ operation: 'w1' }), { values: ['new'], known: [true, true] })
+  t.deepEqual(pruneAndMerge({ operation: 'w1' }), { values: ['new'], known: [true, true] })
 })
 
 test('one without a name would be back, and the simulator knows that, too', (t) => {
-  t.deepEqual(shedAndJoin({}), { values: ['new', 'old'], known: [true, false] })
+  t.deepEqual(pruneAndMerge({}), { values: ['new', 'old'], known: [true, false] })
 })

@@ -69,7 +69,7 @@ function coordinator() {
   return { governor, asked, scans, tick, owe: (units: number) => governor.spend('reaping', units) }
 }
 
-test('no round begins and no page is scanned while reaping owes units, and both do once they are paid off', (t) => {
+test('no round begins and no page is scanned while tombstone GC owes units, and both do once they are paid off', (t) => {
   const { governor, asked, scans, tick, owe } = coordinator()
   owe(governor.rateLimit)
   for (let ms = 0; ms < 450; ms += 25) tick(25)
@@ -78,7 +78,7 @@ test('no round begins and no page is scanned while reaping owes units, and both 
   t.deepEqual([asked.length, scans.includes(true)], [1, true])
 })
 
-test('a round takes no more keys than the grant leaves room for, and is paid for', (t) => {
+test('a round takes no more keys than the rate limit allows, and is paid for', (t) => {
   const { governor, asked, tick } = coordinator()
   tick(25)
   t.is(asked.length, 1)

@@ -29,13 +29,13 @@ class Node {
   constructor(
     disk: Disk,
     change: (report: OpenReport) => OpenReport = (report) => report,
-    mostBytes = PLENTY,
+    maxBytes = PLENTY,
   ) {
     this.world = new World(disk)
     const report = change(this.world.open())
     const { guard, timeline } = this.world
     this.unseen = UnseenRanges.resume(this.world.systemNow(RECORDS.tombstones), report)
-    this.tombstones = new Tombstones(guard, this.unseen, SPARE_ENTRIES, mostBytes)
+    this.tombstones = new Tombstones(guard, this.unseen, SPARE_ENTRIES, maxBytes)
     let loaded: Trees | undefined
     loadTrees(guard, log, PARTITIONS, report, this.world.systemNow(RECORDS.trees), (trees) => {
       loaded = trees
@@ -44,10 +44,10 @@ class Node {
     this.trees = loaded!
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
-    const parts = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
+    const deps = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
     this.#treeStore = new TreeStore({
       expiryIndex: { repair() {} },
-      ...parts,
+      ...deps,
       trees: this.trees,
       tombstones: this.tombstones,
     })
@@ -109,7 +109,7 @@ function scansOf(calls: readonly string[]): number {
 }
 
 /** A cleanly closed disk with forty keys, some of them deleted. */
-function deferred(...deleted: string[]): Disk {
+function diskWith(...deleted: string[]): Disk {
   const node = new Node(new Disk())
   for (const key of KEYS) node.put(key)
   for (const key of deleted) node.put(key, true)
@@ -117,13 +117,13 @@ function deferred(...deleted: string[]): Disk {
 }
 
 test('after a clean stop without tombstones a start looks at no row', (t) => {
-  const node = new Node(deferred())
+  const node = new Node(diskWith())
   t.is(node.search(), 0)
   t.true(node.tombstones.isComplete)
 })
 
 test('after a clean stop the ranges that hold tombstones are looked at, and no others', (t) => {
-  const node = new Node(deferred('key 12', 'key 30'))
+  const node = new Node(diskWith('key 12', 'key 30'))
   t.is(node.unseen.unseen, 2)
   t.deepEqual(node.known, [])
   t.is(node.search(), 2)
@@ -135,13 +135,13 @@ test('after a clean stop the ranges that hold tombstones are looked at, and no o
 })
 
 test('what one start has not come to look at, the next one does', (t) => {
-  const again = new Node(new Node(deferred('key 12', 'key 30')).stop())
+  const again = new Node(new Node(diskWith('key 12', 'key 30')).stop())
   again.search()
   t.deepEqual(again.known, ['key 12', 'key 30'])
 })
 
 test('after any other end they are found while the trees are built, and the search reads nothing', (t) => {
-  const node = new Node(deferred('key 12', 'key 30'), (report) => ({ ...report, clean: false }))
+  const node = new Node(diskWith('key 12', 'key 30'), (report) => ({ ...report, clean: false }))
   t.is(node.search(), 0, 'it waits for the trees')
   t.deepEqual(node.known, [])
   node.buildTrees()
@@ -168,7 +168,7 @@ test('a record that is missing, damaged, or of an earlier stop says nothing: all
     },
   ]
   for (const [number, damage] of damages.entries()) {
-    const disk = deferred('key 12')
+    const disk = diskWith('key 12')
     t.true(disk.rows.has('stombstones'))
     damage(disk)
     const node = new Node(disk)
@@ -179,11 +179,11 @@ test('a record that is missing, damaged, or of an earlier stop says nothing: all
   }
 })
 
-test('those for which there is no room are found when the others have gone, also over a restart', (t) => {
+test('tombstones that overflow the table are found when the others have gone, also over a restart', (t) => {
   const deleted = KEYS.slice(0, 12)
   // Enough for only a few of them.
-  const mostBytes = 700
-  const node = new Node(deferred(...deleted), undefined, mostBytes)
+  const maxBytes = 700
+  const node = new Node(diskWith(...deleted), undefined, maxBytes)
   const gone = new Set<string>()
   for (let rounds = 0; rounds < 20 && gone.size < deleted.length / 2; rounds++) {
     node.search()
@@ -200,7 +200,7 @@ test('those for which there is no room are found when the others have gone, also
 
 test('a row that was left while trees are built is still to be looked at when they are ready', (t) => {
   const deleted = KEYS.slice(0, 12)
-  const node = new Node(deferred(...deleted), (report) => ({ ...report, clean: false }), 700)
+  const node = new Node(diskWith(...deleted), (report) => ({ ...report, clean: false }), 700)
   node.buildTrees()
   t.false(node.tombstones.isComplete)
   const found = new Set<string>()
@@ -215,7 +215,7 @@ test('a row that was left while trees are built is still to be looked at when th
 })
 
 test('what a write has left that was said to have failed is found while its tree is built anew', (t) => {
-  const node = new Node(deferred('key 12'))
+  const node = new Node(diskWith('key 12'))
   node.search()
   const rowKey = rowKeyOf('key 30')
   const row = putRow(NOTHING, 'x', { tombstone: true, value: '' })
@@ -230,7 +230,7 @@ test('what a write has left that was said to have failed is found while its tree
 })
 
 test('a page shows nothing of a tree that was doubted while it was read', (t) => {
-  const node = new Node(deferred(), (report) => ({ ...report, clean: false }))
+  const node = new Node(diskWith(), (report) => ({ ...report, clean: false }))
   const { trees } = node
   trees.nextScan()
   trees.invalidateAll()
@@ -240,7 +240,7 @@ test('a page shows nothing of a tree that was doubted while it was read', (t) =>
   t.is(trees.stale, PARTITIONS)
 })
 
-test('ranges are runs of neighbours, and a row that is left is in none until there is room', (t) => {
+test('ranges are runs of neighbours, and a deferred row is in none until there is capacity', (t) => {
   const ranges = new UnseenRanges(false)
   t.deepEqual(ranges.firstRun(), { first: 0, end: 65_536 })
   ranges.saw({ first: 0, end: 100 })

@@ -59,7 +59,7 @@ class Database {
     page.shown = { rows, next: keys[maxRows] }
   }
 
-  deliver(fails: boolean): void {
+  finishPage(fails: boolean): void {
     if (this.#page?.shown === undefined) return
     const { shown } = this.#page
     this.#page = undefined
@@ -72,7 +72,7 @@ class Database {
       if (pages > 1000) throw new Error('the scan does not end')
       this.ask()
       this.show(3)
-      this.deliver(false)
+      this.finishPage(false)
     }
   }
 
@@ -111,7 +111,7 @@ function act(database: Database, prng: Prng): void {
   else if (what < 59) database.trees.invalidate(row.rowKey)
   else if (what < 72) database.ask()
   else if (what < 85) database.show(1 + prng.below(6))
-  else if (what < 97) database.deliver(prng.chance(0.1))
+  else if (what < 97) database.finishPage(prng.chance(0.1))
   else database.trees.flush()
 }
 
@@ -164,7 +164,7 @@ test('a tree is not ready while it is stale or being built, and says nothing the
   database.ask()
   t.false(database.trees.isReady(partition))
   database.show(1000)
-  database.deliver(false)
+  database.finishPage(false)
   t.true(database.trees.isReady(partition))
   t.deepEqual(database.trees.roots(ALL), database.rootsOfRows())
 })

@@ -54,7 +54,7 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'fallback-counts-twice',
-    description: 'A node that stands in for two owners makes two copies of one.',
+    description: 'A fallback for two owners makes two copies of one.',
     breaks: ['A6', 'A1'],
     focus: AWAY,
     patches: [
@@ -67,7 +67,7 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'fallback-acks-early',
-    description: 'A node that stands in says "kept" when it has the object in memory.',
+    description: 'A fallback says "kept" when it has the object in memory.',
     breaks: ['A6', 'A1'],
     focus: { ...AWAY, only: ['kill', 'partition-halves', 'slow-disk'] },
     patches: [
@@ -90,7 +90,7 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'hints-forgotten-at-a-start',
-    description: 'Hints that are found on the disk at a start are never delivered.',
+    description: 'Hints that are found on the disk at a start are never replayed.',
     breaks: ['A8'],
     focus: AWAY,
     patches: [

@@ -115,7 +115,7 @@ const LATE = {
 export const REBALANCE_CANARIES: readonly Canary[] = [
   {
     name: 'cores-count-as-machines',
-    description: 'The second copy of a key goes to another process of the machine that has the first.',
+    description: 'The second copy of a key goes to another process of the host that has the first.',
     patches: [
       {
         file: 'src/protocol/membership/table.js',

@@ -54,7 +54,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
     name: 'reaps-with-an-owner-away',
     description:
-      'Tombstones go when those who can be asked agree; whoever is away brings back what it holds (a grace period, as in Cassandra).',
+      'Tombstones go when those who can be asked agree; an absent member brings back what it holds (a grace period, as in Cassandra).',
     breaks: ['A3', 'A1', 'A2'],
     focus: ABSENT,
     rare: true,
@@ -90,7 +90,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   },
   {
     name: 'lets-go-without-comparing',
-    description: 'A row is let go of although it was written since it was agreed upon.',
+    description: 'A row is collected although it was written since it was agreed upon.',
     breaks: ['A1', 'A3', 'A6'],
     focus: { ...TOMBSTONES, thinkMs: 150, linkMs: 8, changes: 0, only: ['slow-disk'] },
     rare: true,
@@ -125,7 +125,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   },
   {
     name: 'repair-gives-it-back',
-    description: 'A replica takes a tombstone that it has just let go of back from one that has not yet.',
+    description: 'A replica takes a tombstone that it has just collected back from one that has not yet.',
     breaks: ['reaping'],
     focus: { ...SLOW, nodes: 3, sloppiness: 0 },
     rare: true,
@@ -139,7 +139,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   },
   {
     name: 'vouches-without-a-flush',
-    description: 'A member vouches for a key while what it had sent of it before is still on its way.',
+    description: 'A member confirms a key while what it had sent of it before is still on its way.',
     breaks: ['A3', 'A1', 'A2'],
     focus: { ...ON_ITS_WAY, only: ['clog'] },
     rare: true,
@@ -154,7 +154,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
     name: 'prunes-clocks',
     description:
-      'A coordinator sheds what its clock says of actors of whom it holds nothing, without asking anybody (the paper truncates at ten; riak_core#613).',
+      'A coordinator prunes what its clock says of actors of whom it holds nothing, without asking anybody (the paper truncates at ten; riak_core#613).',
     breaks: ['A3', 'A2', 'A1', 'A12'],
     patches: [
       {
@@ -180,7 +180,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
     name: 'sheds-and-counts-on',
     description:
-      'A replica that has shed the entry of its own actor begins to count again from one, under the same actor.',
+      'A replica that has pruned the entry of its own actor begins to count again from one, under the same actor.',
     breaks: ['A7'],
     focus: { ...TOMBSTONES, deletes: 0.1, unusedEntries: 0, only: ['pause', 'partition-single'] },
     patches: [
