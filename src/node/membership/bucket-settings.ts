@@ -1,6 +1,6 @@
 /**
- * Properties of buckets: what requests for their keys take where they do not say themselves. A setting is answered once it is on this
- * node's disk; the other members hear of it at once, and those that are away when they are back.
+ * Sets bucket properties: the defaults for requests to a bucket. A change is answered once it is on this node's disk.
+ * Connected members learn of it at once, the others when they return.
  */
 import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
@@ -24,7 +24,7 @@ export class BucketSettings implements Service {
   readonly #set: (bucket: string, properties: BucketProperties | undefined) => number
   #waiting: Waiting[] = []
 
-  /** `set` makes the change and gives its stamp. */
+  /** `set` makes the change and returns its stamp. */
   constructor(
     membership: Membership,
     set: (bucket: string, properties: BucketProperties | undefined) => number,
@@ -52,7 +52,7 @@ export class BucketSettings implements Service {
     this.#waiting.push({ bucket: name, stamp, deadlineMs, done })
   }
 
-  /** The membership state in force is another one. */
+  /** Answers the changes that the newly adopted state contains. */
   adopted(): void {
     const waiting = this.#waiting
     if (waiting.length === 0) return
@@ -63,7 +63,7 @@ export class BucketSettings implements Service {
     }
   }
 
-  /** Who has waited for too long is told so. */
+  /** Times out the changes that are past their deadline. */
   tick(nowMs: number): void {
     const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
     if (late.length === 0) return

@@ -1,9 +1,10 @@
 /**
- * Explicit acts of an operator: a member leaves, is removed, is to be replaced, gets another weight or zone; the cluster gets more partitions, or another N. What was asked for is answered once it is
- * recorded on this node's disk; that partitions move because of it is seen in the cluster's view.
+ * Membership changes by an operator: leave, remove, replace, a new weight or zone, more partitions, a new N. A change
+ * is answered once it is on this node's disk. The cluster view shows the rebalancing that follows.
  *
- * One change after the other: while partitions are on their way, another change is refused here, but for the removal or replacement of a member that is dead (it may be
- * what they wait for). Changes that members record without knowing of each other are no harm (docs/correctness.md).
+ * Changes go one at a time: while partitions move, this node refuses further ones. Removing or replacing a dead member
+ * is the exception, because the move may be waiting for it. Concurrent changes on different members are safe
+ * (docs/correctness.md).
  *
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
  */
@@ -41,7 +42,7 @@ import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administra
 import type { Failure } from '../requests.js'
 import type { Peers } from './peers.js'
 
-/** Acts that wait for the disk at a time. */
+/** The most changes that wait for the disk at once. */
 const MAX_WAITING = 64
 /** A vote gets half of its request's time, and at most this much. */
 const LONGEST_VOTE_MS = 10_000
@@ -67,7 +68,7 @@ interface Waiting {
 interface Voting {
   readonly vote: RemovalVote
   readonly request: ChangeRequest
-  /** The id of the member that is to go. */
+  /** The id of the member to remove or replace. */
   readonly member: string
   readonly done: Waiting['done']
 }
@@ -106,7 +107,7 @@ export class MembershipChanges {
     else this.#write(clusterAct(request.kind, amount), request.deadlineMs, done)
   }
 
-  /** The place is kept for a machine with the name `by`, which has not come yet. */
+  /** Reserves the member's place for a host named `by`, which has not joined yet. */
   #replace(request: ChangeRequest, done: Waiting['done']): void {
     const { member, by = '', deadlineMs, force } = request
     const { membership, peers, clock, newId } = this.#deps
@@ -198,7 +199,7 @@ export class MembershipChanges {
     this.#deps.offer(state)
   }
 
-  /** The membership state in force is another one. */
+  /** Answers the changes that the newly adopted state contains. */
   adopted(): void {
     this.#dropStaleReservation()
     const waiting = this.#waiting
@@ -212,7 +213,7 @@ export class MembershipChanges {
     if (presentMembers(state).length === 1) this.#deps.confirm()
   }
 
-  /** Partitions would wait for ever for a machine that is in already. */
+  /** Partitions would otherwise wait for ever for a host that has joined under another id. */
   #dropStaleReservation(): void {
     const { membership, clock, log } = this.#deps
     const { latest, self, confirmed } = membership
@@ -290,9 +291,10 @@ function notReady(message: string): Failure {
   return { status: 'error', code: 'NOT_READY', message }
 }
 
-/** Which member an operator means, where a change of one is asked for. */
-
-/** Of several with one name those that are gone can be removed or replaced, and whatever else is asked for concerns those that are there. */
+/**
+ * Finds the member that an operator names. If several have the name, `remove` and `replace` prefer those that are
+ * down, and other changes those that are up.
+ */
 export function resolveMember(
   { kind, member: nameTakenText }: { readonly kind: string; readonly member: string },
   { state, self }: Membership,
@@ -317,9 +319,7 @@ export function resolveMember(
   }
 }
 
-/** Acts that concern the whole cluster: it gets more partitions, or another N. What is to be recorded, or why nothing is. */
-
-/** What is wanted in numbers: so many partitions, or copies. */
+/** The requested number of copies or partitions. A split doubles the partitions by default. */
 export function amountOf(
   wanted: { readonly partitions?: number | undefined; readonly copies?: number },
   { partitions }: Table,
@@ -327,7 +327,7 @@ export function amountOf(
   return wanted.copies ?? wanted.partitions ?? 2 * partitions
 }
 
-/** Why this cannot be recorded, whatever else is going on. */
+/** Validates a new number of partitions or copies. Undefined if it is valid. */
 export function amountRefusal(kind: 'split' | 'copies', amount: number, table: Table): Failure | undefined {
   if (kind === 'split') return splitRefusal(amount, table.partitions)
   if (!Number.isInteger(amount) || amount < 1 || amount > limits.replicas)

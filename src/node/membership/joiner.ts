@@ -1,6 +1,9 @@
 /**
- * A node that has no cluster yet asks its way in: it connects to the addresses it was given and asks one of the nodes there, again and
- * again until it is accepted or refused for good. Where there is no cluster and it stands on the list itself, it agrees with the others on who begins one.
+ * How a node finds its cluster.
+ *
+ * `Joiner` runs while the node has none. It dials the `--join` addresses and asks a member to admit it, until it is
+ * accepted or refused for good. If no cluster exists and the node is on the list itself, it takes part in the
+ * bootstrap. `ForeignClusterCheck` later notices if the node has ended up in the wrong cluster.
  */
 
 import { limits } from '../../limits.js'
@@ -19,15 +22,15 @@ import {
 } from '../../wire/messages.js'
 import type { RunningNode } from '../running.js'
 
-/** Shared out at random between this and twice as much, so that two that wait do not meet again and again. */
+/** The retry delay is random, up to twice this, so that two joining nodes do not keep colliding. */
 const ASK_EVERY_MS = 100
 const ANSWER_MS = 12_000
 const LOG_EVERY_MS = 5000
-/** The first word of what it waits for comes sooner: whoever has just started it may be looking. */
+/** The first progress line comes sooner, because the operator may still be watching. */
 const LOG_FIRST_MS = 1000
-/** An address that may lead to others, too, is dialled again so often. */
+/** How often an address is dialled again that may lead to several nodes. */
 const REDIAL_MS = 1000
-/** Members that called here, and are dialled in turn. */
+/** The most members that are dialled back after they have dialled this node. */
 const MAX_CALLERS = 8
 
 interface JoinerDeps {
@@ -36,13 +39,13 @@ interface JoinerDeps {
   readonly log: Log
   readonly request: Omit<JoinRequest, 'type' | 'id'>
   readonly addresses: readonly string[]
-  /** Why this node must begin no cluster; undefined: it may. */
+  /** Why this node must not found a cluster. Undefined if it may. */
   readonly unfit: string | undefined
-  /** The cluster that has called this node, and knows it as its member; undefined: none has. */
+  /** The id of a cluster that has dialled this node as its member, if any. */
   readonly knownIn: string | undefined
-  /** Nobody has a cluster, and this node begins one. */
+  /** Called when no cluster exists and this node is to found it. */
   begin(): void
-  /** `storageInUse`: the storage version of the member that let it in. */
+  /** `storageInUse`: the sponsor's storage version. */
   accepted(answer: JoinAnswer, storageInUse: number): void
   refused(reason: string): void
 }
@@ -73,7 +76,7 @@ export class Joiner {
     for (const address of addresses) if (!this.#bootstrap.isOwn(address)) deps.network.dial(address)
   }
 
-  /** What it waits for, in a sentence without its end. */
+  /** Why the node is still waiting, as a sentence without a full stop. */
   get waitsFor(): string {
     if (this.#up.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
     if (this.#deps.knownIn !== undefined)
@@ -81,7 +84,7 @@ export class Joiner {
     return `no cluster has been found yet: ${this.#bootstrap.waitsFor}`
   }
 
-  /** How many nodes the cluster begins with, where they agreed on that; else 1. */
+  /** The number of nodes that bootstrapped together, or 1 if there was no bootstrap. */
   get founders(): number {
     return this.#bootstrap.isListed ? this.#bootstrap.nodes : 1
   }
@@ -110,8 +113,9 @@ export class Joiner {
   }
 
   /**
-   * A member of a cluster seeks a node of this one's name here: this is that member, come back without its disk. Where the list is one for all nodes it says the same as they do; where it is only
-   * whom to join, it may be meant to lead to another cluster.
+   * A member has dialled this address and asked for this node's name, so this node is that member without its disk. It
+   * dials back if all nodes share one `--join` list. A list that omits this node may point to another cluster on
+   * purpose.
    */
   sought({ peerAddress, clusterId }: Hello): void {
     const isMeant = this.#bootstrap.isListed || clusterId === this.#deps.knownIn
@@ -157,7 +161,7 @@ export class Joiner {
     this.#ask(this.#up[this.#deps.random.below(this.#up.length)]!)
   }
 
-  /** Behind a balancer there may be a member, while this node holds a connection with another one that has no cluster either. */
+  /** A load balancer may have connected this node to another new one, although a member is behind it too. */
   #redial(nowMs: number): void {
     this.#redialAtMs = nowMs + REDIAL_MS
     if (this.#up.length > 0) return
@@ -167,7 +171,7 @@ export class Joiner {
     }
   }
 
-  /** Nothing is dialled any more. */
+  /** Stops dialling. */
   close(): void {
     this.#over = true
     for (const address of [...this.#deps.addresses, ...this.#callers]) this.#deps.network.undial(address)
@@ -212,17 +216,17 @@ export class Joiner {
     tell()
   }
 
-  /** Not at once: others may be joining, too. */
+  /** Delays the next request, because other nodes may be joining too. */
   #backOff(nowMs: number): void {
     this.#retryAtMs = nowMs + ASK_EVERY_MS + this.#deps.random.below(ASK_EVERY_MS)
   }
 }
 
 /**
- * Whether another cluster knows this node as its member. Its members dial the address that they know, find this node there under another identity, and say whom they seek.
- * Either this node's own cluster is a mistake then, or people have to decide between the two.
+ * Detects that another cluster counts this node as its member. Its members dial the address they
+ * know, find another identity there, and name the member they expected. Either this node's own cluster is a mistake,
+ * or an operator has to choose between the two.
  */
-
 export class ForeignClusterCheck {
   readonly #clock: Clock
   readonly #log: Log
@@ -234,7 +238,7 @@ export class ForeignClusterCheck {
     this.#log = log
   }
 
-  /** Why this node's cluster must be given up, in words; undefined: it goes on. */
+  /** Why this node must abandon its cluster. Undefined if it stays. */
   reasonToAbandon({ name, peerAddress }: Hello, { membership, peers }: RunningNode): string | undefined {
     const { state, self } = membership
     const hearsOthers = peers.ids.length > 0
@@ -248,13 +252,13 @@ export class ForeignClusterCheck {
     return undefined
   }
 
-  /** Of the last minutes. */
+  /** Set if the other cluster has called in the last few minutes. */
   get warning(): string | undefined {
     return this.#clock.monotonicMs() - this.#heardMs < limits.refusedNodeMs ? this.#warning : undefined
   }
 }
 
-/** Of a node that has taken keys in the cluster that it gives up: what they are worth only people know. */
+/** Advice for a node that has stored keys in the wrong cluster. Only the operator knows whether they matter. */
 export function recoveryAdvice(mistake: string, through: string): string {
   return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

@@ -1,4 +1,10 @@
-/** Performs what membership asks for: writes its state before it is adopted, tells peers, keeps the connections that it calls for. */
+/**
+ * Runs the membership protocol on a node: saves each state before it is adopted, gossips it, and keeps connections to
+ * all members.
+ *
+ * Below the service are the small jobs that follow the member list: waiting for members at startup, dialling seeds,
+ * registering this member's processes, and negotiating wire and storage versions.
+ */
 
 import type { RefusedNode } from '../../cluster-json.js'
 import { coreName, isCoreName, machineName } from '../../core-names.js'
@@ -52,7 +58,7 @@ import { MembershipChanges } from './changes.js'
 import type { Peers } from './peers.js'
 
 const PERSIST_AGAIN_MS = 500
-/** Between the last word of a node that leaves and its end, if somebody has heard it; else it waits as long again. */
+/** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */
 const LEAVE_WAIT_MS = 1_000
 
 interface MembershipServiceDeps {
@@ -67,12 +73,12 @@ interface MembershipServiceDeps {
   readonly peers: Peers
   readonly outbox: Outbox
   readonly replica: Replica
-  /** The versions that this node speaks; undefined: what this build does. */
+  /** The versions that this node supports. Default: those of this build. */
   readonly speaks: SupportedVersions | undefined
-  /** Addresses of other members, or of what may be one. */
+  /** Addresses at which other members may be found. */
   readonly seeds: readonly string[]
   readonly seedsAfterMs: number | undefined
-  /** Processes that this member is to be made of; undefined: as many as it is. */
+  /** The number of processes that this member should have. Undefined keeps the present number. */
   readonly cores: number | undefined
   coresChanged(names: readonly string[]): void
   wake(): void
@@ -85,7 +91,6 @@ export class MembershipService implements Service {
   readonly handlers: MessageHandlers
   readonly #deps: MembershipServiceDeps
   readonly #sponsor: Sponsor
-  /** What operators ask for. */
   readonly changes: MembershipChanges
   readonly versions: VersionNegotiation
   readonly #seeds: SeedDialer
@@ -138,7 +143,7 @@ export class MembershipService implements Service {
     return [...withOtherSecret, ...this.versions.refusedNodes]
   }
 
-  /** Opens the connections that the adopted state calls for; a member alone needs nobody to confirm who it is. */
+  /** Connects to the members. A sole or newly joined member confirms its own identity. */
   begin(freshlyJoined: boolean, forgotOthers: boolean): void {
     const { membership, guard } = this.#deps
     this.#connect()
@@ -174,7 +179,7 @@ export class MembershipService implements Service {
     })
   }
 
-  /** What this node has found out, or was asked to record. In force when it is on the disk. */
+  /** Merges a state into this node's. It takes effect once it is on the disk. */
   offer(state: ClusterState): void {
     this.#run((out) => this.#deps.membership.offer(state, out))
   }
@@ -183,7 +188,7 @@ export class MembershipService implements Service {
     this.#run((out) => this.#deps.membership.describeSelf(change, out))
   }
 
-  /** Sets or drops what an operator wants for a bucket; the stamp of the change. */
+  /** Sets or drops a bucket's properties. Returns the stamp of the change. */
   setBucket(bucket: string, properties: BucketProperties | undefined): number {
     let stamp = 0
     this.#run((out) => {
@@ -192,7 +197,10 @@ export class MembershipService implements Service {
     return stamp
   }
 
-  /** From a peer that counts by other lists of owners: takes its state over and tells it what it lacks. True when a state is about to be adopted that says more than the one in force. */
+  /**
+   * Merges the state of a peer whose ring differs, and sends the peer what it lacks. True if a newer state is about to
+   * be adopted.
+   */
   learn(from: string, state: Uint8Array): boolean {
     const { membership } = this.#deps
     this.#run((out) => membership.compareWith(from, state, out))
@@ -206,7 +214,7 @@ export class MembershipService implements Service {
     return { gossipDigest: hear, gossipState: hear, gossipSummary: hear, gossipNews: hear }
   }
 
-  /** What is said of nodes that ask to be let in. */
+  /** The handlers of the join protocol. */
   #joining(): MessageHandlers {
     const sponsor = this.#sponsor
     const { clock, membership } = this.#deps
@@ -272,7 +280,7 @@ export class MembershipService implements Service {
     }
   }
 
-  /** A node that was let in proved that it knows the cluster's secret. */
+  /** Audits an accepted join. The new node has proved that it knows the cluster's secret. */
   #answered({ verdict, nodeId }: JoinAnswer): void {
     if (verdict !== 'accepted') return
     const { audit, membership } = this.#deps
@@ -310,7 +318,7 @@ export class MembershipService implements Service {
     this.#connect()
     this.versions.adopted()
     const own = membership.state.facts.find(({ id }) => id === membership.self)
-    // What the storage lost is now on the disk as this node's own fact: the guard need not tell it again.
+    // The loss is now saved in this node's facts, so the guard can stop reporting it.
     if (own?.incomplete === true) guard.lossRecorded()
     if (removed(membership.state).includes(membership.self)) {
       this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
@@ -325,7 +333,7 @@ export class MembershipService implements Service {
     this.changes.adopted()
   }
 
-  /** This node has left. Were nobody to know it when it ends, the others would wait for it for ever. */
+  /** This node has left. It must not exit before a peer knows, or the others would wait for it for ever. */
   #beginLeaving(): void {
     this.#deps.replica.retire()
     if (this.#isLeaving) return
@@ -346,7 +354,7 @@ export class MembershipService implements Service {
   #connect(): void {
     const { membership, network } = this.#deps
     const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
-    // A machine that has not come yet has no address.
+    // A reserved place has no address yet.
     const dialled = others.filter(({ peerAddress }) => peerAddress !== '')
     network.setPeers(dialled.map(({ id, peerAddress, name }) => ({ id, address: peerAddress, name })))
     this.#deps.outbox.keepOnly(new Set(others.map(({ id }) => id)))
@@ -372,7 +380,7 @@ function versionsFromHello(hello: Hello | undefined): SupportedVersions {
 
 const LEFT = 'This node has left the cluster: all that it held is with other members.'
 
-/** At most `count` of them, any as likely as any other; all of them, in their order and without chance, where they are no more. */
+/** A uniform sample of `count` items. If there are no more than that, returns all in order and draws nothing. */
 export function randomSample<T>(
   all: readonly T[],
   count: number,
@@ -389,8 +397,10 @@ export function randomSample<T>(
   })
 }
 
-/** Members that are waited for before the first write: as many as the operator wants, and for a while those with whom the cluster began. */
-
+/**
+ * Holds writes back until enough members have joined: the number that the operator asked for and, for
+ * a limited time, all founders.
+ */
 export class StartupMembers {
   readonly #clock: Clock
   readonly #membership: Membership
@@ -398,7 +408,7 @@ export class StartupMembers {
   readonly #founders: number
   readonly #untilMs: number
 
-  /** `founders`: so many nodes began the cluster together just now; 1: it is older, or began with this one alone. */
+  /** `founders`: how many nodes have just bootstrapped together. 1 for an older cluster or a sole founder. */
   constructor(clock: Clock, membership: Membership, wanted = 1, founders = 1) {
     this.#clock = clock
     this.#membership = membership
@@ -417,26 +427,25 @@ export class StartupMembers {
   }
 }
 
-/**
- * The addresses that a member was started with (`--join`), for when it misses somebody: parts of a cluster that were cut off from each other while their
- * addresses changed know no address any more at which the others are (paper 4.8.2). Over any member that answers at one of these, both sides hear of all the others.
- * What answers there and is of another cluster is refused by the handshake.
- */
-
 interface SeedDialerDeps {
   readonly network: Pick<Network, 'dial' | 'undial'>
   readonly membership: Membership
   readonly peers: { isConnected(id: string): boolean }
   readonly addresses: readonly string[]
-  /** Dialled when a member was missing for so long; 0 = never. */
+  /** How long a member must be missing before seeds are dialled. 0 means never. */
   readonly afterMs: number | undefined
 }
 
+/**
+ * Dials the `--join` addresses while a member is missing. If addresses change during a network partition,
+ * the two sides cannot find each other again (paper 4.8.2). One member that answers at a seed address reunites them.
+ * The handshake refuses nodes of other clusters.
+ */
 export class SeedDialer {
   readonly #deps: SeedDialerDeps
   readonly #afterMs: number
   readonly #dialled = new Set<string>()
-  /** Since when somebody is missing; undefined: nobody is. */
+  /** Undefined while all members are connected. */
   #missingSinceMs: number | undefined
 
   constructor(deps: SeedDialerDeps) {
@@ -468,12 +477,10 @@ export class SeedDialer {
   }
 }
 
-/** Sees to it that this member is made of as many processes as it was told to be: records that, and keeps a place for each further one, which joins under its name. */
-
 interface OwnCoresDeps {
-  /** Undefined: it leaves the member as it is. */
+  /** The number of processes. Undefined keeps the present number. */
   readonly wanted: number | undefined
-  /** Hears the names of all further processes that the cluster knows, as soon as they are others. */
+  /** Called with the names of all extra processes whenever they change. */
   onChanged(names: readonly string[]): void
   readonly membership: Membership
   readonly clock: Pick<Clock, 'wallMs'>
@@ -483,6 +490,10 @@ interface OwnCoresDeps {
   offer(state: ClusterState): void
 }
 
+/**
+ * Keeps this member's number of processes as configured. It records the number and reserves a place for each
+ * extra process, which then joins under that name.
+ */
 class OwnCores {
   readonly #deps: OwnCoresDeps
   #hasWarned = false
@@ -493,7 +504,6 @@ class OwnCores {
     this.#deps = deps
   }
 
-  /** Call often. */
   tick(): void {
     this.#reportChanges()
     const { wanted, membership, wireInUse } = this.#deps
@@ -507,7 +517,7 @@ class OwnCores {
     else this.#warn()
   }
 
-  /** Those that still have to hand something over are among them. */
+  /** The list includes processes that are leaving and still have partitions to transfer. */
   #reportChanges(): void {
     const { membership, onChanged } = this.#deps
     const { state, self } = membership
@@ -542,8 +552,6 @@ class OwnCores {
   }
 }
 
-/** The versions in use at this node, and the nodes that it does not talk to because theirs are others, or because they are of another cluster. */
-
 interface VersionNegotiationDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Log
@@ -551,7 +559,7 @@ interface VersionNegotiationDeps {
   readonly membership: Membership
   readonly peers: Peers
   readonly speaks: SupportedVersions
-  /** Tells the others what this node speaks from now on. */
+  /** Gossips the versions that this node supports from now on. */
   describe(speaks: SupportedVersions): void
   fatal(failure: StartFailure): void
 }
@@ -560,6 +568,7 @@ interface Refused extends RefusedNode {
   readonly atMs: number
 }
 
+/** Tracks the wire and storage versions in use, and the nodes refused for their version or cluster. */
 export class VersionNegotiation {
   readonly #deps: VersionNegotiationDeps
   #inUse: VersionsInUse
@@ -588,12 +597,12 @@ export class VersionNegotiation {
     return speaksOf(this.#deps.membership.own)
   }
 
-  /** The wire version to use towards this peer: the one in use, or a lower one if its build has become an earlier one since it was last heard. */
+  /** The wire version for this peer: the cluster's, or a lower one if the peer has just been downgraded. */
   wireTowards(peer: string): number {
     return Math.min(this.#inUse.wire, this.wireWith(peer))
   }
 
-  /** The highest wire version that this peer and this node speak: for what concerns nobody else. */
+  /** The highest wire version that both ends support, for messages that involve no third node. */
   wireWith(peer: string): number {
     const hello = this.#deps.peers.helloOf(peer)
     if (hello === undefined) return this.#own.wire.min
@@ -601,7 +610,6 @@ export class VersionNegotiation {
     return highestCommon(this.#own.wire, theirs) ?? this.#own.wire.min
   }
 
-  /** Call when another membership state is in force. */
   adopted(): void {
     const { membership, log } = this.#deps
     const before = this.#inUse
@@ -617,7 +625,7 @@ export class VersionNegotiation {
     this.#refused.delete(hello.nodeId)
   }
 
-  /** Call often: records the storage version that is to come, when every other member is there and can read it. */
+  /** Records the next storage version once all other members are connected and can read it. */
   tick(): void {
     const { membership, peers, guard } = this.#deps
     const version = this.#next
@@ -640,7 +648,7 @@ export class VersionNegotiation {
     if (advertised !== undefined) describe(advertised)
   }
 
-  /** A node that knows the secret and this one do not talk to each other. */
+  /** Notes a refused connection with a node that knows the secret. */
   refused(hello: Hello, why: RefusedNode['why'], reason: string): void {
     const { nodeId: id, name, peerAddress, build } = hello
     this.#refused.delete(id)
@@ -658,7 +666,7 @@ export class VersionNegotiation {
     if (why === 'no-common-version') this.#exitIfIncompatible(reason)
   }
 
-  /** Those of the last minutes. */
+  /** The nodes refused in the last few minutes. */
   get refusedNodes(): readonly RefusedNode[] {
     const sinceMs = this.#deps.clock.monotonicMs() - limits.refusedNodeMs
     return [...this.#refused.values()].filter(({ atMs }) => atMs >= sinceMs)

@@ -1,4 +1,7 @@
-/** The peers connected now, when each was last heard, and whether it answers. Liveness is this node's own opinion and goes no further. */
+/**
+ * Peer liveness. `Peers` holds the connected peers and a failure detector for each, and `PeerMonitor` probes them.
+ * Liveness is this node's own opinion and is never gossiped.
+ */
 
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
@@ -7,36 +10,36 @@ import { FailureDetector } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
 import type { MessageHandlers, Service } from '../service.js'
 
-/** Heard from within this time, a peer is handed a write without being asked first. */
+/** A write is forwarded without a ping first if the peer was heard within this time. */
 const FRESH_MS = 1000
 
-/** For so long others are given what it has turned away: by then a node that stops is gone. */
+/** A peer that refused a forwarded write is avoided this long. A stopping node is gone by then. */
 const UNWILLING_MS = 1000
 
-/** A peer is far if the way to it is longer than that to the nearest by this factor, and by so much. */
+/** A peer is far if its round trip exceeds the nearest one's both by this factor and by this time. */
 const FAR_TIMES = 2
 const FAR_MS = 5
 
-/** `suspected`: its connection stands, but it does not answer; nothing new waits for it. `down`: there is no connection. */
+/** `suspected`: connected but silent, so new requests skip it. `down`: not connected. */
 type PeerState = 'up' | 'suspected' | 'down'
 
 interface Peer {
   readonly hello: Hello
   readonly detector: FailureDetector
-  /** Since when it is connected and answers. */
+  /** When it connected, or last recovered from suspicion. */
   upSinceMs: number
   lastHeardMs: number
-  /** This node stood still, or did not hear the peer: what was sent before a fresh round trip may be long out of date. */
+  /** Set after a local pause or the peer's silence: its messages may be stale until a new round trip ends. */
   owesRoundTrip: boolean
-  /** When it last turned a forwarded write away. */
+  /** When it last refused a forwarded write. */
   unwillingMs?: number
 }
 
 export class Peers {
   readonly #connected = new Map<string, Peer>()
-  /** When members were last heard that are gone. */
+  /** When each disconnected member was last heard. */
   readonly #goneMs = new Map<string, number>()
-  /** Made when they are asked for: a node that starts in a large cluster is connected with all of them one by one. */
+  /** Computed lazily, because a node that starts in a large cluster connects to its peers one by one. */
   #listed: readonly string[] | undefined
 
   connected(hello: Hello, nowMs: number): void {
@@ -63,12 +66,12 @@ export class Peers {
     if (peer !== undefined) peer.lastHeardMs = nowMs
   }
 
-  /** When it was heard last; undefined: never. */
+  /** When the peer was last heard, if ever. */
   heardMs(id: string): number | undefined {
     return this.#connected.get(id)?.lastHeardMs ?? this.#goneMs.get(id)
   }
 
-  /** It answered a request or a probe. True when it was suspected until now. */
+  /** Notes an answer to a request or probe. True if that ends a suspicion. */
   answered(id: string, nowMs: number): boolean {
     const peer = this.#connected.get(id)
     if (peer?.detector.answered(nowMs) !== true) return false
@@ -80,7 +83,7 @@ export class Peers {
     this.#connected.get(id)?.detector.probeAnswered(nowMs)
   }
 
-  /** A request is about to be sent: false where nothing should wait for this peer now. */
+  /** Notes that a request is about to be sent. False if the peer is down or suspected. */
   ask(id: string): boolean {
     const detector = this.#connected.get(id)?.detector
     if (detector === undefined || detector.suspected) return false
@@ -88,7 +91,7 @@ export class Peers {
     return true
   }
 
-  /** What a connected peer told of itself. */
+  /** The handshake of a connected peer. */
   helloOf(id: string): Hello | undefined {
     return this.#connected.get(id)?.hello
   }
@@ -98,7 +101,7 @@ export class Peers {
     return this.#connected.get(id)?.detector.suspected === false
   }
 
-  /** For how long it has been connected and has answered; 0 where it is not there. */
+  /** 0 if the peer is down or suspected. */
   upForMs(id: string, nowMs: number): number {
     const peer = this.#connected.get(id)
     return peer === undefined || peer.detector.suspected ? 0 : nowMs - peer.upSinceMs
@@ -126,13 +129,13 @@ export class Peers {
     )
   }
 
-  /** It is stopping, or stood still, and takes no forwarded writes. */
+  /** Notes that the peer refused a forwarded write, because it is stopping or was paused. */
   turnedAway(id: string, nowMs: number): void {
     const peer = this.#connected.get(id)
     if (peer !== undefined) peer.unwillingMs = nowMs
   }
 
-  /** Those of them that take forwarded writes, as far as is known; all, if none does. */
+  /** The peers that have not refused a forwarded write lately, or all if each has. */
   willing(ids: readonly string[], nowMs: number): readonly string[] {
     const willing = ids.filter((id) => {
       const { unwillingMs = Number.NEGATIVE_INFINITY } = this.#connected.get(id) ?? {}
@@ -141,7 +144,7 @@ export class Peers {
     return willing.length === 0 ? ids : willing
   }
 
-  /** Those of them that are not much further away than the nearest: another region, or a node that is slow, costs a request more than it gains. */
+  /** The peers about as close as the nearest. Another region or a slow node costs more than it gains. */
   near(ids: readonly string[]): readonly string[] {
     let nearestMs = Number.POSITIVE_INFINITY
     for (const id of ids) nearestMs = Math.min(nearestMs, this.#baseRoundTripMs(id))
@@ -151,7 +154,7 @@ export class Peers {
       : ids.filter((id) => this.#baseRoundTripMs(id) <= mostMs)
   }
 
-  /** How long a message from this peer takes, about; 0: not known yet. */
+  /** The estimated network delay from this peer. 0 if unknown. */
   oneWayMs(id: string): number {
     const baseRoundTripMs = this.#baseRoundTripMs(id)
     return baseRoundTripMs === Number.POSITIVE_INFINITY ? 0 : baseRoundTripMs / 2
@@ -161,12 +164,12 @@ export class Peers {
     return this.#connected.get(id)?.detector.baseRoundTripMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Looks at every member that is connected. */
+  /** Calls `check` for every connected member. */
   watch(check: (id: string, detector: FailureDetector) => void): void {
     for (const id of this.ids) check(id, this.#connected.get(id)!.detector)
   }
 
-  /** How long a request may take this peer before somebody else is asked as well, in ms. */
+  /** How long to wait for this peer before another one is asked as well. */
   lateAfterMs(id: string): number {
     return this.#connected.get(id)?.detector.lateAfterMs ?? 0
   }
@@ -176,12 +179,11 @@ export class Peers {
     return peer !== undefined && nowMs - peer.lastHeardMs < FRESH_MS
   }
 
-  /** It has no cluster yet and may ask for nothing but to join. */
+  /** True for a node without a cluster, which may only ask to join. */
   isStranger(id: string): boolean {
     return this.#connected.get(id)?.hello.clusterId === ''
   }
 
-  /** It owes a round trip from now on. */
   requireRoundTrip(id: string): void {
     const peer = this.#connected.get(id)
     if (peer !== undefined) peer.owesRoundTrip = true
@@ -196,30 +198,31 @@ export class Peers {
     return this.#connected.get(id)?.owesRoundTrip === true
   }
 
-  /** Ids of all that are connected. */
+  /** All connected nodes, including those without a cluster. */
   get allIds(): readonly string[] {
     return [...this.#connected.keys()]
   }
 
-  /** Ids of those connected that belong to the cluster. */
+  /** The connected nodes that belong to the cluster, sorted. */
   get ids(): readonly string[] {
     this.#listed ??= [...this.#connected.keys()].filter((id) => !this.isStranger(id)).sort()
     return this.#listed
   }
 }
 
-/** Watches over the peers, and over this node's own pauses: probes them on the control socket, and tells those who wait for a peer when it does not answer any more. */
-
-/** Ids of pings: of one that a node sends after it stood still, or to a peer that fell silent, in order with everything else, and of a probe. */
+/**
+ * Ping ids. `roundTrip` follows a local pause or a peer's silence and is ordered with other messages. `probe` belongs
+ * to the failure detector.
+ */
 export const PING = { roundTrip: 1, probe: 2 } as const
 
-/** Standing still for longer than this, a node no longer trusts what reached it meanwhile. */
+/** After a longer pause, a node distrusts the messages that arrived meanwhile. */
 const PAUSE_MS = 1000
 
-/** For so long after that it may still be reading what waited for it. */
+/** How long a node may still be reading its backlog after a pause. */
 const BACKLOG_MS = 500
 
-/** How often a peer of which nothing is wanted is probed; in a large cluster less often, so that the sum stays the same. */
+/** How often an idle peer is probed. Large clusters probe less often, so that the total rate stays the same. */
 const IDLE_PROBE_MS = 1000
 const IDLE_PROBE_MS_PER_PEER = 10
 
@@ -228,13 +231,14 @@ interface PeerMonitorDeps {
   readonly log: Log
   readonly peers: Peers
   readonly counts: { suspicions: number; probes: number; pauses: number }
-  /** On the control socket. */
+  /** Sends on the control socket. */
   probe(to: string, message: Message): void
-  /** In order with everything else. */
+  /** Sends in order with other messages. */
   reply(to: string, message: Message): void
   suspected(peer: string): void
 }
 
+/** Probes peers on the control socket, reports those that fall silent, and detects this node's own pauses. */
 export class PeerMonitor implements Service {
   readonly replyHandlers: MessageHandlers = { pong: (from, { id }) => this.#pong(from, id) }
   readonly #deps: PeerMonitorDeps
@@ -246,7 +250,7 @@ export class PeerMonitor implements Service {
     this.#deps = deps
   }
 
-  /** A turn begins: notices when the process has stood still. */
+  /** Call at the start of each turn. Detects that the process was paused. */
   enter(nowMs: number): number {
     if (nowMs - this.#lastTurnMs > PAUSE_MS) {
       this.#backlogUntilMs = nowMs + BACKLOG_MS
@@ -256,7 +260,7 @@ export class PeerMonitor implements Service {
     return nowMs
   }
 
-  /** What is read now may have waited while this node stood still, and whoever sent it may have gone on without it. */
+  /** True shortly after a pause: input may be old, and its sender may have moved on. */
   mayReadBacklog(nowMs: number): boolean {
     return nowMs < this.#backlogUntilMs
   }
@@ -269,7 +273,7 @@ export class PeerMonitor implements Service {
         counts.suspicions++
         log.warn('peer-suspected', { peer })
         this.#deps.suspected(peer)
-        // Should it be heard again, what it sent before may come first.
+        // If the peer recovers, its old messages may arrive first.
         this.#requireRoundTrip(peer)
       }
       if (!detector.probeDue(nowMs)) return
@@ -279,12 +283,11 @@ export class PeerMonitor implements Service {
     })
   }
 
-  /** An answer of this peer has come. */
   answered(peer: string, nowMs: number): void {
     if (this.#deps.peers.answered(peer, nowMs)) this.#deps.log.info('peer-answers-again', { peer })
   }
 
-  /** Only this ping says that all that was sent before it has arrived. */
+  /** Only the ordered ping proves that all earlier messages have arrived. */
   #pong(from: string, id: number): void {
     if (id === PING.probe) this.#deps.peers.probeAnswered(from, this.#lastTurnMs)
     else this.#deps.peers.madeRoundTrip(from)
@@ -297,13 +300,13 @@ export class PeerMonitor implements Service {
     for (const peer of peers.ids) this.#requireRoundTrip(peer)
   }
 
-  /** Takes no writes that it passes on, until it is certain that they have not been on their way for long. */
+  /** Refuses the peer's forwarded writes until a round trip proves that they are recent. */
   #requireRoundTrip(peer: string): void {
     this.#deps.peers.requireRoundTrip(peer)
     this.#deps.reply(peer, { type: 'ping', id: PING.roundTrip })
   }
 
-  /** 0.75 to 1.25: nodes that began at the same moment do not probe at the same moments for ever. */
+  /** 0.75 to 1.25, so that nodes started together do not probe in step. */
   #jitter(): number {
     return 0.75 + this.#deps.random.below(512) / 1024
   }

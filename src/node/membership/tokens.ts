@@ -1,16 +1,17 @@
 /**
- * API tokens: each member has all of them on its disk, and tells the others what is new at once. Besides, every second one member after the other is asked to
- * compare digests, so whoever was away learns of it within seconds.
+ * Stores and gossips API tokens. Each member has all tokens on its disk and sends changes to the others at once. It
+ * also compares digests with one peer a second, in turn, so a member that was down catches up within seconds.
  *
- *     A ── digest ───────────────────▶ B     alike: nothing more is said
- *     A ◀── all that B knows, "and you?" ── B
+ *     A ── digest ───────────────────▶ B     equal: done
+ *     A ◀── all of B's records ─────── B
  *     A ── what B lacks, if anything ▶ B
  *
- * A new token is first proposed to the *arbiter*, the reachable member with the lowest id. It takes the first proposal for a name or hash and answers with the records
- * that decide the matter, so that of two concurrent requests one is refused. No majority is needed: an operator must be able to make a token to repair a cluster.
+ * A new token is first proposed to the *arbiter*, the reachable member with the lowest id. It takes the first proposal
+ * for a name or hash and answers with the deciding records, so one of two concurrent requests is refused. No majority
+ * is needed: an operator must be able to make a token to repair a cluster.
  *
- * Tokens stand beside the membership state and not within it: earlier builds, which could read neither record nor gossip of another form, take no notice, and go
- * on with what they know. A member that is new to a cluster knows no token for a moment; one that demands them refuses everybody until then.
+ * Tokens are kept outside the membership state, whose format earlier builds must still read; those builds ignore
+ * tokens. A new member briefly knows no tokens. If it requires them, it refuses all clients until then.
  */
 import { digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -57,7 +58,7 @@ export interface TokenServiceDeps {
 }
 
 interface Waiting {
-  /** It is done when so many changes are on the disk. */
+  /** The request is answered when `#written` reaches this number. */
   readonly change: number
   readonly deadlineMs: number
   readonly done: (outcome: TokenChanged | Failure) => void
@@ -81,7 +82,7 @@ export class TokenService implements Service {
   /** Changes so far, and those that are on the disk. */
   #changes = 0
   #written = 0
-  /** Nothing is written before what the disk holds is known. */
+  /** Writes wait until the stored records are loaded. */
   #isLoaded = false
   #isWriting = false
   #writeAtMs = 0
@@ -127,7 +128,7 @@ export class TokenService implements Service {
     this.#compare(peer)
   }
 
-  /** Rows may have been lost, and this record with them. */
+  /** Writes the tokens again if the storage may have lost them. */
   reopened({ lost }: ReopenReport): void {
     if (lost === 'nothing' || this.#stored.length === 0) return
     this.#changes++
@@ -219,7 +220,7 @@ export class TokenService implements Service {
     this.#answer()
   }
 
-  /** Whoever knows of none has nothing to tell, and is told by those who do. */
+  /** A node without tokens stays quiet: nodes that have some start the comparison. */
   #compare(peer: string): void {
     if (this.#stored.length === 0 || this.#deps.wireWith(peer) < WIRE_OF_TOKENS) return
     this.#deps.outbox.post(peer, 'control', { type: 'tokensDigest', id: 0, digest: this.#digest })
@@ -247,7 +248,7 @@ export class TokenService implements Service {
     if (lacking.length > 0) this.#tell([from], lacking, false)
   }
 
-  /** In force at once: a token that is revoked opens nothing while the disk is slow. */
+  /** Takes effect at once, so that a slow disk cannot delay a revocation. */
   #learn(records: readonly TokenRecord[]): void {
     const merged = mergeTokens(this.#stored, records)
     if (merged === this.#stored) return

@@ -1,6 +1,7 @@
 /**
- * Lets go of rows that this node owns no more: each is given to all who own it now, and dropped here when the disks of all of them have it. The trees tell where
- * such rows are left, so that nothing has to be remembered; they are asked when other lists are in force, and when such a row appears.
+ * Removes rows that this node no longer owns. Each row is sent to all its owners, and dropped once they all have it on
+ * disk. The hash trees show where such rows remain, so cleanup saves no state. It checks them when the ring changes
+ * and when such a row appears.
  */
 import { digestOf, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -14,7 +15,7 @@ import type { StorageGuard } from '../storage/index.js'
 import type { StreamThrottle } from './stream-throttle.js'
 
 const ROOT_BYTES = 16
-/** Rows under way at a time. */
+/** The rows in flight at once. */
 const PAGE_ROWS = 64
 const PAGE_BYTES = 1024 * 1024
 const ROW_MS = 10_000
@@ -34,15 +35,15 @@ export interface CleanupDeps {
 export class Cleanup {
   dropped = 0
   readonly #deps: CleanupDeps
-  /** There may be such rows. */
+  /** True if unowned rows may remain. */
   #isWanted = true
   #scanAtMs = 0
-  /** Rows of the page at hand that are on their way, or being dropped. */
+  /** The rows of the present page that are being sent or dropped. */
   #open = 0
   #scanning = false
   #failed = false
   #ticket = 0
-  /** Of drops under way. */
+  /** The drops in flight. */
   readonly #tickets = new Set<number>()
 
   constructor(deps: CleanupDeps) {
@@ -50,7 +51,7 @@ export class Cleanup {
     deps.replica.onAppeared = (rowKey) => this.#appeared(rowKey)
   }
 
-  /** No row is here that others own. */
+  /** True if this node holds no unowned rows. */
   get isClean(): boolean {
     return !this.#isWanted
   }
@@ -59,22 +60,22 @@ export class Cleanup {
     return this.#isWanted
   }
 
-  /** Other lists are in force. */
+  /** Call when the ring may have changed. */
   rescan(): void {
     this.#isWanted = true
     this.#scanAtMs = 0
   }
 
   /**
-   * A row is on the disk that the trees did not show. One that was being written when its partition moved away, or that had gone bad before and was fetched only
-   * afterwards, comes later than the look that followed upon the move: without another one it stayed here, and no tombstone of its key went.
+   * Handles a row that is new to the trees. It may arrive after the scan that followed a move, as a late write or the
+   * repair of a damaged row. Without another scan it would stay here and block tombstone GC for its key.
    */
   #appeared(rowKey: Uint8Array): void {
     const { ring, self } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self)) this.#isWanted = true
   }
 
-  /** Call often; `take` asks whether a page may be worked on now. */
+  /** `take` asks the rate limit for one page. */
   tick(take: () => boolean): void {
     const { clock, guard } = this.#deps
     if (!this.#isWanted || this.#scanning || this.#open > 0 || guard.state !== 'open') return
@@ -85,7 +86,7 @@ export class Cleanup {
     this.#scan(partition)
   }
 
-  /** What became of a row that was to go; the ticket is one of a drop of this sweep. */
+  /** Takes the result of a drop. False if the ticket does not belong to cleanup. */
   dropFinished(ticket: number, gone: boolean): boolean {
     if (!this.#tickets.delete(ticket)) return false
     if (gone) this.dropped++
@@ -94,7 +95,7 @@ export class Cleanup {
     return true
   }
 
-  /** The first partition with rows that are not to be here. Where a tree is not ready, nobody knows yet. */
+  /** The first unowned partition that has rows. Partitions whose trees are not ready are checked later. */
   #nextUnownedPartition(): number | undefined {
     const { membership, trees } = this.#deps
     const { ring, self } = membership
@@ -152,7 +153,7 @@ export class Cleanup {
     })
   }
 
-  /** The page is done when all its rows are; what did not go is tried again, after a while. */
+  /** A page ends with its last row. Failed rows are retried after a delay. */
   #closeRow(): void {
     this.#open--
     if (this.#open === 0 && this.#failed) this.#scanAtMs = this.#deps.clock.monotonicMs() + RETRY_MS

@@ -1,7 +1,9 @@
 /**
- * What a change would move, and how evenly the members would be loaded before and after it: computed from the same tables as the change itself, and nothing is
- * recorded. Bytes are an estimate: this node knows those of the partitions that it holds, and takes their mean for the others. Hashing spreads
- * keys evenly, so that is near, unless few keys hold most of the bytes.
+ * A dry run of a membership change: what it would move, and each member's share before and after. It uses the same
+ * tables as the real change.
+ *
+ * Bytes are an estimate. This node knows the sizes of its own partitions and assumes their mean for the others. That
+ * is close, because hashing spreads keys evenly, unless a few keys hold most of the bytes.
  */
 import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
@@ -68,11 +70,11 @@ function planned(
 
 export interface Sizes {
   readonly known: number
-  /** `scale`: partitions of today in one of those that are asked about, at most 1. */
+  /** `scale`: the present number of partitions divided by the planned one, at most 1. */
   of(scale: number): (partition: number) => number | undefined
 }
 
-/** Bytes by partition, as far as this node holds them and has them counted. */
+/** Partition sizes in bytes, from the ready trees of the partitions that this node holds. */
 export function sizesOf(trees: Trees, isHeld: (partition: number) => boolean): Sizes {
   const known = new Map<number, number>()
   for (let partition = 0; partition < trees.shape.partitions; partition++)
@@ -123,7 +125,7 @@ function sharesOf(
     .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The change as the kernel knows it, or why there can be none. */
+/** The change in the kernel's form, or why it is invalid. */
 function actOf(request: PlanRequest, membership: Membership, peers: Connected): Act | Failure {
   if (request.kind === 'split' || request.kind === 'copies') return clusterActOf(request, membership)
   const { state, ring } = membership
@@ -178,7 +180,7 @@ function newcomerOf(request: PlanRequest): string | undefined {
   return request.kind === 'replace' ? request.by : undefined
 }
 
-/** It will make itself another one, at random: which partitions it gets follows from that one, how many does not. */
+/** A placeholder for the random id that the node will pick. It affects which partitions it gets, not how many. */
 function idOfNewcomer(name: string): string {
   return Buffer.from(digestOf(Buffer.from(`newcomer ${name}`))).toString('hex')
 }

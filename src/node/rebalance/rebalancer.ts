@@ -1,6 +1,6 @@
 /**
- * Partitions on their way to other owners, as this node has to do with them: records what it has handed over and released, and lets go of the rows that it owns no
- * more. What is to be compared with whom says the handover; the exchanges are conducted by Entropy.
+ * This node's part in rebalancing: it records finished transfers and acknowledged cutovers, and runs cleanup.
+ * `PartitionTransfer` picks the exchanges, and anti-entropy carries them out.
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -23,7 +23,7 @@ import { sizesOf } from './planning.js'
 import type { StreamThrottle } from './stream-throttle.js'
 import { UnreadableRows } from './unreadable-rows.js'
 
-/** Facts of so long are recorded together: each record goes to every member. */
+/** Progress is recorded in batches, because each record goes to every member. */
 const RECORD_EVERY_MS = 200
 
 interface RebalancerDeps {
@@ -42,15 +42,14 @@ interface RebalancerDeps {
 export class Rebalancer implements Service {
   readonly task = 'handoff'
   readonly partitionTransfer: PartitionTransfer
-  /** Rows that left, and those that wait for it. */
   readonly throttle: StreamThrottle
   readonly cleanup: Cleanup
   readonly unreadableRows: UnreadableRows
   readonly #deps: RebalancerDeps
   #recordMs = 0
-  /** Counts the barriers that were begun. */
+  /** The number of the latest write barrier. */
   #barrier = 0
-  /** To be told when what was under way has landed; undefined: nobody waits. */
+  /** Tells whether the writes in flight at the last ring change have finished. Undefined if not waiting for that. */
   #isDrained: (() => boolean) | undefined
   readonly #progressMeter = new ProgressMeter()
 
@@ -67,12 +66,12 @@ export class Rebalancer implements Service {
     this.adopted()
   }
 
-  /** Partitions that are on their way, as this node sees it. */
+  /** The number of moving partitions. */
   get moving(): number {
     return this.#deps.membership.ring.moving.size
   }
 
-  /** How far the present change is; undefined where nothing moves. */
+  /** The progress of the latest change. Undefined if no partition is moving. */
   progress(isThere: (member: string) => boolean): MoveView | undefined {
     const { membership, clock, throttle } = this.#deps
     const { state, ring, self } = membership
@@ -94,7 +93,7 @@ export class Rebalancer implements Service {
     }
   }
 
-  /** A new owner has a part of its partitions, which says nothing of how large they are. */
+  /** Sizes come only from current owners, because a new owner has just part of a partition. */
   get #bytesMoving(): Pick<MoveView, 'bytesMoving' | 'bytesArrived'> {
     const { membership, trees } = this.#deps
     const { ring, self } = membership
@@ -134,7 +133,7 @@ export class Rebalancer implements Service {
     this.unreadableRows.tick(nowMs, take)
   }
 
-  /** Behind all that was given to the disk until now. */
+  /** Queues an empty write, which completes after all earlier ones. */
   #writeBarrier(): void {
     const barrier = this.#barrier
     this.#isDrained = undefined
@@ -161,7 +160,7 @@ export class Rebalancer implements Service {
     log.debug('handed-over', { handed: transferred.size, released: cutoverAcked.size })
   }
 
-  /** It is to leave, and holds nothing that anybody could miss. */
+  /** Records that this leaving node has left, once it holds no rows or hints. */
   #leave(): void {
     const { membership, replica } = this.#deps
     const { state, ring, self } = membership
@@ -169,7 +168,7 @@ export class Rebalancer implements Service {
     if (!this.cleanup.isClean || !replica.hints.isEmpty || !replica.isIdle) return
     const moves = movesOf(state)
     if (moves.left.includes(self)) return
-    // Until it is gone it may still be asked to stand in for somebody.
+    // It could otherwise still take hints as a fallback before it exits.
     replica.retire()
     this.#deps.offer(withMoves(state, { ...moves, left: [...moves.left, self].sort() }))
   }

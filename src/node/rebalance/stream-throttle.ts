@@ -1,6 +1,6 @@
 /**
- * Rows on their way out of this node so that others have them: new owners, and replicas that are filled or repaired. All of them pass here, so that they are counted once and leave
- * no faster than an operator allows (`--transfer-rate`). What clients' requests send is no matter of this.
+ * Throttles and counts the rows that this node streams to new owners and to replicas under rebuild or repair. All such
+ * rows pass here, so they are counted once and obey `--transfer-rate`. Client requests are not throttled.
  */
 import { ByteRate, type PendingSend, type StreamKind } from '../../protocol/background/byte-rate.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -11,7 +11,7 @@ export interface OutgoingRow {
 }
 
 export class StreamThrottle {
-  /** Of partitions that move, and of those that this node lets go of; a row that is sent to two nodes counts twice. */
+  /** Counts the rows of moving partitions and of cleanup, once per receiver. */
   rowsSent = 0
   bytesSent = 0
   readonly #membership: Pick<Membership, 'ring'>
@@ -22,22 +22,21 @@ export class StreamThrottle {
     this.#rate = new ByteRate(nowMs, bytesPerSecond)
   }
 
-  /** Bytes of rows that are best gathered for one departure. */
+  /** The best size for one batch of rows. */
   get pieceBytes(): number {
     return this.#rate.pieceBytes
   }
 
-  /** Something waits for its turn. */
+  /** True if a batch is queued. */
   get isWaiting(): boolean {
     return this.#rate.isWaiting
   }
 
-  /** Call often. */
   tick(nowMs: number): void {
     this.#rate.tick(nowMs)
   }
 
-  /** These rows leave together, now or when it is their turn. */
+  /** Sends these rows as one batch, as soon as the rate allows. */
   send(stream: Exclude<StreamKind, 'cleanup'>, rows: readonly OutgoingRow[], pending: PendingSend): void {
     const leave = () => {
       this.#countMoving(rows)
@@ -47,12 +46,12 @@ export class StreamThrottle {
     this.#rate.send(stream, bytes, { ...pending, leave })
   }
 
-  /** May a page of rows be looked at that go to others and are let go of here? Its rows must not grow old here: they leave in the turn in which they were read. */
+  /** True if cleanup may read a page. It asks first, because its rows would go stale in a queue. */
   mayCleanUp(): boolean {
     return this.#rate.turn('cleanup')
   }
 
-  /** Such a row has left, for so many nodes. */
+  /** Charges a row that cleanup has sent to `nodes` receivers. */
   countCleanedUp(row: OutgoingRow, nodes: number): void {
     const bytes = nodes * bytesOf(row)
     this.#rate.spend(bytes)

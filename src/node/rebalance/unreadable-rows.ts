@@ -1,13 +1,15 @@
 /**
- * Rows of moving partitions that this node cannot read, and that nobody else has: they would hold the move up until their keys are written.
+ * Handles unreadable rows in moving partitions. If no other replica has such a row, it would block the move until its
+ * key is written again.
  *
- *     a partition moves, and its tree has a hole here
- *       its rows are scanned, a page at a time; of each that cannot be read everybody who holds the key, or is about to, is asked
- *         somebody has it            ──▶ it is written anew here; the tree is built again, without this row in the hole
- *         somebody cannot be asked   ──▶ the move waits, for that one may have it
- *         all say that they have none ─▶ nobody loses by the move what is not lost: the hole is closed, with a word in the log
+ * A moving partition whose tree is marked as having unreadable rows is scanned page by page. All current and pending
+ * owners are asked for each such row:
  *
- * The row itself stays where it is. Should it become readable again, it is passed on when rows of others are looked for next (cleanup.ts).
+ *     one has it          ──▶ the row is rewritten here, and the tree is rebuilt
+ *     one is unreachable  ──▶ the move waits, because that node may have it
+ *     none has it         ──▶ the row is lost already: the mark is cleared, with a warning in the log
+ *
+ * The row stays on the disk. If it becomes readable again, the next cleanup sends it to its owners (cleanup.ts).
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -20,7 +22,7 @@ import type { ScanPage, StorageGuard } from '../storage/index.js'
 const PAGE_ROWS = 64
 const PAGE_BYTES = 1024 * 1024
 const ROW_MS = 5_000
-/** After an answer that says nothing for certain; and between two partitions. */
+/** The pause after an inconclusive answer, and between two partitions. */
 const RETRY_MS = 5_000
 
 interface UnreadableRowsDeps {
@@ -35,14 +37,14 @@ interface UnreadableRowsDeps {
 interface PartitionCheck {
   readonly partition: number
   readonly mark: number
-  /** Where the partition ends; undefined: at the last row. */
+  /** The end of the partition. Undefined for the last one. */
   readonly to: Uint8Array | undefined
-  /** Rows that cannot be read, and that nobody has. */
+  /** The number of unreadable rows that no replica has. */
   nowhere: number
 }
 
 export class UnreadableRows {
-  /** Rows that could not be read, and that nobody else had, when their partitions moved. */
+  /** The number of unreadable rows that no replica had when their partition moved. */
   leftBehind = 0
   readonly #deps: UnreadableRowsDeps
   #isBusy = false
@@ -53,7 +55,7 @@ export class UnreadableRows {
     this.#deps = deps
   }
 
-  /** Call often; `take` asks whether a page may be worked on now. */
+  /** `take` asks the rate limit for one page. */
   tick(nowMs: number, take: () => boolean): void {
     const { membership, guard } = this.#deps
     if (this.#isBusy || nowMs < this.#againMs || membership.ring.moving.size === 0) return
@@ -66,7 +68,7 @@ export class UnreadableRows {
     this.#scan({ partition, mark: this.#deps.trees.unreadableMarkOf(partition)!, to, nowhere: 0 }, from)
   }
 
-  /** One after the other, so that none waits because another has to. */
+  /** Goes round-robin, so that one blocked partition does not hold up the others. */
   #next(): number | undefined {
     const { membership, trees } = this.#deps
     const { ring, self } = membership
@@ -83,13 +85,13 @@ export class UnreadableRows {
     const range = { from, maxRows: PAGE_ROWS, maxBytes: PAGE_BYTES, ...(to === undefined ? {} : { to }) }
     this.#deps.guard.scan(range, (page) => {
       const unreadable = page.rows.filter(({ row }) => row === 'unreadable')
-      // Damage that no row of the page shows may hide any row.
+      // Damage that is not tied to a row of the page may hide any row.
       if (page.failed || (page.damaged && unreadable.length === 0)) this.#end()
       else this.#ask(check, unreadable, (isCertain) => this.#answered(check, page, isCertain))
     })
   }
 
-  /** Of all these rows; `done` with whether nobody has any of them, for certain. */
+  /** Asks the other replicas for these rows. `isCertain`: all have answered that they have none of them. */
   #ask(check: PartitionCheck, rows: ScanPage['rows'], done: (isCertain: boolean) => void): void {
     const { clock, conversations, membership } = this.#deps
     const nowMs = clock.monotonicMs()
@@ -118,7 +120,7 @@ export class UnreadableRows {
   #close({ partition, mark, nowhere }: PartitionCheck): void {
     const { trees, membership, log } = this.#deps
     this.#end()
-    // The numbers of partitions may mean others by now, and another scan may have found other rows.
+    // A split may have renumbered the partitions, or a newer scan may have found other rows.
     if (membership.ring.partitions !== trees.shape.partitions || trees.unreadableMarkOf(partition) !== mark)
       return
     trees.clearUnreadableMark(partition, mark)

@@ -1,10 +1,9 @@
 /**
- * Is this peer there? One node's opinion of one connected peer, from nothing but its answers: to requests, and to probes on the
- * control socket. What a peer says unasked proves nothing: it may well hear nobody.
+ * A phi-accrual failure detector (Hayashibara et al., 2004) for one connected peer. Only answers count, to requests or
+ * to probes on the control socket. Other messages prove nothing, because a peer may send and not receive.
  *
- * The measure is silence: how long something has been waiting for the peer's next answer. What silence means depends on the
- * peer, so the detector keeps mean and deviation of how long its answers usually take and asks how improbable a silence as long as
- * this one would be (phi-accrual: Hayashibara et al., 2004):
+ * The detector measures silence: how long this node has waited for the next answer. From the mean and deviation of the
+ * peer's answer times it computes how improbable that silence is:
  *
  *     phi = −log10 P(an answer takes longer than this)        phi ≥ 8: suspected
  *
@@ -12,34 +11,34 @@
  *     ──┬───────────────┬───┬───┬───────────────────────┬──────────────────────┬──────
  *       up                                              suspected              up
  *
- * Three things keep it honest. A pause that any process may make (a collection, a sync) is forgiven before phi is taken. A silence is
- * counted in looks, not by the clock: when this node itself stood still, nobody else is blamed. And a sample is capped, so
- * that one long outage does not teach the detector to be patient with the next.
+ * There are three corrections. A normal pause (garbage collection, a sync) is subtracted first. Time in which this
+ * node itself was paused does not count. And samples are capped, so that one long outage does not delay the detection
+ * of the next.
  *
- * Suspected means: nothing new waits for it. It is no verdict, nobody else is told, and the first answer ends it. A peer whose
- * connection has gone is `down`; that is not decided here.
+ * New requests do not wait for a suspected peer. Suspicion is local, and the first answer ends it. A peer without a
+ * connection is `down`, which is not decided here.
  */
 
-/** Improbable by 8 powers of ten: at one silence a second, once in three years by chance. */
+/** A probability of 1e-8: at one silence a second, one false alarm in three years. */
 const PHI_SUSPECT = 8
-/** What every process may take now and then without being asked about it. */
+/** Any process may pause this long without being suspected. */
 const ACCEPTABLE_PAUSE_MS = 700
-/** A look that comes later than this means that this node stood still itself. */
+/** A longer gap between checks means that this node itself was paused. */
 const MAX_CHECK_GAP_MS = 300
 const MIN_DEVIATION_MS = 10
-/** So long after a question without an answer, a probe tells a slow answer from a silent peer. */
+/** After this much silence, probes start, to tell a slow request from a silent peer. */
 const DOUBT_MS = 100
-/** Between probes of a peer in doubt or suspected, before jitter. */
+/** The probe interval for a silent or suspected peer, before jitter. */
 const PROBE_MS = 200
 
-/** Before this no request is late. */
+/** No request counts as late sooner than this. */
 const MIN_LATE_MS = 50
 
 const NEVER = -1
 
 export class FailureDetector {
   #suspected = false
-  /** Something was asked since the last answer. */
+  /** True if a request or probe was sent since the last answer. */
   #asked = false
   /** When the wait for the next answer was first noticed. */
   #waitingSinceMs = NEVER
@@ -49,7 +48,6 @@ export class FailureDetector {
   #nextIdleProbeMs: number
   #nextDoubtMs: number
   #checkedMs: number
-  /** Of its answers. */
   readonly #latency = new LatencyEstimate(MIN_LATE_MS)
 
   constructor(nowMs: number) {
@@ -67,17 +65,17 @@ export class FailureDetector {
     return this.#roundTripMs
   }
 
-  /** The shorter of the last two round trips, without what a pause adds now and then; 0 before the first. */
+  /** The shorter of the last two round trips, which filters out single pauses. 0 before the first. */
   get baseRoundTripMs(): number {
     return Math.min(this.#roundTripMs, this.#roundTripBeforeMs)
   }
 
-  /** A question is on its way. As cheap as it can be: the clock is read at the next look. */
+  /** Notes a request. This is a hot path, so the clock is only read at the next check. */
   ask(): void {
     this.#asked = true
   }
 
-  /** An answer came, to whatever question. True when it ends a suspicion. */
+  /** Notes any answer. True if it ends a suspicion. */
   answered(nowMs: number): boolean {
     if (this.#waitingSinceMs !== NEVER) this.#latency.took(nowMs - this.#waitingSinceMs)
     this.#waitingSinceMs = NEVER
@@ -87,7 +85,7 @@ export class FailureDetector {
     return returns
   }
 
-  /** The answer to a probe. `answered` is called for it as for any. */
+  /** Notes the answer to a probe. Call `answered` as well. */
   probeAnswered(nowMs: number): void {
     if (this.#probeSentMs !== NEVER) {
       if (this.#roundTripMs > 0) this.#roundTripBeforeMs = this.#roundTripMs
@@ -107,13 +105,13 @@ export class FailureDetector {
     return true
   }
 
-  /** Whether a probe should be sent now: at times when nothing is wanted, soon where an answer is late. */
+  /** True if a probe is due: now and then for an idle peer, soon if an answer is late. */
   probeDue(nowMs: number): boolean {
     const inDoubt = this.#waitingSinceMs !== NEVER && nowMs - this.#waitingSinceMs >= DOUBT_MS
     return nowMs >= (inDoubt ? this.#nextDoubtMs : this.#nextIdleProbeMs)
   }
 
-  /** A probe is on its way. The next is due after `idleMs`, or sooner in doubt; both times `jitter`, which is about 1. */
+  /** Notes a probe. The next is due after `idleMs`, or sooner on silence. `jitter`, about 1, scales both. */
   probed(nowMs: number, idleMs: number, jitter: number): void {
     this.#nextDoubtMs = nowMs + PROBE_MS * jitter
     this.#nextIdleProbeMs = nowMs + idleMs * jitter
@@ -130,7 +128,7 @@ export class FailureDetector {
     return -Math.log10(tail((silenceMs - meanMs) / deviationMs))
   }
 
-  /** An answer that takes longer than this is unusual for this peer: worth asking somebody else as well. */
+  /** A slower answer is unusual for this peer, so it is worth asking another one as well. */
   get lateAfterMs(): number {
     return this.#latency.lateAfterMs
   }
@@ -149,24 +147,26 @@ function tail(y: number): number {
   return Math.max(1 / (1 + Math.exp(y * (1.5976 + 0.070566 * y * y))), Number.MIN_VALUE)
 }
 
-/** How long something usually takes: mean and deviation of the last times, and when it has taken unusually long. */
-
-/** A sample is capped, so that one long outage does not teach patience with the next. */
+/** Caps samples, so that one long outage does not delay the detection of the next. */
 const SAMPLE_CAP_MS = 1000
 /** Weight of a new sample in mean and variance. */
 const WEIGHT = 1 / 8
 const FIRST_MEAN_MS = 30
 
-/** Late is what 0.1 % of a normal distribution are, within bounds: sooner costs more than it gains, later nobody wants to wait. */
+/**
+ * Late means the slowest 0.1 % of a normal distribution. The threshold is bounded: a lower one costs more than it
+ * gains, and a higher one keeps clients waiting.
+ */
 const LATE_DEVIATIONS = 3
 const MAX_LATE_MS = 400
 
+/** An exponentially weighted mean and deviation of latencies. */
 export class LatencyEstimate {
   #meanMs = FIRST_MEAN_MS
   #varianceMs2 = FIRST_MEAN_MS * FIRST_MEAN_MS
   readonly #leastLateMs: number
 
-  /** `leastLateMs`: nothing is late before. */
+  /** `leastLateMs`: the lower bound of `lateAfterMs`. */
   constructor(leastLateMs: number) {
     this.#leastLateMs = leastLateMs
   }
@@ -179,7 +179,7 @@ export class LatencyEstimate {
     return Math.sqrt(this.#varianceMs2)
   }
 
-  /** What takes longer than this is unusual: worth asking somebody else as well. */
+  /** A slower answer is unusual, so it is worth asking another node as well. */
   get lateAfterMs(): number {
     const usualMs = this.#meanMs + LATE_DEVIATIONS * this.deviationMs
     return Math.min(Math.max(usualMs, this.#leastLateMs), MAX_LATE_MS)

@@ -1,63 +1,68 @@
 /**
- * How a cluster begins where all its nodes are started by the same command, with one list of addresses that names every one of them.
+ * Bootstrap: founding a cluster when all nodes start with the same command and one list of all their addresses.
  *
- * A node without a cluster cannot know by itself whether there is none yet, or whether it has only lost its disk. So nobody begins a cluster before everybody on the list
- * was reached and has said that it has none either; a single one that has leads the others in. That leaves the question who begins, to which there must be one answer,
- * also while links break, nodes are started anew, and lists differ:
+ * A node with an empty disk cannot tell whether no cluster exists or it has only lost its data. So a cluster is
+ * founded only after every node on the list has said that it has none. If one has a cluster, the others join it.
+ * Otherwise they must elect exactly one founder, even while links break, nodes restart and lists differ:
  *
  *     a (1st)                    b (2nd)                  c (3rd)
  *       │ ── ask, place 0 ────────▶ │ ── ask, place 1 ──────▶ │
  *       │                           │ ◀─── yes ────────────── │
- *       │                           │ ── withdrawn ─────────▶ │      b has heard of a, who stands before it
+ *       │                           │ ── withdrawn ─────────▶ │      b has heard of a, which is listed first
  *       │ ◀─── yes ──────────────── │                         │
  *       │ ── ask, place 0 ──────────────────────────────────▶ │
  *       │ ◀────────────────────────────────── yes ─────────── │
- *     begins                      joins                     joins
+ *     founds                      joins                     joins
  *
- *  1. Whoever finds itself on its list, and all others of it without a cluster, asks them. It begins when every one has said yes, on links that still stand.
- *  2. A node says yes to one at a time, and takes that back only when the asker says that it has withdrawn, or when the same machine (by name or address) is there anew: another
- *     process that knows nothing, so what the earlier one may have begun is gone. That a link broke says nothing: the asker may have begun.
- *  3. It says yes only to somebody on its own list, and while all of its list is there without a cluster. So a node that was started anew in between, and has forgotten to whom it
- *     said yes, finds that one first: as a member (and joins it), or not at all (and waits).
- *  4. Of two who ask the one that stands earlier on its list goes on, then the one with the lower id. The other withdraws; it cannot have begun, as that takes a yes of the first.
+ * 1. A node asks for votes if it is on its own list and no listed node has a cluster. It founds the cluster when all
+ *    have said yes, on links that are still up.
+ * 2. A node votes for one candidate at a time. The vote ends only when the candidate withdraws, or when its host (by
+ *    name or address) returns as an empty node, so that any cluster it founded is gone. A broken link does not end the
+ *    vote, because the candidate may have founded the cluster.
+ * 3. A node votes only for a node on its own list, and only while all listed nodes are connected and have no cluster.
+ *    A voter that restarts and forgets its vote must therefore reach its candidate first. It joins if that is a
+ *    member, and waits if it is unreachable.
+ * 4. Of two candidates, the one with the earlier place on its list wins, then the one with the lower id. The loser
+ *    withdraws. It cannot have founded a cluster, since that needs the winner's vote.
  *
- * Two who begin would both need a yes of each other or of somebody whom both lists name, and 2 and 3 keep that one from giving both. What this costs: one machine of the list that is away
- * keeps the cluster from beginning, and the operator has to take it off the list, or say on one node that it is to begin whatever the others are.
+ * Two founders would both need the vote of each other or of a node on both lists, and rules 2 and 3 forbid that. The
+ * price is that one missing host blocks the bootstrap. The operator must then take it off the list, or tell one node
+ * to found the cluster regardless.
  *
- * An address names the node that says it is its own. One that only led to a node when it was dialled may be a balancer's, and lead the next one elsewhere: two halves of the nodes could each find
- * themselves complete. It is good for finding a cluster, and none begins by it.
+ * An address counts only for the node that advertises it. Any other may be a load balancer's, through which two halves
+ * of the nodes could each seem complete. Such an address can find a cluster, but not found one.
  */
 
 import { limits } from '../../limits.js'
 import type { BootstrapMessage } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'
 
-/** A node without a cluster that is connected. */
+/** A connected node that has no cluster. */
 export interface Newcomer {
   readonly name: string
   readonly peerAddress: string
-  /** It may be asked. One of an earlier build never begins by itself where it has a list, and is nobody's rival. */
+  /** True if it can vote. Earlier builds cannot, but given a list they never found a cluster either. */
   readonly births: boolean
 }
 
 interface BootstrapDeps {
   readonly self: string
-  /** What this node tells others to dial. */
+  /** The advertised peer address. */
   readonly ownAddress: string
   readonly list: readonly string[]
-  /** Why this node must begin no cluster, though others may; undefined: it may. */
+  /** Why this node must not be the founder. Undefined if it may. */
   readonly unfit: string | undefined
 }
 
 export type BootstrapEffect =
   | { readonly kind: 'tell'; readonly to: string; readonly message: BootstrapMessage }
-  /** Nobody else does. */
+  /** This node has won, and founds the cluster. */
   | { readonly kind: 'begin' }
 
 interface Seed {
   /** As the operator wrote it. */
   readonly address: string
-  /** The node that it led to last, this one too. */
+  /** The node last reached at this address, which may be this one. */
   leadsTo: string | undefined
   why: string
 }
@@ -68,7 +73,7 @@ interface VoteRequest {
 }
 
 const RETRY_MS = 1000
-/** Of a reason that is passed on: a message is for people, and short. */
+/** Limits the reason sent with a `no`, which is a short text for people. */
 const REASON_CHARACTERS = 300
 
 export class Bootstrap {
@@ -76,21 +81,20 @@ export class Bootstrap {
   readonly #list: readonly Seed[]
   readonly #newcomers = new Map<string, Newcomer>()
   readonly #members = new Set<string>()
-  /** Who asks this node, as it said last. */
+  /** The latest request of each candidate. */
   readonly #voteRequests = new Map<string, VoteRequest>()
-  /** To whom this node has said yes. */
   #votedFor: (Newcomer & { readonly id: string }) | undefined
   #isAsking = false
   #hasBegun = false
   #round = 0
-  /** In this round: who was asked, and what they said. */
+  /** The nodes asked in this round, and their answers. */
   readonly #asked = new Set<string>()
   readonly #yes = new Set<string>()
   readonly #no = new Map<string, string>()
-  /** Asked in rounds before this one: they must hear that it is over. */
+  /** The nodes asked in earlier rounds. They must be told of the withdrawal. */
   readonly #askedBefore = new Set<string>()
   #againMs = 0
-  /** How many nodes were all there at a time, and had no cluster; 1 where that has not been so. */
+  /** The number of listed nodes when all were last connected without a cluster. 1 until then. */
   #nodes = 1
 
   constructor(deps: BootstrapDeps) {
@@ -103,12 +107,12 @@ export class Bootstrap {
     }))
   }
 
-  /** This node stands on its list: it was started as all others are. */
+  /** True if this node is on its own list, as when all nodes start with one command. */
   get isListed(): boolean {
     return this.#list.some(({ address, leadsTo }) => this.isOwn(address) || leadsTo === this.#deps.self)
   }
 
-  /** Addresses that have led to a node without a cluster, which has another one itself: they may lead elsewhere when they are dialled again. */
+  /** Addresses that led to a new node which advertises another one. A second dial may reach a different node. */
   get indirectAddresses(): readonly string[] {
     const isIndirect = (entry: Seed) =>
       this.#newcomers.has(entry.leadsTo ?? '') && this.#nodeAt(entry) === undefined
@@ -130,7 +134,7 @@ export class Bootstrap {
     this.#advance(out)
   }
 
-  /** The node that this one said yes to is gone, and its machine is there anew. */
+  /** Clears the vote if the candidate is gone and its host is back as a new node. */
   #clearVoteIfRestarted(): void {
     const votedFor = this.#votedFor
     if (votedFor === undefined || this.#newcomers.has(votedFor.id)) return
@@ -138,7 +142,7 @@ export class Bootstrap {
       if (votedFor.name === name || votedFor.peerAddress === peerAddress) this.#votedFor = undefined
   }
 
-  /** A node that has a cluster: there is nothing to begin. */
+  /** A member has connected, so a cluster exists already. */
   memberUp(id: string): void {
     this.#members.add(id)
   }
@@ -154,7 +158,7 @@ export class Bootstrap {
     this.#clearVoteIfRestarted()
   }
 
-  /** An address of the list leads to this peer, which is up; or to this node. */
+  /** Notes that a listed address leads to this connected peer, or to this node. */
   reached(address: string, id: string): void {
     const entry = this.#list.find((one) => one.address === address)
     if (entry !== undefined) entry.leadsTo = id
@@ -178,7 +182,7 @@ export class Bootstrap {
         if (this.#votedFor?.id === from) this.#votedFor = undefined
         return this.#advance(out)
       case 'yes':
-        // It holds itself ready for a question that is over.
+        // Free the voter: this node is no longer a candidate.
         if (!this.#isAsking) return this.#tell(from, 'withdrawn', out)
         if (message.id !== this.#round) return
         this.#yes.add(from)
@@ -192,7 +196,7 @@ export class Bootstrap {
     }
   }
 
-  /** Call often. What was said may have got lost, and what kept others from saying yes may be over. */
+  /** Repeats messages: they may have been lost, and a voter that said no may agree now. */
   tick(nowMs: number, out: BootstrapEffect[]): void {
     if (nowMs < this.#againMs || this.#hasBegun) return
     this.#againMs = nowMs + RETRY_MS
@@ -201,7 +205,7 @@ export class Bootstrap {
     else for (const id of this.#asked) if (!this.#yes.has(id)) this.#tell(id, 'ask', out)
   }
 
-  /** For whom it waits, in words that go on "… the cluster has not begun: "; '' when for nobody. */
+  /** Why the cluster has not been founded yet, as a clause for a message. Empty if there is no obstacle. */
   get waitsFor(): string {
     const missing = this.#missing
     const waits = missing.length > 0 ? `it waits for ${missing.join(' and ')}` : ''
@@ -217,7 +221,7 @@ export class Bootstrap {
     return this.#others.length > 0 ? 'it asks the others who is to begin' : ''
   }
 
-  /** Addresses behind which there is no node without a cluster, as far as known. */
+  /** The listed addresses at which no new node has been found, each with the reason. */
   get #missing(): string[] {
     return this.#list
       .filter((entry) => this.#nodeAt(entry) === undefined)
@@ -232,7 +236,7 @@ export class Bootstrap {
     return `it leads to ${who}, which tells others to dial ${known}: write that into --join, or start ${who} with --peer-advertise ${address} if nobody else is behind it`
   }
 
-  /** Of an earlier process at the same address the end may not have been noticed yet: the last one counts. */
+  /** The latest connection wins, because an earlier process at this address may have died unnoticed. */
   #nodeAt({ address }: Seed): string | undefined {
     if (this.isOwn(address)) return this.#deps.self
     const at = normalizeAddress(address)
@@ -248,7 +252,7 @@ export class Bootstrap {
     return [...found].filter((id): id is string => id !== undefined && id !== this.#deps.self)
   }
 
-  /** Everybody on the list is there, and nobody has a cluster. */
+  /** True if all listed nodes are connected and none has a cluster. */
   get #isComplete(): boolean {
     return this.#members.size === 0 && this.#missing.length === 0
   }
@@ -267,7 +271,7 @@ export class Bootstrap {
     else if (before === this.#votedFor) this.#tell(from, 'yes', out, question.round)
   }
 
-  /** Something has changed: is it time to ask, to say yes, to begin? */
+  /** Asks for votes, votes or founds the cluster, as the present state allows. */
   #advance(out: BootstrapEffect[]): void {
     if (this.#hasBegun || !this.#isComplete) return
     this.#nodes = this.#others.length + 1
@@ -341,7 +345,6 @@ function isBefore(a: Candidate, b: Candidate): boolean {
   return a.place === b.place ? a.id < b.id : a.place < b.place
 }
 
-/** Two spellings that mean the same everywhere. */
 function normalizeAddress(address: string): string {
   return address.toLowerCase().replace(/^localhost:/, '127.0.0.1:')
 }
@@ -349,12 +352,6 @@ function normalizeAddress(address: string): string {
 function titleOf({ name, peerAddress }: Newcomer): string {
   return `${name} (${peerAddress})`
 }
-
-/**
- * A stray: a node that lost its disk and has begun a cluster of its own, while the others still know it as a member. It was started without a word of them, so it serves
- * what is empty, and takes writes that nobody else will see. It cannot know that. The others do: they dial its old address, find somebody else there, and say whom they seek
- * (`seeks` in src/wire/handshake.ts). This says whether the one that hears its own name then is the one who is wrong.
- */
 
 interface StrayEvidence {
   readonly state: ClusterState
@@ -365,9 +362,15 @@ interface StrayEvidence {
 }
 
 /**
- * Alone in its cluster it is. Beside others that is certain only while their cluster is young: two of three that lost their disks have found each other before the third one called. The one that
- * began it goes first, and then each that is left behind. Later on whoever calls may as well be a machine of a cluster that was given up long ago, switched on again, and
- * that must not end one which is at work.
+ * True if this node is a stray: it lost its disk, restarted without the others' addresses and founded a cluster, while
+ * the old cluster still counts it as a member. A stray serves empty data and takes writes that the others never see.
+ * It finds out only when they dial its old address and ask for its name (`seeks` in the handshake), which is when this
+ * is called.
+ *
+ * A node alone in its cluster is a stray. With other members, that is certain only while the cluster is young: two of
+ * three nodes lost their disks and found each other before the third called. The founder then gives up first, and each
+ * node left alone follows. Later, the caller could be a host of a long abandoned cluster that was switched on again,
+ * and that must not end a working cluster.
  */
 export function isStray({ state, self, hearsOthers, wallMs }: StrayEvidence): boolean {
   if (presentMembers(state).length <= 1) return true
@@ -375,7 +378,7 @@ export function isStray({ state, self, hearsOthers, wallMs }: StrayEvidence): bo
   return isYoung && (!hearsOthers || founderOf(state) === self)
 }
 
-/** Who let itself in. */
+/** The founder is the member that recorded its own join. */
 function founderOf({ changes }: ClusterState): string | undefined {
   return changes.find(({ kind, author, member }) => kind === 'join' && author === member)?.member
 }

@@ -1,17 +1,17 @@
 /**
- * What operators have set for buckets: a register for each, carried and merged with the membership state. Of two settings of one bucket the
- * later stamp wins. A stamp is above all that its author had seen, so a setting wins over every one that its author knew of; of settings
- * that did not know of each other one wins, the same on every node.
+ * Bucket properties: one last-writer-wins register per bucket, gossiped with the membership state. A stamp is higher
+ * than all that its author had seen, so a setting beats every one that its author knew of. Of concurrent settings, the
+ * same one wins on every node.
  */
 import { limits } from '../../limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
 
-/** What requests for keys of a bucket take where they do not say themselves. */
+/** The defaults for requests to a bucket. */
 export interface BucketProperties {
   readonly r: QuorumChoice | undefined
   readonly w: QuorumChoice | undefined
-  /** Nodes that stand in for owners that are away count. Undefined: they do. */
+  /** Whether fallbacks count towards a quorum. Default: true. */
   readonly sloppy: boolean | undefined
   /** `resolve: newest`: reads show only the version written last, and puts without a context replace. */
   readonly newest?: boolean
@@ -23,7 +23,7 @@ export interface BucketRegister {
   /** The bucket's bytes, one character each. */
   readonly bucket: string
   readonly stamp: number
-  /** The member that was asked. */
+  /** The member that recorded the setting. */
   readonly author: string
   /** Undefined: dropped. */
   readonly properties: BucketProperties | undefined
@@ -39,7 +39,7 @@ const HAS_TTL = 32
 const DROPPED = 255
 const ID = /^[0-9a-f]{32}$/
 
-/** Both sorted by bucket, and so is the result. */
+/** The inputs and the result are sorted by bucket. */
 export function mergeBuckets(
   a: readonly BucketRegister[],
   b: readonly BucketRegister[],
@@ -54,7 +54,7 @@ export function mergeBuckets(
   return [...latest.values()].sort((x, y) => (x.bucket < y.bucket ? -1 : 1))
 }
 
-/** One author never uses a stamp twice, unless its directory is an old copy: then any fixed choice will do. */
+/** An author repeats a stamp only if its directory is an old copy. Any fixed tie-break will do then. */
 function isLater(a: BucketRegister, b: BucketRegister): boolean {
   if (a.stamp !== b.stamp) return a.stamp > b.stamp
   if (a.author !== b.author) return a.author > b.author
@@ -68,7 +68,7 @@ function code(properties: BucketProperties | undefined): number {
   return (newest ? 2 ** 18 : 0) + quorumCode(r) * 1024 + quorumCode(w) * 4 + SLOPPY.indexOf(sloppy)
 }
 
-/** What `author` sets now, after all that it has seen. */
+/** A new register that beats all `known` ones. */
 export function nextRegister(
   known: readonly BucketRegister[],
   author: string,
@@ -105,7 +105,7 @@ function flagsOf({ sloppy, newest, ttlMs }: BucketProperties): number {
   return SLOPPY.indexOf(sloppy) | (newest ? NEWEST : 0) | (ttlMs === undefined ? 0 : HAS_TTL)
 }
 
-/** Total: throws WireError for anything that encodeBuckets does not write. */
+/** Throws WireError for anything that encodeBuckets does not write. */
 export function decodeBuckets(reader: ByteReader): readonly BucketRegister[] {
   const registers: BucketRegister[] = []
   for (let left = reader.count(12); left > 0; left--) registers.push(decodeRegister(reader))

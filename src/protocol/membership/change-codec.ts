@@ -1,9 +1,9 @@
-/** Fields that several parts of the membership state have in common, as bytes. */
+/** The encoding of a membership change, shared by the state, gossip deltas and table digests. */
 import { limits } from '../../limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { Change, ChangeKind } from './state.js'
 
-/** By their numbers, which are those of the kernel. */
+/** The numbers are the kernel's. */
 const KINDS = new Map<number, ChangeKind>([
   [0, 'join'],
   [1, 'leave'],
@@ -17,13 +17,13 @@ const KINDS = new Map<number, ChangeKind>([
 ])
 const NUMBERS = new Map([...KINDS].map(([number, kind]) => [kind, number]))
 const TEXT_BYTES = 1024
-/** Behind its length. */
+/** A length and 32 hex digits. */
 const ID_BYTES = 2 + 32
 /** A stamp and an id. */
 const LINK_BYTES = 8 + ID_BYTES
 const ID = /^[0-9a-f]{32}$/
 
-/** `links`: with what says which changes it follows; absent in the earliest versions. */
+/** `links`: include `after` and `seen`, which the earliest formats lack. */
 export function encodeChange(writer: ByteWriter, change: Change, links: boolean): void {
   writer.u53(change.stamp)
   writer.text(change.author)
@@ -86,7 +86,6 @@ function decodeAmount(
   return { member: '', weight: 1, zone: '', amount }
 }
 
-/** A power of two, and not too many. */
 export function isPartitionCount(count: number): boolean {
   return Number.isInteger(count) && count >= 1 && count <= limits.partitions && (count & (count - 1)) === 0
 }

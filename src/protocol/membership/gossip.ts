@@ -1,18 +1,19 @@
 /**
- * Gossip of what differs. Two copies of the state that are not alike are compared like two hash trees of one level:
+ * Delta gossip. Two copies of the membership state are compared like hash trees of one level:
  *
- *     A ── digest of the whole ──────────────▶ B     alike: nothing more is said, whatever the size of the cluster
- *     A ◀── summary: a sum for each slot ──── B      64 slots for changes, 64 for facts of members and buckets, one for moves
- *     A ── news: what is in slots that differ,
- *          A's own summary ──────────────────▶ B
- *     A ◀── news: what A lacks, if anything ─ B
+ *     A ── digest of the whole ──────────────▶ B     equal: done, whatever the size of the cluster
+ *     A ◀── summary: a sum for each slot ──── B      64 slots for changes, 64 for facts and buckets, one for moves
+ *     A ── delta: the slots that differ,
+ *          and A's own summary ──────────────▶ B
+ *     A ◀── delta: what A lacks, if anything ─ B
  *
- * and what a node has just adopted it tells some others as a *rumour*: news against what it knew before.
+ * After adopting a state, a node also sends a few peers a *rumour*: the delta from its previous state. The wire
+ * messages call a delta `news`.
  *
- * Facts of members and buckets can be merged into any state. Changes cannot: how far partitions have moved is told of all changes that its teller
- * knows, and would be misread beside fewer. So they come together with the moves spelt out, and are taken only by a node that
- * knows all that the teller knew: because they answer its own summary (the teller has compared), or because the changes known here are those from
- * before the rumour, or those after it. Anybody else asks, with its summary.
+ * Member facts and buckets can be merged into any state. Changes cannot: the progress of moves refers to all changes
+ * that the sender knows, and would be misread with fewer. So changes travel with the full moves, and a node accepts
+ * them only if it then knows all of the sender's changes. That holds if the delta answers its own summary, or if its
+ * changes equal the sender's from before or after the rumour. Otherwise it sends its summary.
  */
 
 import { limits } from '../../limits.js'
@@ -37,27 +38,27 @@ import { digest64, tableOf } from './table.js'
 const COMPLETE = 1
 const RING = 2
 
-/** What is said of changes and moves. */
+/** The changes and moves of a delta. */
 interface RingDelta {
-  /** Of all changes that the teller knew before and knows now. */
+  /** Digests of all the sender's changes, before and after this delta. */
   readonly before: Digest64
   readonly after: Digest64
   readonly changes: readonly Change[]
-  /** Spelt out, also where everything is settled. */
+  /** Always in full, even if no partition is moving. */
   readonly moves: Moves
 }
 
 export interface GossipDelta {
-  /** It answers a summary of the receiver: nothing that the teller knows beyond that is missing. */
+  /** True if the delta answers the receiver's summary, and so has all that the receiver lacks. */
   readonly complete: boolean
   readonly facts: readonly MemberFacts[]
   readonly buckets: readonly BucketRegister[]
   readonly ring: RingDelta | undefined
 }
 
-/** What `after` has beyond `before`, for those who know `before`, or about as much. */
+/** The delta from `before` to `after`, for peers whose state is close to `before`. */
 export function rumour(before: ClusterState, after: ClusterState): GossipDelta {
-  // Merging keeps what it knows already: what is another object is news.
+  // Merging keeps known entries as the same objects, so identity shows what is new.
   const old = new Set<Entry>([...before.changes, ...before.facts, ...before.buckets])
   const isNew = (one: Entry) => !old.has(one)
   const changes = after.changes.filter(isNew)
@@ -68,8 +69,8 @@ export function rumour(before: ClusterState, after: ClusterState): GossipDelta {
 }
 
 /**
- * What of `state` the owner of a summary lacks; undefined: nothing. `known` is what this node will know once its disk has it, which may be what
- * that owner has just told: nothing of that is told back.
+ * The entries of `state` that a peer with this summary lacks, or undefined if none. `known` includes what this node is
+ * still saving, so that entries just received from the peer are not sent back.
  */
 export function deltaFor(state: ClusterState, theirs: Summary, known = state): GossipDelta | undefined {
   const [mine, toBe] = [summaryOf(state), summaryOf(known)]
@@ -101,7 +102,7 @@ function changesOf({ birth, changes }: ClusterState): Digest64 {
   return tableOf(birth, changes).digest
 }
 
-/** What to merge into `state` to learn the news; `lacks`: its changes say nothing here without others that are not known. */
+/** Turns a delta into a state to merge. `lacks`: its changes were skipped, as they depend on unknown ones. */
 export function applyDelta(
   state: ClusterState,
   news: GossipDelta,
@@ -112,7 +113,7 @@ export function applyDelta(
     ring === undefined || news.complete || sameDigest(known, ring.before) || sameDigest(known, ring.after)
   if (ring === undefined || !fits) return { state: { ...state, facts, buckets }, lacks: !fits }
   const changes = mergeChanges(state.changes, ring.changes)
-  // A peer may leave out a split that it takes for known here.
+  // A peer may leave out a split that it assumes this node knows.
   if (ring.moves.current.length > partitionsIn(state.birth, changes))
     return { state: { ...state, facts, buckets }, lacks: true }
   return { state: { birth: state.birth, changes, facts, buckets, moves: ring.moves }, lacks: false }
@@ -135,7 +136,7 @@ export function encodeDelta(news: GossipDelta): Uint8Array {
   return writer.take()
 }
 
-/** Total: throws WireError. */
+/** Throws WireError for malformed bytes. */
 export function decodeDelta(bytes: Uint8Array): GossipDelta {
   const reader = new ByteReader(bytes)
   const flags = reader.u8()
@@ -159,24 +160,24 @@ export function decodeDelta(bytes: Uint8Array): GossipDelta {
   return { complete, facts, buckets, ring: { before, after, changes, moves } }
 }
 
-/**
- * A membership state in short: its entries (changes, facts, buckets) lie in slots, and a slot's sum is the exclusive or of the digests of all that lies in it. Two
- * states whose sums of a slot are equal have the same in it. (64 bits: no two entries that a cluster ever has are alike by chance.)
- */
-
 export type Entry = Change | MemberFacts | BucketRegister
 
 const SLOTS = limits.gossipSlots
-/** Slots of changes, slots of facts and buckets, and one sum for what is recorded of moves. */
+/** The slots of changes, the slots of facts and buckets, and one sum for the moves. */
 const SUMMARY_BYTES = (2 * SLOTS + 1) * 8
 const NOTHING: Digest64 = { high: 0, low: 0 }
 
-/** As it was told: two words for each slot, the moves last. */
+/** A summary as on the wire: two words per slot, then the moves. */
 export interface Summary {
   readonly words: Uint32Array
   readonly moves: Digest64
 }
 
+/**
+ * A fixed-size summary of a state. Changes, facts and buckets are hashed into slots, and a slot's sum is
+ * the XOR of their digests. Equal sums mean equal contents: 64 bits rule out chance collisions among a cluster's
+ * entries.
+ */
 class StateSummary implements Summary {
   readonly words = new Uint32Array(4 * SLOTS)
   readonly moves: Digest64
@@ -205,7 +206,7 @@ class StateSummary implements Summary {
     this.moves = moves === undefined ? NOTHING : digest64(bytesOf((writer) => encodeMoves(writer, moves)))
   }
 
-  /** Whether the other may lack this entry of this state: its slot is another one there. `known`: another state, which stands for this one in that. */
+  /** True if the entry's slot differs in `other`. If `known` is given, its sums are compared instead of these. */
   mayLack(other: Summary, one: Entry, known: Summary = this): boolean {
     const slot = this.#slots.get(one)
     return slot !== undefined && [2 * slot, 2 * slot + 1].some((at) => known.words[at] !== other.words[at])
@@ -228,7 +229,7 @@ function bytesOf(write: (writer: ByteWriter) => void): Uint8Array {
 
 const SUMMARIES = new WeakMap<ClusterState, StateSummary>()
 
-/** Computed once for each state, and only where gossip has met another one. */
+/** Computed once per state, and only when gossip finds a difference. */
 export function summaryOf(state: ClusterState): StateSummary {
   const known = SUMMARIES.get(state)
   if (known !== undefined) return known
@@ -243,7 +244,7 @@ export function encodeSummary({ words, moves }: Summary): Uint8Array {
   return new Uint8Array(bytes.buffer)
 }
 
-/** Throws WireError for another length. */
+/** Throws WireError for a wrong length. */
 export function decodeSummary(bytes: Uint8Array): Summary {
   if (bytes.length !== SUMMARY_BYTES) throw new WireError('a summary of another length')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -1,9 +1,9 @@
 /**
- * One node's copy of the membership: what it has adopted, what it is about to, and how it hears of what others know (paper 4.8.1).
+ * One node's copy of the membership state, and the gossip that keeps it up to date (paper 4.8.1).
  *
- * Nothing is acted upon or passed on before it is on this node's disk: a state is first persisted, then adopted, then told. Every second
- * one random peer is asked to compare digests; a change is told at once: to some peers what is new in it (gossip.ts), who tell others in turn, or, where
- * they do not understand that yet (wire version 1), to everybody the whole state.
+ * A state is first persisted, then adopted, then gossiped, so a node never acts on a state that is not on its disk.
+ * Every second the node compares digests with one random peer. It sends a change at once as a delta to a few peers,
+ * which pass it on (gossip.ts). Peers on wire version 1 know no deltas, and all get the whole state.
  */
 import { splitRowKey } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -43,19 +43,18 @@ const EMPTY_DELTA: GossipDelta = { complete: true, facts: [], buckets: [], ring:
 export type MembershipEffect =
   /** Write these bytes, then call `persisted`. One at a time. */
   | { readonly kind: 'persist'; readonly state: Uint8Array }
-  /** A new state is in force; `ringChanged` when the placement table differs. */
+  /** A new state has taken effect. `ringChanged`: the placement differs. */
   | { readonly kind: 'adopted'; readonly ringChanged: boolean }
   | { readonly kind: 'tell'; readonly to: string; readonly message: Message }
-  /** Something was adopted: `news` for some of those who understand it, `state` for all who do not. */
+  /** Gossip the adopted state: `news` to a few peers that support deltas, `state` to all that do not. */
   | { readonly kind: 'spread'; readonly state: Message; readonly news: () => Message }
-  /** Others know a later life of this identity: this directory is an old copy, or somebody else has taken the identity over. */
+  /** A peer knows a later boot of this node: this directory is an old copy, or another process has its identity. */
   | { readonly kind: 'superseded'; readonly boot: number }
-  /** A peer was heard that knows no later life of this identity than this one. */
+  /** A peer has confirmed that it knows no later boot of this node. */
   | { readonly kind: 'confirmed' }
 
 export class Membership {
   readonly self: string
-  /** Whether a peer understands news. */
   supportsDeltas: (peer: string) => boolean = () => false
   #adopted: ClusterState
   #ring: Ring
@@ -66,12 +65,12 @@ export class Membership {
   /** Merged but not adopted: being written, and to be written next. */
   #writing: ClusterState | undefined
   #next: ClusterState | undefined
-  /** Own facts, told once a peer has confirmed that they are the latest (or at once in a cluster of one). */
+  /** This node's facts. They are gossiped once a peer confirms that they are the latest, or at once if it is alone. */
   #own: MemberFacts
   #confirmed = false
   #isKnownToHaveLeft = false
   #gossipAtMs = 0
-  /** The same rumour comes from several sides; what was merged once need not be merged again. */
+  /** The same rumour arrives from several peers, and is merged only once. */
   readonly #rumours = new SeenRumours()
 
   constructor(adopted: ClusterState, own: MemberFacts) {
@@ -89,12 +88,12 @@ export class Membership {
     return this.#adopted
   }
 
-  /** A state is on its way to the disk, and will be in force when it is there. */
+  /** True while a state is being saved. */
   get isAdopting(): boolean {
     return this.#writing !== undefined
   }
 
-  /** The state in force and all that is about to be: what is decided anew has to go beyond it. */
+  /** The adopted state plus all that is still being saved. New changes must build on this. */
   get latest(): ClusterState {
     return this.#next ?? this.#writing ?? this.#adopted
   }
@@ -103,7 +102,7 @@ export class Membership {
     return this.#ring
   }
 
-  /** What is set for buckets, by their bytes with one character each. */
+  /** Bucket properties, keyed by `bucketText`. */
   get buckets(): ReadonlyMap<string, BucketProperties> {
     return this.#buckets
   }
@@ -112,7 +111,7 @@ export class Membership {
     return this.#encoded
   }
 
-  /** 16 bytes over the state in force, facts and all. */
+  /** A 16-byte digest of the whole adopted state. */
   get digest(): Uint8Array {
     return this.#digest
   }
@@ -125,7 +124,7 @@ export class Membership {
     return this.#confirmed
   }
 
-  /** It has heard, and is about to adopt, that it was removed or replaced: nobody is served from what it holds. */
+  /** True if this node is about to adopt its own removal or replacement. It must serve no more data. */
   get isOut(): boolean {
     const ahead = this.#next ?? this.#writing
     return ahead !== undefined && removed(ahead).includes(this.self)
@@ -136,7 +135,7 @@ export class Membership {
     return hasLeft(this.#adopted, this.self)
   }
 
-  /** A peer has it on its disk that this node left, and will tell the others. */
+  /** True once a peer has saved that this node left. That peer will tell the others. */
   get isKnownToHaveLeft(): boolean {
     return this.#isKnownToHaveLeft
   }
@@ -151,7 +150,10 @@ export class Membership {
     return true
   }
 
-  /** Sets a bucket's properties, or drops them (undefined). The stamp: it is in force here when the adopted state has that one, or a later one. */
+  /**
+   * Sets a bucket's properties, or drops them (undefined). Returns a stamp: the change has taken effect when the
+   * adopted state has that stamp or a later one.
+   */
   setBucket(bucket: string, properties: BucketProperties | undefined, out: MembershipEffect[]): number {
     const known = this.latest
     const register = nextRegister(known.buckets, this.self, bucket, properties)
@@ -159,7 +161,7 @@ export class Membership {
     return register.stamp
   }
 
-  /** The state given out with `persist` is on the disk. */
+  /** Call when the state of the last `persist` effect is on the disk. */
   persisted(out: MembershipEffect[]): void {
     const before = this.#ring.digest
     const [old, now] = [this.#adopted, this.#writing!]
@@ -176,13 +178,13 @@ export class Membership {
     this.#persistNext(out)
   }
 
-  /** This node's own facts changed (start, fence, rebuilt): they count on in revisions of this boot. */
+  /** Updates this node's facts (after a start, fence or rebuild) as a new revision of this boot. */
   describeSelf(change: Partial<MemberFacts>, out: MembershipEffect[]): void {
     this.#own = { ...this.#own, ...change, revision: this.#own.revision + 1 }
     if (this.#confirmed) this.offer(withFacts(this.#adopted, this.#own), out)
   }
 
-  /** No peer need confirm (a cluster of one, or one that was just joined). */
+  /** Marks this node's identity as confirmed. A sole or newly joined member needs no peer for that. */
   confirm(out: MembershipEffect[]): void {
     if (this.#confirmed) return
     this.#confirmed = true
@@ -197,12 +199,12 @@ export class Membership {
     this.greet(peers[chance % peers.length]!, out)
   }
 
-  /** Compares notes with one peer: also the first thing said on a new connection. */
+  /** Starts a gossip exchange with one peer. This is also the first message on a new connection. */
   greet(peer: string, out: MembershipEffect[]): void {
     out.push({ kind: 'tell', to: peer, message: { type: 'gossipDigest', id: 0, digest: this.#digest } })
   }
 
-  /** Throws WireError when the peer sent nonsense. */
+  /** Throws WireError for a malformed message. */
   message(from: string, message: Message, out: MembershipEffect[]): void {
     if (message.type === 'gossipDigest') {
       const same = Buffer.compare(message.digest, this.#digest) === 0
@@ -214,13 +216,13 @@ export class Membership {
     else if (message.type === 'gossipNews') this.#hear(from, message, out)
   }
 
-  /** Shows a peer in short what is known here. */
+  /** Asks a peer for a delta by sending it this node's summary. */
   #ask(peer: string, out: MembershipEffect[]): void {
     const summary = encodeSummary(summaryOf(this.#adopted))
     out.push({ kind: 'tell', to: peer, message: { type: 'gossipSummary', id: 0, summary } })
   }
 
-  /** Also where the peer lacks nothing: then it is this node that does. */
+  /** Answers even if the peer lacks nothing, because then this node lacks something. */
   #compare(peer: string, theirs: Summary, out: MembershipEffect[]): void {
     const news = deltaFor(this.#adopted, theirs) ?? EMPTY_DELTA
     const summary = encodeSummary(summaryOf(this.#adopted))
@@ -239,10 +241,10 @@ export class Membership {
     else if (heard.lacks) this.#ask(from, out)
   }
 
-  /** The peer has told what is missing here, and what it knows: what it lacks in turn. */
+  /** The last step of an exchange: the peer has sent its delta and summary, and gets what it lacks. */
   #answer(peer: string, theirs: Summary, out: MembershipEffect[]): void {
     const own = factsOf(this.#adopted, this.self)
-    // It knows this node as it is known here, or has just told otherwise.
+    // The peer either has the same facts about this node, or has just sent its own.
     const mine = summaryOf(this.#adopted)
     if (this.hasLeft && sameDigest(mine.moves, theirs.moves)) this.#isKnownToHaveLeft = true
     if (own !== undefined && !mine.mayLack(theirs, own)) this.confirm(out)
@@ -251,7 +253,7 @@ export class Membership {
     if (news !== undefined) out.push({ kind: 'tell', to: peer, message: deltaMessage(news) })
   }
 
-  /** A peer's whole state. Unless it was its last word, it gets ours back where that says more. */
+  /** Merges a peer's whole state. Unless `final`, sends this node's state back if that has more. */
   learn(from: string, bytes: Uint8Array, final: boolean, out: MembershipEffect[]): boolean {
     const heard = this.#heard.of(bytes)
     const theirs = heard.state
@@ -266,17 +268,17 @@ export class Membership {
     return news
   }
 
-  /** From a peer that counts by other lists of owners: takes its state over, and tells it at once what it lacks. */
+  /** Merges the state of a peer whose ring differs, and at once sends the peer what it lacks. */
   compareWith(from: string, bytes: Uint8Array, out: MembershipEffect[]): void {
     this.learn(from, bytes, true, out)
     if (this.#theyLack(this.#heard.of(bytes)))
       out.push({ kind: 'tell', to: from, message: this.#stateMessage(true) })
   }
 
-  /** Something of the state in force here. */
+  /** True if the peer's state lacks part of the adopted one. */
   #theyLack(heard: DecodedState): boolean {
     const adopted = this.#adopted
-    // It is known here, and all that is known is in force.
+    // The adopted state includes the peer's, so any difference is something that the peer lacks.
     if (this.#writing === undefined && this.#next === undefined)
       return Buffer.compare(this.#encoded, heard.bytes) !== 0
     if (heard.lack?.of !== adopted) {
@@ -312,7 +314,7 @@ export class Membership {
   }
 }
 
-/** What is set for a bucket, if anything is. */
+/** A bucket's properties, if any are set. */
 export function propertiesOf(membership: Membership, bucket: Uint8Array): BucketProperties | undefined {
   const { buckets } = membership
   return buckets.size === 0 ? undefined : buckets.get(bucketText(bucket))
@@ -323,7 +325,7 @@ export function resolvesNewest(membership: Membership, rowKey: Uint8Array): bool
   return membership.buckets.size > 0 && propertiesOf(membership, splitRowKey(rowKey).bucket)?.newest === true
 }
 
-/** A number above the copies in force means all of them: there may be fewer members than the N that it was set under. */
+/** Caps a numeric quorum at `n`: there may be fewer members than the N under which it was set. */
 export function clampQuorum(choice: QuorumChoice | undefined, n: number): QuorumChoice | undefined {
   return typeof choice === 'number' ? Math.min(choice, n) : choice
 }
@@ -340,44 +342,44 @@ function deltaMessage(news: GossipDelta): GossipNews {
   return { type: 'gossipNews', id: 0, summary: NO_SUMMARY, news: encodeDelta(news) }
 }
 
-/** States that were heard lately. While partitions move a state comes with every answer that was counted by another one, so the same bytes are heard many times. */
-
-/** So many different ones are remembered. */
 const CACHED_STATES = 16
 
 interface DecodedState {
   readonly bytes: Uint8Array
   readonly state: ClusterState
-  /** It has been merged into what this node knows, which only grows. */
+  /** True once merged. The local state only grows, so one merge is enough. */
   isKnown: boolean
-  /** Whether it lacked something of the state that was in force then. */
+  /** The cached result of `#theyLack`, and the adopted state that it holds for. */
   lack: { readonly of: ClusterState; readonly theyLack: boolean } | undefined
 }
 
+/**
+ * Recently received states. While partitions move, every answer from a peer with another ring
+ * carries a state, so the same bytes arrive many times.
+ */
 class DecodedStateCache {
   readonly #heard: DecodedState[] = []
 
-  /** Throws WireError when the bytes are no state. */
+  /** Throws WireError for malformed bytes. */
   of(bytes: Uint8Array): DecodedState {
     const known = this.#heard.find((heard) => Buffer.compare(heard.bytes, bytes) === 0)
     return known ?? this.#add(bytes, decodeState(bytes))
   }
 
-  /** This node's own state: whoever has the same says nothing new. */
+  /** Adds this node's own state, which needs no merge when a peer sends it. */
   own(bytes: Uint8Array, state: ClusterState): void {
     this.#add(bytes, state).isKnown = true
   }
 
   #add(bytes: Uint8Array, state: ClusterState): DecodedState {
-    // A copy: what was heard is part of a frame, which may be large.
+    // Copied, because the bytes are part of a frame that may be large.
     const heard: DecodedState = { bytes: Uint8Array.from(bytes), state, isKnown: false, lack: undefined }
     if (this.#heard.push(heard) > CACHED_STATES) this.#heard.shift()
     return heard
   }
 }
 
-/** Rumours that were heard lately, by their bytes: a state only grows, so hearing one again says nothing. */
-
+/** Digests of recent rumours. The state only grows, so a repeated rumour adds nothing. */
 class SeenRumours {
   readonly #names = new Set<string>()
 

@@ -1,13 +1,13 @@
 /**
- * What is recorded of moving partitions, as bytes. Ids and lists are said once and then named by number: of 65,536 partitions most share their lists
- * with others.
+ * The encoding of `Moves`. Ids and owner lists are written once and then referred to by number, because most of the up
+ * to 65,536 partitions share their lists.
  *
- *     ids, lists, settled lists of all partitions      what one *spelling* begins with
- *     handings                                         each with two blocks of numbers: what was handed over, and what was released
+ *     dictionary          ids, lists, and the current owners of all partitions
+ *     transfer records    each with two blocks of numbers: transferred, and cutover acknowledged
  *     members that left
  *
- * The same is written and read over and over while partitions move, each time with a little more. So the spellings seen last are remembered, and what lies between two
- * blocks that are known is all that is looked at: in whichever direction it was met first, the same bytes are the same objects.
+ * During rebalancing, nearly the same data is encoded and decoded again and again. So recent dictionaries and blocks
+ * are cached, and only new parts are processed. Both directions share the cache: equal bytes give the same objects.
  */
 import { limits } from '../../limits.js'
 import { type ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
@@ -23,10 +23,9 @@ import {
 const TABLE = /^[0-9a-f]{16}$/
 const TRANSFERRED_BYTES = 8
 const ACKED_BYTES = 4
-/** So many are remembered. */
 const CACHED_DICTIONARIES = 4
 
-/** Numbers given to texts in the order of their first use. */
+/** Numbers strings in the order of their first use. */
 class StringTable {
   readonly all: string[]
   readonly #numbers: Map<string, number>
@@ -49,17 +48,19 @@ class StringTable {
   }
 }
 
-/** The parts of a handing that were met last under one table by one node, beside their bytes. */
+/** The two blocks of a node's latest transfer record under one table, decoded and as bytes. */
 interface Blocks {
   readonly transferred: TransferRecord['transferred']
   readonly transferredBytes: Buffer
   readonly cutoverAcked: TransferRecord['cutoverAcked']
   readonly ackedBytes: Buffer
-  /** What both belong to. */
   readonly record: TransferRecord
 }
 
-/** By table and node. All of a cluster's take some hundred KiB at the most; what a peer invents beyond `limits.movesBytes` is not remembered. */
+/**
+ * Blocks by table and node. A real cluster needs a few hundred KiB at most. The cache is cleared if a faulty peer
+ * pushes it past `limits.movesBytes`.
+ */
 class BlockCache {
   readonly #byName = new Map<string, Blocks>()
   #bytes = 0
@@ -85,15 +86,18 @@ interface Dictionary {
   readonly start: Buffer
   readonly ids: StringTable
   readonly lists: StringTable
-  /** In the order of their numbers. */
+  /** The owner lists, by number. */
   readonly listed: readonly (readonly string[])[]
   readonly current: readonly CurrentOwners[]
-  /** So many of the lists are those that partitions are settled with, and of the ids those that are in lists; undefined where they are not said first, or not in the order of their use, or twice. */
+  /**
+   * How many leading lists are current owners, and how many leading ids occur in lists. Undefined if the dictionary is
+   * not canonical: those entries are not first, not in order of use, or repeated.
+   */
   readonly first: { readonly lists: number; readonly ids: number } | undefined
   readonly blocks: BlockCache
 }
 
-/** The latest last. */
+/** Oldest first. */
 const dictionaries: Dictionary[] = []
 
 function remember(dictionary: Dictionary): Dictionary {
@@ -104,7 +108,7 @@ function remember(dictionary: Dictionary): Dictionary {
 
 const encodings = new WeakMap<Moves, Uint8Array>()
 
-/** Never changed by anybody: written once for the disk, for gossip, and to be compared. */
+/** `Moves` is immutable, so one encoding serves the disk, gossip and comparisons. */
 export function encodeMoves(writer: ByteWriter, moves: Moves): void {
   const known = encodings.get(moves) ?? encoded(moves)
   encodings.set(moves, known)
@@ -122,12 +126,12 @@ function encoded(moves: Moves): Uint8Array {
   return writer.take()
 }
 
-/** The lists that partitions are settled with, in the order of their first use. */
+/** The lists of current owners, in order of first use. */
 const currentLists = new WeakMap<readonly CurrentOwners[], Lists>()
-/** Those that a node handed partitions over to, in the order of the partitions. */
+/** The lists that a node has transferred to, in partition order. */
 const transferredLists = new WeakMap<TransferRecord['transferred'], Lists>()
 
-/** Different ones, by their texts. */
+/** Distinct lists, keyed by `listText`. */
 type Lists = ReadonlyMap<string, readonly string[]>
 
 function listsOfCurrent(current: readonly CurrentOwners[]): Lists {
@@ -154,7 +158,7 @@ function dictionaryOf(moves: Moves): Dictionary {
   if (known !== undefined) return known
   const all = new Map(listsOfCurrent(current))
   const firstLists = all.size
-  // In the order of the partitions, whoever recorded what first: equal states have equal bytes.
+  // Partition order, not the order of recording, so that equal states have equal bytes.
   for (const { transferred } of transfers)
     for (const [text, list] of listsOfTransferred(transferred)) if (!all.has(text)) all.set(text, list)
   const [lists, listed] = [new StringTable(all.keys()), [...all.values()]]
@@ -167,7 +171,7 @@ function dictionaryOf(moves: Moves): Dictionary {
   return remember({ start, ids, lists, listed, current, first, blocks: new BlockCache() })
 }
 
-/** Would these moves, settled as the spelling is, be spelt with the same lists and ids in the same order? */
+/** True if these moves, which have the dictionary's current owners, use the same lists and ids in the same order. */
 function fits({ first, lists, ids }: Dictionary, { transfers, left }: Moves): boolean {
   if (first === undefined) return false
   const nextList = new OrderCheck(lists, first.lists)
@@ -179,7 +183,7 @@ function fits({ first, lists, ids }: Dictionary, { transfers, left }: Moves): bo
   return left.every((id) => nextId.takes(id)) && nextList.isAtEnd && nextId.isAtEnd
 }
 
-/** Takes texts that were numbered: those beyond the first ones in the order of their numbers. */
+/** Checks that the strings of a table, from number `first` on, are first used in the order of their numbers. */
 class OrderCheck {
   readonly #texts: StringTable
   #next: number
@@ -201,7 +205,7 @@ class OrderCheck {
   }
 }
 
-/** What the spelling that was read begins with, if it is as it would be written. */
+/** Computes `first` for a decoded dictionary. */
 function canonicalPrefix(
   ids: readonly string[],
   listed: readonly (readonly string[])[],
@@ -285,7 +289,7 @@ function writeIds(writer: ByteWriter, all: readonly string[], ids: StringTable):
   for (const id of all) writer.u16(ids.of(id))
 }
 
-/** Total: throws WireError for anything that encodeMoves does not write. */
+/** Throws WireError for anything that encodeMoves does not write. */
 export function decodeMoves(reader: ByteReader, partitions: number): Moves {
   const dictionary = readDictionary(reader, partitions)
   const transfers: TransferRecord[] = []
@@ -310,7 +314,7 @@ function readDictionary(reader: ByteReader, partitions: number): Dictionary {
   const current: CurrentOwners[] = []
   for (let p = 0; p < partitions; p++)
     current.push({ level: reader.u32(), list: lookUp(listed, reader.u32()) })
-  // A copy: it came in a frame, which may be large.
+  // Copied, because the bytes are part of a frame that may be large.
   const start = Buffer.from(reader.since(from))
   const lists = new StringTable(listed.map(listText))
   const first = canonicalPrefix(ids, listed, current)
@@ -394,7 +398,7 @@ function lookUp<T>(all: readonly T[], number: number): T {
   return one
 }
 
-/** Partitions are told in their order: else one state would have two spellings. */
+/** Partitions must ascend, or one state would have two encodings. */
 function checkAscending(last: number, partition: number, partitions: number): number {
   if (partition >= partitions) throw new WireError('a partition is out of range')
   if (partition <= last) throw new WireError('partitions are out of order')

@@ -1,37 +1,40 @@
 /**
- * Partitions on their way from one list of owners to another (docs/correctness.md, Rebalancing). What is recorded of it is a set of facts that only grows, so it is merged like
- * the rest of the state.
+ * The progress of rebalancing (docs/correctness.md, Rebalancing). It is a grow-only set of records, merged like the
+ * rest of the membership state.
  *
- * Of each partition the state knows the list that was *settled* last. A change gives it another list, under a table of its own: a *version*.
+ * Each partition has *current* owners. A membership change makes a new table, which may give it *pending* owners:
  *
- *     settled list          ── everything is read here ──┐
- *     version 1, version 2  …                            ├─ every write is tallied in each of them
- *     the present table's list (the target)             ─┘
+ *     current owners         ── reads start here ──┐
+ *     pending list 1, 2 …                          ├─ a write needs a quorum in each list
+ *     the latest table's list (the target)        ─┘
  *
- *   - *handed*: a node that belongs to an older list has recorded that all rows it held when it adopted the version's table are at every node of the version's
- *     list. When all of them have (but those removed), the version is *complete*: it is read from now on, and not the older lists any more.
- *   - *released*: a node of an older list has recorded that it has adopted this completeness, and so answers no read of an older list any more. When
- *     all have, the version is settled: nobody counts the older lists any longer.
+ * Each node of an older list records two steps:
  *
- * A fact belongs to one table, named by level and digest; versions of one partition that became complete lie in a chain of ever higher levels.
+ * 1. *Transferred*: every pending owner has all rows that this node held when it adopted their table. When all older
+ *    owners, except removed ones, have recorded that, the pending list is *complete* and reads move to it.
+ * 2. *Cutover acknowledged*: this node has adopted that the list is complete, and answers no more reads for older
+ *    lists. When all have recorded that, the pending list becomes current and the older lists are dropped.
+ *
+ * A record belongs to one table, named by level and digest. The complete lists of a partition form a chain of rising
+ * levels.
  */
 
-/** The list of a partition that all older ones have given way to. */
+/** The owners of a partition since its last finished cutover. */
 export interface CurrentOwners {
   /** The level of the table that it comes from. */
   readonly level: number
   readonly list: readonly string[]
 }
 
-/** What one node has recorded under one table. */
+/** One node's progress under one table. */
 export interface TransferRecord {
   readonly by: string
   readonly level: number
   /** The table's name, 16 hex digits. */
   readonly table: string
-  /** Members removed under that table, sorted: nobody waits for them. */
+  /** Members removed under that table, sorted. Moves do not wait for them. */
   readonly gone: readonly string[]
-  /** Partitions whose rows it has handed over, and to whom: the list under that table. */
+  /** The partitions that the node has transferred, each with its owners under that table. */
   readonly transferred: ReadonlyMap<number, readonly string[]>
   readonly cutoverAcked: ReadonlySet<number>
 }
@@ -53,12 +56,12 @@ export interface PendingOwners {
   readonly list: readonly string[]
 }
 
-/** All lists of one partition that count, from the oldest on. */
+/** The current and pending owners of one partition. */
 export interface PartitionLists {
   readonly current: readonly string[]
-  /** By level; the last one is the target. Empty: the settled list is the target. */
+  /** Sorted by level; the last is the target. Empty if the partition is not moving. */
   readonly pending: readonly PendingOwners[]
-  /** The newest that is complete: an index in `pending`; -1 = the settled list. */
+  /** The index in `pending` of the newest complete list, or -1 for the current owners. */
   readonly complete: number
 }
 
@@ -72,7 +75,7 @@ function order(a: string, b: string): number {
 
 const texts = new WeakMap<readonly string[], string>()
 
-/** A list as one text. */
+/** A list as a string, for map keys and comparisons. */
 export function listText(list: readonly string[]): string {
   const known = texts.get(list)
   if (known !== undefined) return known
@@ -90,8 +93,8 @@ export function sameNodes(a: readonly string[], b: readonly string[]): boolean {
 }
 
 /**
- * The same where every partition has become several: what was true of one is true of each that has its place. It makes no difference whether moves are
- * split first and then merged, or the other way round, since nothing that is said of one partition depends on another.
+ * The moves after a split: each new partition inherits the progress of its parent. Splitting commutes with merging,
+ * because partitions are independent of each other.
  */
 export function splitMoves(moves: Moves, partitions: number): Moves {
   const parts = partitions / moves.current.length
@@ -113,10 +116,11 @@ export function splitMoves(moves: Moves, partitions: number): Moves {
 }
 
 /**
- * Commutative, associative, idempotent on all that nodes record. One of them may have heard of a split of which the other has not.
+ * Commutative, associative and idempotent for all that nodes record. One side may know of a split that the other does
+ * not.
  *
- * Nearly all of what is merged is known on both sides. What is not changed by it stays the same object, so that whoever has worked it out (its bytes, the lists in
- * force) need not do so again: states are merged while requests wait.
+ * Most of the input is known on both sides. Unchanged parts stay the same objects, so that cached encodings and owner
+ * lists stay valid. That matters because requests wait during a merge.
  */
 export function mergeMoves(one: Moves, other: Moves): Moves {
   const partitions = Math.max(one.current.length, other.current.length)
@@ -128,7 +132,7 @@ export function mergeMoves(one: Moves, other: Moves): Moves {
   return isOld && fullyPromoted.has(a) ? a : promote({ current, transfers, left })
 }
 
-/** `a` itself where nothing in `b` is later. */
+/** Returns `a` itself if nothing in `b` is later. */
 function laterOfEach(a: readonly CurrentOwners[], b: readonly CurrentOwners[]): readonly CurrentOwners[] {
   if (a === b) return a
   let isNew = false
@@ -140,13 +144,13 @@ function laterOfEach(a: readonly CurrentOwners[], b: readonly CurrentOwners[]): 
   return isNew ? latest : a
 }
 
-/** Of equal level there is one list only, unless a directory is an old copy: then any fixed choice will do. The first where they say the same. */
+/** Lists of one level differ only if a directory is an old copy, so any fixed tie-break will do. `a` if equal. */
 function later(a: CurrentOwners, b: CurrentOwners): CurrentOwners {
   if (a.level !== b.level) return a.level > b.level ? a : b
   return a.list === b.list || listText(a.list) >= listText(b.list) ? a : b
 }
 
-/** `a` itself where `b` adds nothing. */
+/** Returns `a` itself if `b` adds nothing. */
 function mergeTransfers(
   a: readonly TransferRecord[],
   b: readonly TransferRecord[],
@@ -166,7 +170,7 @@ function mergeTransfers(
   return isNew ? merged : a
 }
 
-/** What is in both once; `a`, or a part of it, itself where `b` adds nothing. */
+/** Reuses `a`, or its parts, where `b` adds nothing. */
 function union(a: TransferRecord, b: TransferRecord): TransferRecord {
   if (a === b) return a
   const transferred = mergeTransferred(a.transferred, b.transferred)
@@ -210,10 +214,10 @@ function mergeLeft(a: readonly string[], b: readonly string[]): readonly string[
   return sameList(all, a) ? a : all
 }
 
-/** Those in which nothing is left to settle. */
+/** The results of `promote`, which need no second pass. */
 const fullyPromoted = new WeakSet<Moves>()
 
-/** Versions that everybody concerned has released become the settled ones, and what was recorded up to them is forgotten. */
+/** Makes pending lists current once all older owners have acknowledged the cutover, and drops their records. */
 function promote({ current: before, transfers, left }: Moves): Moves {
   const current = advancedAll(before, transfers)
   const kept = transfers
@@ -225,7 +229,7 @@ function promote({ current: before, transfers, left }: Moves): Moves {
   return result
 }
 
-/** `current` itself where nothing has advanced. */
+/** Returns `current` itself if no list is promoted. */
 function advancedAll(
   current: readonly CurrentOwners[],
   transfers: readonly TransferRecord[],
@@ -257,7 +261,7 @@ function advancedOf(partition: number, from: CurrentOwners, recorded: RecordInde
   return current
 }
 
-/** Is there a version which the nodes of the settled list, of whom every version waits, have released? */
+/** A quick precondition: all current owners have acknowledged a cutover under some table. */
 function mayAdvance(partition: number, { list }: CurrentOwners, recorded: RecordIndex): boolean {
   for (const { by, gone } of recorded.tables)
     if (list.every((node) => gone.has(node) || by.get(node)?.cutoverAcked.has(partition) === true))
@@ -265,7 +269,7 @@ function mayAdvance(partition: number, { list }: CurrentOwners, recorded: Record
   return false
 }
 
-/** Itself where nothing of it is settled. */
+/** Returns `record` itself if none of its partitions was promoted. */
 function withoutPromoted(record: TransferRecord, current: readonly CurrentOwners[]): TransferRecord {
   const { level, transferred, cutoverAcked } = record
   let isPromoted = false
@@ -280,7 +284,7 @@ function withoutPromoted(record: TransferRecord, current: readonly CurrentOwners
   }
 }
 
-/** With what `by` records now under the table of `target`. */
+/** Adds the progress of node `by` under one table. */
 export function withTransferRecord(
   moves: Moves,
   by: string,
@@ -292,22 +296,20 @@ export function withTransferRecord(
   return mergeMoves(moves, { ...moves, transfers: [record] })
 }
 
-/** What follows for one partition from what is recorded of moves: which lists count, which of them is read, and what a node has still to do (moves.ts). */
-
-/** What was recorded under one table. */
+/** The transfer records of one table. */
 interface TableRecords {
   readonly level: number
   readonly table: string
   readonly by: ReadonlyMap<string, TransferRecord>
-  /** Whom anybody knew to be removed under it. */
+  /** The members that any of the records lists as removed. */
   readonly gone: ReadonlySet<string>
 }
 
-/** The same facts, found by table and node. */
+/** Transfer records, indexed by table and node. */
 interface RecordIndex {
   readonly transfers: readonly TransferRecord[]
   readonly tables: readonly TableRecords[]
-  /** Of which anybody has handed over anything. */
+  /** The partitions that any node has transferred. */
   readonly partitions: ReadonlySet<number>
 }
 
@@ -336,7 +338,7 @@ export function indexRecords(transfers: readonly TransferRecord[]): RecordIndex 
 
 const pendingByRecord = new WeakMap<TransferRecord, Map<string, PendingOwners>>()
 
-/** Most partitions share their lists with others: each is made once. */
+/** Most partitions share their lists, so each object is made only once. */
 function internPending(record: TransferRecord, list: readonly string[]): PendingOwners {
   const known = pendingByRecord.get(record) ?? new Map<string, PendingOwners>()
   pendingByRecord.set(record, known)
@@ -347,7 +349,7 @@ function internPending(record: TransferRecord, list: readonly string[]): Pending
   return candidate
 }
 
-/** Those of which anything was recorded, above this level. */
+/** The partition's pending lists that have a record and a level higher than `above`. */
 function pendingOf(partition: number, above: number, { tables }: RecordIndex): PendingOwners[] {
   const found: PendingOwners[] = []
   for (const { level, by } of tables) {
@@ -373,7 +375,7 @@ function olderOwners(
   return [...nodes]
 }
 
-/** Have all of these, but those removed under the version's table, recorded this of the partition? */
+/** True if all `older` owners, except those removed under the candidate's table, have recorded this step. */
 function allRecorded(
   what: 'transferred' | 'cutoverAcked',
   partition: number,
@@ -391,7 +393,7 @@ function recordsUnder({ level, table }: PendingOwners, { tables }: RecordIndex):
   return tables.find((one) => one.level === level && one.table === table)
 }
 
-/** The lists in force; `target` is that of the table that follows from all changes known. */
+/** The current and pending owners of a partition. `target` is its list in the latest table. */
 export function listsOf(
   partition: number,
   { current, transfers }: Moves,
@@ -410,7 +412,6 @@ export function listsOf(
   return { current: list, pending: found, complete }
 }
 
-/** Do they say the same? */
 export function sameLists(a: PartitionLists, b: PartitionLists): boolean {
   if (a.complete !== b.complete || a.pending.length !== b.pending.length) return false
   if (!sameList(a.current, b.current)) return false
@@ -418,12 +419,12 @@ export function sameLists(a: PartitionLists, b: PartitionLists): boolean {
   return true
 }
 
-/** Who is gone follows from the table. */
+/** `gone` follows from the table and needs no comparison. */
 function samePending(a: PendingOwners, b: PendingOwners): boolean {
   return a === b || (a.level === b.level && a.table === b.table && sameList(a.list, b.list))
 }
 
-/** What `node` has still to record of a partition: nothing, that it has handed its rows over to the target, or that it has released the older lists. */
+/** The step that `node` has to record next for a partition. */
 export function nextTransferStep(
   node: string,
   partition: number,
@@ -433,7 +434,7 @@ export function nextTransferStep(
   const target = all.at(-1)
   if (target === undefined || target.gone.includes(node)) return 'none'
   const older = olderOwners(current, all, all.length - 1)
-  // Where all who had anything are gone, somebody has to say so.
+  // If all older owners are gone, the first new owner records the steps instead.
   const isLeft = older.some((one) => !target.gone.includes(one))
   if (!(isLeft ? older.includes(node) : target.list[0] === node)) return 'none'
   const own = recordsUnder(target, indexRecords(transfers))?.by.get(node)

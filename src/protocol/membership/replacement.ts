@@ -1,7 +1,11 @@
 /**
- * A new machine in the place of a dead one. The newcomer gets an identity of its own, and owns what the dead member owned; who that was
- * never counts again. Two ways lead there: the newcomer asks for the place when it joins, or an operator records first who will come, and the place waits for a machine
- * with that name.
+ * Replacing a dead member, and finding members by name.
+ *
+ * The new host gets its own identity and the dead member's partitions. The old identity never counts again. Either the
+ * new host asks for the place when it joins, or an operator reserves the place for its name beforehand.
+ *
+ * Names are normally unique. But both sides of a network partition may admit the same name: two hosts, or one that
+ * lost its disk in between. Two members then share the name until one leaves or is dropped (`staleReservation`).
  */
 import type { JoinRequest, Place } from '../../wire/messages.js'
 import type { Membership } from './membership.js'
@@ -22,13 +26,13 @@ import {
 } from './state.js'
 import { hostOf, tableOf } from './table.js'
 
-/** Why a place cannot be taken now (`later`), or never. */
+/** Why a member cannot be replaced, for now (`later`) or at all. */
 interface ReplaceRefusal {
   readonly verdict: 'refused' | 'later'
   readonly reason: string
 }
 
-/** The member whose place may be taken; `isUp`: whether this node hears it. */
+/** The member to replace, or why it cannot be. `isUp`: whether this node reaches a process. */
 export function findReplaceable(
   { state, ring, self }: Pick<Membership, 'state' | 'ring' | 'self'>,
   nameOrId: string,
@@ -47,7 +51,7 @@ export function findReplaceable(
   return old
 }
 
-/** Partitions that move may wait for it: then it must be possible to replace it. */
+/** A move may be waiting for such a member, so it must be replaceable during the move. */
 function holdsMovingPartition(ring: Ring, id: string): boolean {
   const cores = ring.table.cores.of(id)
   for (const partition of ring.moving.keys())
@@ -63,7 +67,7 @@ function refused(reason: string): ReplaceRefusal {
   return { verdict: 'refused', reason }
 }
 
-/** Is this member in the place that the newcomer asks for: does the same machine ask again, or is it the one that the place waits for? */
+/** True if `member` already holds the requested place: the request is a retry, or the place was reserved for it. */
 export function isInPlace(state: ClusterState, member: MemberFacts, { of }: Place): boolean {
   return state.changes.some((change) => {
     if (change.member !== member.id || change.replaced === undefined) return false
@@ -71,7 +75,7 @@ export function isInPlace(state: ClusterState, member: MemberFacts, { of }: Plac
   })
 }
 
-/** With the newcomer in the place of `old`. */
+/** The state after `newcomer` has replaced `old`. */
 export function withReplacement(
   state: ClusterState,
   author: string,
@@ -89,7 +93,7 @@ export function withReplacement(
   return withFacts(withChange(state, nextChange(state, author, act, wallMs)), newcomer)
 }
 
-/** What is known of a machine that has not come yet. */
+/** The facts of a reserved place, whose node has not joined yet. */
 export function placeholderFacts(id: string, name: string): MemberFacts {
   const none = '0'.repeat(16)
   const nowhere = { address: '', peerAddress: '' }
@@ -97,13 +101,15 @@ export function placeholderFacts(id: string, name: string): MemberFacts {
 }
 
 /**
- * A place that is kept in vain, by the state, for the machine of `self`: that is in already, under another id. Nobody else will come, as names are unique. It comes about in three ways:
+ * Finds a place reserved for this host although it has joined under another id. Names are unique, so the place would
+ * stay empty. This happens in three ways:
  *
- *   - a sponsor that had not heard of the place let the machine in by itself;
- *   - the machine was given the place, but the answer got lost, and it asked another sponsor in the same start;
- *   - it lost its disk, and asked a sponsor that had not heard yet that it had been let in before. Then the earlier member has the address at which this one lives.
+ * - A sponsor that did not know of the reservation admitted the host as a new member.
+ * - The host was given the place, the answer was lost, and it asked another sponsor during the same boot.
+ * - The host lost its disk and asked a sponsor that did not know of its first join. The earlier member then has this
+ *   node's address.
  *
- * The last member that owns anything stays: without it there would be no cluster.
+ * The last member that owns partitions is never returned, because the cluster would end with it.
  */
 export function staleReservation(state: ClusterState, self: string): MemberFacts | undefined {
   const own = factsOf(state, self)
@@ -117,7 +123,7 @@ export function staleReservation(state: ClusterState, self: string): MemberFacts
   return others.find((one) => present.includes(one) && members.some((id) => id !== one.id))
 }
 
-/** To the node of a directory that was removed or replaced. */
+/** The exit message of a node that was removed or replaced. */
 export function removalMessage(state: ClusterState, id: string): string {
   const by = successorOf(state, id)
   const name = by === undefined ? undefined : (factsOf(state, by)?.name ?? by)
@@ -127,12 +133,7 @@ export function removalMessage(state: ClusterState, id: string): string {
 
 export const MOVING = 'Partitions are still moving because of an earlier change.'
 
-/**
- * Who is meant by a name. Names are unique, but a cluster may fall into sides that do not hear each other, and each let somebody in under the same one: another machine, or the same
- * one, which lost its disk in between. When the sides meet there are two members of one name, until one of them is given up (replacement.ts) or goes.
- */
-
-/** Present members with this name or id; of several the likely ones, if any is. Where there are still several, people have to say which one. */
+/** The present members with this name or id, preferring the likely ones. If several remain, the operator must pick. */
 export function findMembers(
   state: ClusterState,
   nameOrId: string,
@@ -147,7 +148,10 @@ export function ambiguousNameText(name: string, members: readonly MemberFacts[])
   return `${members.length} members are named ${name}: say which one by its id, ${members.map(({ id }) => id).join(' or ')}.`
 }
 
-/** The member whose name a newcomer has: itself, as it was let in just now; one that is there; or one that it may have been before it lost its disk. */
+/**
+ * The member with a joining node's name. It prefers the node itself if just admitted, then a live member, then one
+ * that the node may have been before it lost its disk.
+ */
 export function memberWithSameName(
   { name, incarnation }: JoinRequest,
   present: readonly MemberFacts[],

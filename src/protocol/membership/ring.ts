@@ -1,8 +1,9 @@
 /**
- * Who owns what now. The table follows from the recorded changes alone (table.ts); where a partition is on its way from one list of owners to another, several
- * lists count (moves.ts), and which of them is part of what every request names: a node answers nobody who counts otherwise.
+ * The ring: which nodes own each partition now. The placement table follows from the membership changes alone
+ * (table.ts), but a moving partition has current and pending owners (moves.ts). Every request carries a digest of the
+ * lists that it uses, and a node with other lists does not serve it.
  *
- * `owners` is the list that is read. Writes are tallied in each list in force.
+ * Reads ask `owners`. Writes need a quorum in every list.
  */
 import { ByteWriter } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
@@ -20,11 +21,11 @@ import {
 import { type ClusterState, movesOf, removed } from './state.js'
 import { digest64, hostOf, type Table, tableOf } from './table.js'
 
-/** How far beyond the owners anybody looks for a node to stand in for one. */
+/** How far the preference list goes beyond the owners. */
 const MAX_FALLBACKS = 32
 const NONE: readonly never[] = []
 
-/** The owners of a partition, and who comes after them: as machines see them. */
+/** The owners and fallbacks of a partition, as the state machines see them. */
 class PartitionPlacement implements Placement {
   readonly ring: Digest64
   readonly owners: readonly string[]
@@ -43,8 +44,9 @@ class PartitionPlacement implements Placement {
   }
 
   /**
-   * The members that are no owners in the order of their ids, beginning at another one for each partition: the same on every node, and the
-   * load of a node that is away falls on all the others. Of each the process that the partition would belong to; none of a machine that has a copy.
+   * The fallbacks: the members without a copy, in id order, each as the process that would own the partition. The
+   * order is the same on every node. It starts at another member for each partition, which spreads the load of a node
+   * that is down.
    */
   get beyond(): readonly string[] {
     const { hosts, cores, partitions } = this.#table
@@ -57,44 +59,44 @@ class PartitionPlacement implements Placement {
   }
 }
 
-/** What counts for one partition. */
+/** The owner lists that requests use for one partition. */
 interface Lists {
-  /** Who is read. */
+  /** The nodes that reads ask. */
   readonly owners: readonly string[]
-  /** The other lists in which a write is tallied. */
+  /** The other lists in which a write needs a quorum. */
   readonly others: readonly (readonly string[])[]
-  /** All nodes of all of them. */
+  /** The nodes of all these lists. */
   readonly holders: readonly string[]
 }
 
 export class Ring {
-  /** Tells two rings apart in which anything is read or written otherwise. */
+  /** Differs between two rings that route any read or write differently. */
   readonly digest: Digest64
-  /** Tells two rings apart in which anybody holds something else. */
+  /** Differs between two rings in which any partition has different holders. */
   readonly holdersDigest: Digest64
   readonly table: Table
   readonly partitions: number
-  /** The N in force: as configured, or the number of members where they are fewer. */
+  /** The effective N: as configured, but at most the number of members. */
   readonly n: number
-  /** Ids of all that own something or will, sorted: present members, and those that still have to hand something over. */
+  /** Sorted ids of all processes that own partitions or will, including those that still have some to transfer. */
   readonly members: readonly string[]
-  /** How many members they belong to. */
+  /** The number of members that these processes belong to. */
   readonly hosts: number
-  /** For each partition the ids of those who are read, in order. */
+  /** By partition: the nodes that reads ask, in order. */
   readonly owners: readonly (readonly string[])[]
-  /** For each partition the ids of all that hold its rows, or are about to. */
+  /** By partition: all current and pending owners. */
   readonly holders: readonly (readonly string[])[]
-  /** Partitions on their way, and the lists that count. */
+  /** The lists of each moving partition. */
   readonly moving: ReadonlyMap<number, PartitionLists>
-  /** What of it counts, and what requests take with them. */
+  /** Both by partition. */
   readonly #lists: readonly Lists[]
   readonly #placements: readonly Placement[]
   readonly #moves: Moves
   readonly #shift: number
 
   /**
-   * `before`: the ring that was in force until now. What stays as it was is taken over: while partitions move, most of what is recorded changes nothing that counts, and requests wait
-   * until this is done.
+   * `before`: the previous ring, whose unchanged parts are reused. Most transfer records change no routing, and
+   * requests wait while a ring is built.
    */
   constructor(state: ClusterState, before?: Ring) {
     const table = tableOf(state.birth, state.changes)
@@ -105,7 +107,7 @@ export class Ring {
     this.partitions = table.partitions
     this.n = table.n || Math.max(...moves.current.map(({ list }) => list.length))
     this.#shift = 16 - Math.log2(this.partitions)
-    // Where the last members were told to go by nodes that did not know of each other, they stay until there is somebody to hand over to.
+    // Concurrent changes can tell all members to leave. They then stay until a new member can take their data.
     const isEmpty = table.members.length === 0
     const isKnown = known !== undefined && haveSameTransfers(moves, known.#moves)
     const moving = isEmpty
@@ -120,7 +122,7 @@ export class Ring {
           )
     this.moving = moving
     if (known !== undefined && !isEmpty && moving === known.moving) {
-      // What does not move has the list of the table.
+      // The table and the moving partitions are the same, so nothing has changed.
       this.owners = known.owners
       this.holders = known.holders
       this.members = known.members
@@ -133,7 +135,7 @@ export class Ring {
     }
     const targets = isEmpty ? moves.current.map(({ list }) => list) : table.lists
     const activeLists = new ListsCache()
-    // What moved neither then nor now has the list of the table, as it had before.
+    // Only partitions that were or are moving need to be computed again.
     const base = isEmpty ? undefined : known
     const touched = new Set([...(base?.moving.keys() ?? []), ...moving.keys()])
     const partly = <T>(before: readonly T[] | undefined, of: (partition: number) => T) =>
@@ -165,7 +167,6 @@ export class Ring {
     })
   }
 
-  /** Whose the key is under this table. */
   placementOf(rowKey: Uint8Array): Placement {
     return this.#placements[this.partitionOf(rowKey)]!
   }
@@ -182,17 +183,17 @@ export class Ring {
     return { from: start(partition), to: partition + 1 < this.partitions ? start(partition + 1) : undefined }
   }
 
-  /** Who is read. */
+  /** The nodes that reads ask. */
   ownersOf(rowKey: Uint8Array): readonly string[] {
     return this.owners[this.partitionOf(rowKey)]!
   }
 
-  /** Who takes writes. */
+  /** The nodes that take writes. */
   holdersOf(rowKey: Uint8Array): readonly string[] {
     return this.holders[this.partitionOf(rowKey)]!
   }
 
-  /** The owners, and those who stand in when owners are away. */
+  /** The owners, then the fallbacks. */
   preferenceList(rowKey: Uint8Array): readonly string[] {
     const { owners, beyond } = this.placementOf(rowKey)
     return [...owners, ...beyond]
@@ -201,7 +202,7 @@ export class Ring {
 
 const NOTHING_MOVES: ReadonlyMap<number, PartitionLists> = new Map()
 
-/** Nothing was handed over since, or settled: under the same table the same lists count. */
+/** True if nothing was transferred or promoted since `before`, so that the same table gives the same lists. */
 function haveSameTransfers(now: Moves, before: Moves): boolean {
   if (now.current !== before.current || now.transfers.length !== before.transfers.length) return false
   return now.transfers.every(({ by, level, table, transferred }, i) => {
@@ -217,7 +218,7 @@ interface MovingBefore {
   readonly current: Moves['current']
 }
 
-/** What moved before, or parts of it, itself where nothing counts otherwise; it has to come from the same table. By partition. */
+/** The lists of each moving partition. Reuses the unchanged parts of `before`, which must be of the same table. */
 function movingOf(
   moves: Moves,
   { level, name, lists }: Table,
@@ -243,7 +244,7 @@ function movingOf(
   return isNew || moving.size !== before?.moving.size ? moving : before.moving
 }
 
-/** Partitions that may be on their way now, rising: those that were, those of which anything is recorded, and those that were settled otherwise. */
+/** The partitions that may be moving, ascending: those that were, that have records, or whose owners changed. */
 function mayMove(
   current: Moves['current'],
   recorded: ReadonlySet<number>,
@@ -261,12 +262,12 @@ function patched<T>(before: readonly T[], at: Iterable<number>, of: (partition: 
   return copy
 }
 
-/** Of hundreds of partitions that move most share their lists with others: what follows from them is found out once. */
+/** Most moving partitions share their lists, so each combination is computed once. */
 class ListsCache {
   readonly #known = new Map<string, Lists>()
   readonly #digests = new Map<Lists, Digest64>()
 
-  /** `lists`: undefined where the partition does not move, and has this list. */
+  /** `lists` is undefined for a partition that is not moving. Its owners are `list`. */
   of(lists: PartitionLists | undefined, list: readonly string[]): Lists {
     if (lists === undefined) return { owners: list, others: NONE, holders: list }
     const { current, pending, complete } = lists
@@ -277,7 +278,7 @@ class ListsCache {
     return known
   }
 
-  /** That requests carry, under this table. */
+  /** The digest that requests carry. */
   digestOf(table: Table, lists: Lists): Digest64 {
     const known = this.#digests.get(lists) ?? digestOf(table, lists)
     this.#digests.set(lists, known)

@@ -1,16 +1,17 @@
 /**
- * Letting a node in. Any member can be asked; it becomes the newcomer's sponsor for this one conversation.
+ * Admits nodes to the cluster. A joining node may ask any member, which becomes its sponsor.
  *
- * While the cluster is empty a new name joins at once, and owns its share from the first moment. The sponsor asks every member; each confirms that it holds
- * nothing and holds client writes back until it hears the outcome (the new state, an abort, or the lapse of its promise). A promise that lapses voids the
- * newcomer for good: its sponsor may have recorded the change and died before telling anybody.
+ * In an empty cluster, a new node owns its share at once. The sponsor sends `joinPrepare` to every member. Each
+ * confirms that it has no rows, and holds client writes back until it gets the new state or an abort, or times out. A
+ * member that times out removes the new id for good, because the sponsor may have recorded the join and died before
+ * gossiping it.
  *
- * Where somebody holds rows, nobody is asked and nothing is held back: the sponsor records the change, and the newcomer is given its share of them before it is
- * read (docs/correctness.md).
+ * In a cluster with data, no member is asked and no write is held back. The sponsor records the join, and the new node
+ * receives its partitions before it serves reads (docs/correctness.md).
  *
- * A known name with an empty directory is that member come back without its disk, if nobody hears the old one any more: it gets the
- * old identity, counts its boots on, and is marked incomplete until it has been filled from the other owners. A newcomer that asks for the place of a dead member
- * gets that under an identity of its own (replacement.ts).
+ * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
+ * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
+ * other owners. A node that replaces a dead member gets a new identity (replacement.ts).
  */
 import { isCoreName } from '../../core-names.js'
 import { objectDigest } from '../../kernel/index.js'
@@ -48,11 +49,11 @@ const PREPARED_MS = 10_000
 
 /** What the sponsor must know of its own node. */
 export interface SponsorView {
-  /** No row is here and no write is under way. */
+  /** True if this node has no rows and no write in flight. */
   readonly empty: boolean
   readonly wallMs: number
   isUp(peer: string): boolean
-  /** What a connected node said that it speaks. */
+  /** The versions from a connected node's handshake. */
   speaks(peer: string): SupportedVersions
 }
 
@@ -66,7 +67,7 @@ interface JoinAttempt {
 }
 
 interface Round {
-  /** `new`: while nobody holds a row. `moving`: rows will have to move. `place`: it takes that of `old`. */
+  /** `new`: an empty cluster. `moving`: a cluster with data. `return`: `old` lost its disk. `place`: replaces `old`. */
   readonly kind: 'new' | 'moving' | 'return' | 'place'
   readonly joiner: string
   readonly request: JoinRequest
@@ -74,7 +75,7 @@ interface Round {
   readonly asked: readonly string[]
   readonly untilMs: number
   readonly old: MemberFacts | undefined
-  /** So that nobody takes the newcomer for an earlier build until it says so itself. */
+  /** Recorded with the join, or the node would count as an old build until it gossips its own facts. */
   readonly speaks: SupportedVersions
 }
 
@@ -95,7 +96,7 @@ export class Sponsor {
     this.#membership = membership
   }
 
-  /** Client writes must wait: a member is being let in. */
+  /** True while client writes must wait for a join. */
   get holdsWrites(): boolean {
     return this.#prepared !== undefined || this.#round?.kind === 'new' || this.#accepted?.round.kind === 'new'
   }
@@ -131,7 +132,7 @@ export class Sponsor {
       const attempt = { from, request, present, view, nowMs }
       const old = memberWithSameName(request, present, (id) => id === this.#membership.self || view.isUp(id))
       if (old?.incarnation === request.incarnation) {
-        // The answer got lost on its way: the same newcomer asks again.
+        // A retry: the first answer was lost.
         out.push({
           kind: 'tell',
           to: from,
@@ -146,7 +147,7 @@ export class Sponsor {
     }
   }
 
-  /** It belongs to a member that has not recorded it yet, or has fewer cores again. */
+  /** Declines a process that its member has not registered yet, or no longer uses. */
   #declineUnknownCore(from: string, request: JoinRequest, out: MembershipEffect[]): void {
     const wasIn = this.#membership.state.facts.some(({ name }) => name === request.name)
     if (wasIn) decline(out, from, request, 'refused', 'Its member uses fewer cores now.')
@@ -165,7 +166,7 @@ export class Sponsor {
     if (round.waiting.size === 0) this.#finishRound(round, view, out)
   }
 
-  /** Another member sponsors a newcomer and asks: may it? For the id of a present member the question is whether that one is heard here. */
+  /** Answers another sponsor's `joinPrepare`. For a present member, `busy` means that this node reaches it. */
   prepare(
     nodeId: string,
     ring: { high: number; low: number },
@@ -188,12 +189,12 @@ export class Sponsor {
     if (this.#prepared?.nodeId === nodeId) this.#prepared = undefined
   }
 
-  /** What this member was asked may be lost: better begin anew than wait for an answer until the round's end. */
+  /** Ends the round at once, because the question to this peer may be lost. */
   peerDown(peer: string, out: MembershipEffect[]): void {
     if (this.#round?.waiting.has(peer) === true) this.#giveUp(this.#round, 'silent', 0, out)
   }
 
-  /** A new state was adopted: what it decides is decided. */
+  /** Finishes the joins that the newly adopted state decides. */
   adopted(out: MembershipEffect[]): void {
     const state = this.#membership.state
     const decided = (id: string) => state.changes.some(({ member }) => member === id)
@@ -201,7 +202,7 @@ export class Sponsor {
     if (this.#accepted !== undefined) this.#answerOncePersisted(this.#accepted, out)
   }
 
-  /** The newcomer hears of it once what was granted is on this disk; another life of it that was heard of meanwhile voids that. */
+  /** Answers the node once its join is on this disk. If newer facts about it have arrived, it must ask again. */
   #answerOncePersisted({ round, answer, facts }: AcceptedJoin, out: MembershipEffect[]): void {
     const { state, encoded } = this.#membership
     const known = factsOf(state, facts.id)
@@ -225,7 +226,7 @@ export class Sponsor {
     this.#membership.offer(withChange(state, nextChange(state, self, removal, wallMs)), out)
   }
 
-  /** This node has heard how it ended, and has only to write that down, which a full disk may hold up: nobody need be made void. */
+  /** True if the outcome is known, even if a full disk delays saving it. The node need not be removed then. */
   #isDecided(nodeId: string): boolean {
     return this.#membership.latest.changes.some(({ member }) => member === nodeId)
   }
@@ -252,9 +253,10 @@ export class Sponsor {
     if (old.id === this.#membership.self || view.isUp(old.id))
       return decline(out, from, request, 'refused', nameTakenText(request.name))
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
-    // Its last life may have been heard of and not be on this disk yet.
+    // Its latest facts may not be on this disk yet.
     const latest = factsOf(this.#membership.latest, old.id) ?? old
-    // Another member has let this very newcomer in: a second time it would count its starts on from itself, and be taken for an old copy of what it never was.
+    // Another sponsor has admitted this very process. A second admission would raise its boot count again, and it
+    // would be mistaken for an old copy.
     if (latest.incarnation === request.incarnation) return decline(out, from, request, 'later', IN_ALREADY)
     this.#begin('return', attempt, latest, others, out)
   }
@@ -291,8 +293,8 @@ export class Sponsor {
   }
 
   /**
-   * A join of an empty cluster may be void: a promise for it can have lapsed at a member that is cut off and will tell of it later. One that lets rows in is
-   * under another id, always the same, so that this never takes a member away that has some.
+   * The first id may still be removed by a cut-off member whose prepare has timed out. A join that brings data
+   * therefore uses a second id, derived from the first, so that such a removal never hits a member with rows.
    */
   #newId(kind: Round['kind'], { nodeId }: JoinRequest): string {
     return kind === 'new' && !departed(this.#membership.state).has(nodeId) ? nodeId : secondId(nodeId)
@@ -344,7 +346,7 @@ export class Sponsor {
     else this.#refuse(round, 'later', 'The members could not all agree just now.', out)
   }
 
-  /** Somebody holds rows: the others need hold nothing back. */
+  /** A member has rows after all, so the others can stop holding writes back. */
   #acceptWithTransfer(round: Round, wallMs: number, out: MembershipEffect[]): void {
     this.#abort(round, out)
     this.#accept({ ...round, kind: 'moving' }, wallMs, out)
@@ -375,7 +377,7 @@ function sameNameText(name: string): string {
   return `A member named ${name} is there already: a replacement has a name of its own. A machine that lost its disk comes back under its old name, without --replace.`
 }
 
-/** `before`: who it was until now. */
+/** `before`: its earlier facts, if it returns or takes a reserved place. */
 function newcomer(id: string, { request, speaks }: Round, before: MemberFacts | undefined): MemberFacts {
   const { name, address, peerAddress, incarnation } = request
   const boot = (before?.boot ?? 0) + request.boot

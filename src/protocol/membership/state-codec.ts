@@ -1,4 +1,4 @@
-/** The membership state as bytes: for gossip and for the disk. Canonical: equal states have equal bytes, so their digest tells them apart. */
+/** The encoding of the membership state, for gossip and the disk. Equal states have equal bytes and digests. */
 import { objectDigest } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
@@ -10,11 +10,10 @@ import type { Change, ClusterState, MemberFacts } from './state.js'
 import { changeOrder, partitionsIn } from './state.js'
 
 /**
- * 1 had no buckets; 2 had no moves, and changes did not say what they follow; 3 did not say which versions members speak. What 2 can say is
- * still written as 2, and what 3 can say as 3: equal states have equal bytes.
+ * Format 2 added buckets, 3 moves and the links between changes, 4 the members' supported versions. A state is written
+ * in the lowest format from 2 on that can hold it, so that equal states have equal bytes.
  */
 const VERSION = 4
-/** The first that says moves, and what changes follow; the first that says what members speak. */
 const WITH_MOVES = 3
 const WITH_SPEAKS = 4
 const TEXT_BYTES = 1024
@@ -22,7 +21,7 @@ const INCARNATION = /^[0-9a-f]{16}$/
 
 const encodings = new WeakMap<ClusterState, Uint8Array>()
 
-/** Never changed by anybody; the same bytes for the same state. */
+/** The result is cached and shared. Do not modify it. */
 export function encodeState(state: ClusterState): Uint8Array {
   const known = encodings.get(state)
   if (known !== undefined) return known
@@ -59,7 +58,7 @@ function versionOf({ facts, moves, changes }: ClusterState): number {
   return moves === undefined && isOld ? 2 : WITH_MOVES
 }
 
-/** Total: throws WireError for anything that is not a state in canonical form. */
+/** Throws WireError for anything that is not a state in canonical form. */
 export function decodeState(bytes: Uint8Array): ClusterState {
   const reader = new ByteReader(bytes)
   const version = reader.u8()
@@ -85,7 +84,7 @@ export function decodeState(bytes: Uint8Array): ClusterState {
   return { birth, changes, facts, buckets, ...(moves === undefined ? {} : { moves }) }
 }
 
-/** `versions`: with the versions that it speaks; absent in earlier ones. */
+/** `versions`: include the supported versions, which earlier formats lack. */
 export function encodeFacts(writer: ByteWriter, facts: MemberFacts, versions: boolean): void {
   writer.text(facts.id)
   writer.text(facts.name)
@@ -121,7 +120,7 @@ export function decodeFacts(reader: ByteReader, versions: boolean): MemberFacts 
     throw new WireError('an incarnation and a session have 16 hex digits')
   if (!versions || !flag(reader)) return facts
   const speaks = { wire: decodeRange(reader), storage: decodeRange(reader) }
-  // Else one state would have two spellings.
+  // Otherwise one state would have two encodings.
   if (sameRanges(speaks, FIRST)) throw new WireError('a member says in words what silence says')
   return { ...facts, speaks }
 }
@@ -138,7 +137,7 @@ function flag(reader: ByteReader): boolean {
   return byte === 1
 }
 
-/** 16 bytes over the whole state, facts included: what gossip compares. */
+/** The 16-byte digest of the whole state that gossip compares. */
 export function stateDigest(state: ClusterState): Uint8Array {
   const digest = new Uint8Array(16)
   objectDigest(encodeState(state), digest)

@@ -1,14 +1,15 @@
 /**
- * Who belongs to the cluster. The state is a set that only grows, so that any two copies merge to the same third one, in any
- * order, any number of times:
+ * The membership state. It only grows, so copies merge to the same result in any order, any number of times (a CRDT).
+ * It holds:
  *
- *   - the cluster's birth (id, and the N and Q that it began with), written once;
- *   - changes (join, remove, split, …), each with a Lamport stamp and its author: explicit acts of people, never of failure detectors;
- *   - for each member its latest facts (addresses, boot, incarnation), the later (boot, revision) winning;
- *   - for each bucket that an operator has set something for, the latest setting;
- *   - of partitions on their way to other owners, how far they have come (moves.ts).
+ * - the cluster's birth: its id and initial N and Q, written once;
+ * - changes (join, remove, split, …), each with a Lamport stamp and an author. They come from operators, never from
+ *   failure detectors;
+ * - each member's facts (addresses, boot, incarnation), of which the later (boot, revision) wins;
+ * - the latest properties of each configured bucket;
+ * - the progress of moving partitions (moves.ts).
  *
- * The placement table follows from birth and changes alone; facts may change without moving anything.
+ * The placement table follows from birth and changes alone, so new facts move no data.
  */
 import type { ChangeMark } from '../../kernel/index.js'
 import type { Digest64 } from '../../wire/messages.js'
@@ -22,9 +23,9 @@ const NO_IDS: readonly never[] = []
 export interface Birth {
   /** 32 hex digits. */
   readonly clusterId: string
-  /** Copies of each key that it began with; with fewer members it is their number. */
+  /** The initial replication factor. The effective one is at most the number of members. */
   readonly n: number
-  /** Those that it began with. */
+  /** The initial number of partitions. */
   readonly partitions: number
   /** Wall time, for people. */
   readonly bornMs: number
@@ -45,25 +46,25 @@ export interface Change {
   readonly stamp: number
   readonly author: string
   readonly kind: ChangeKind
-  /** Of a replacement: the newcomer. Empty where the whole cluster is concerned: of `split` and `copies`. */
+  /** For `replace`: the new member. Empty for `split` and `copies`, which concern the whole cluster. */
   readonly member: string
   readonly weight: number
   readonly zone: string
   /** Wall time, for people. */
   readonly atMs: number
-  /** The latest changes that its author had seen; absent in states of versions that did not say. */
+  /** The latest changes that the author had seen. Absent in early formats. */
   readonly after?: readonly ChangeMark[]
-  /** Of a removal or replacement: the highest stamp of the changes of whoever is gone that its author had seen; what that one recorded later is void. */
+  /** For `remove` and `replace`: the removed member's highest stamp that the author had seen. Later ones are void. */
   readonly seen?: number
-  /** Of a split: there are at least so many partitions. Of `copies`: the N that is wanted. */
+  /** For `split`: the minimum number of partitions. For `copies`: the new N. */
   readonly amount?: number
-  /** Of a replacement: who is gone for ever, and owned what the newcomer owns now. */
+  /** For `replace`: the dead member whose partitions the new one takes. */
   readonly replaced?: string
-  /** Of `cores`: the processes that the member is made of from now on, besides the one that has its id. */
+  /** For `cores`: the member's processes from now on, besides the one with its id. */
   readonly cores?: readonly string[]
 }
 
-/** What a change says, apart from when and by whom. */
+/** The content of a change, without time and author. */
 export type Act = Pick<Change, 'kind' | 'member' | 'weight' | 'zone' | 'amount' | 'replaced' | 'cores'>
 
 /** An act that concerns the whole cluster. */
@@ -71,7 +72,7 @@ export function clusterAct(kind: 'split' | 'copies', amount: number): Act {
   return { kind, member: '', weight: 1, zone: '', amount }
 }
 
-/** Q in force: it only grows, and no split is ever void. */
+/** The present Q. It only grows, and no split is ever void. */
 export function partitionsIn(birth: Birth, changes: readonly Change[]): number {
   return changes.reduce(
     (most, { kind, amount = 1 }) => (kind === 'split' ? Math.max(most, amount) : most),
@@ -93,9 +94,9 @@ export interface MemberFacts {
   readonly incarnation: string
   /** 16 hex digits, new with every start: tells two runs apart that claim the same boot (a directory restored from an old copy). */
   readonly session: string
-  /** It may lack rows and is being filled again. */
+  /** True while it may lack rows and is being rebuilt. */
   readonly incomplete: boolean
-  /** The versions that its build speaks; absent: the first ones (wire/versions.ts). */
+  /** The versions that its build supports. Absent means the first ones (wire/versions.ts). */
   readonly speaks?: SupportedVersions
 }
 
@@ -107,7 +108,7 @@ export interface ClusterState {
   readonly facts: readonly MemberFacts[]
   /** Sorted by bucket. */
   readonly buckets: readonly BucketRegister[]
-  /** Absent: every partition is settled with the list that the present table gives it. */
+  /** Absent if every partition's current owners are those of the latest table. */
   readonly moves?: Moves
 }
 
@@ -142,7 +143,7 @@ export function mergeStates(a: ClusterState, b: ClusterState): ClusterState {
   return canonical({ ...merged, moves: mergeMoves(movesOf(a), movesOf(b)) })
 }
 
-/** The longer list itself where it holds all of the other: what follows from it need not be computed anew. */
+/** Returns one of the inputs if it contains the other, so that its cached table stays valid. */
 export function mergeChanges(a: readonly Change[], b: readonly Change[]): readonly Change[] {
   if (areAlike(a, b)) return a
   const sorted = [...a, ...b].sort(changeOrder)
@@ -166,8 +167,8 @@ function areAlike(a: readonly Change[], b: readonly Change[]): boolean {
 }
 
 /**
- * What was seen and what time it was when one change was recorded. A member that recorded one, lost its directory before all had heard of it, and records the same again
- * may give it the same stamp, and so there are two accounts of it. All members go by one of them, whichever.
+ * Orders two records of the same change by their time and links. A member that loses its directory before a change has
+ * spread may record it again under the same stamp. Either record will do, if all members pick the same.
  */
 function tieBreakOrder(a: Change, b: Change): number {
   return a.atMs - b.atMs || (a.seen ?? -1) - (b.seen ?? -1) || marksOrder(a.after, b.after)
@@ -181,10 +182,10 @@ function marksOrder(a: Change['after'], b: Change['after']): number {
   return mine.stamp - others.stamp || order(mine.author, others.author)
 }
 
-/** Where every partition has come to where the table wants it. */
+/** For each table, the `Moves` in which no partition is moving. */
 const idleMoves = new WeakMap<Table, Moves>()
 
-/** How far every partition has come, spelt out. */
+/** The progress of every partition, even if the state omits it. */
 export function movesOf(state: ClusterState): Moves {
   if (state.moves !== undefined) return splitMoves(state.moves, partitionsIn(state.birth, state.changes))
   const table = tableOf(state.birth, state.changes)
@@ -196,7 +197,7 @@ export function movesOf(state: ClusterState): Moves {
   return moves
 }
 
-/** States that mean the same have the same bytes. */
+/** Omits moves that follow from the table, so that equivalent states have equal bytes. */
 function canonical(state: ClusterState & { readonly moves: Moves }): ClusterState {
   const { current, transfers, left } = state.moves
   const { level, lists } = tableOf(state.birth, state.changes)
@@ -216,7 +217,7 @@ function mergeFacts(a: readonly MemberFacts[], b: readonly MemberFacts[]): reado
   return [...latest.values()].sort((x, y) => order(x.id, y.id))
 }
 
-/** Later boot, then later revision; equal ones differ only if two processes live under one identity, and any fixed choice will do. */
+/** Compares boot, then revision. A tie means two processes under one identity, and any fixed choice will do. */
 export function isLater(a: MemberFacts, b: MemberFacts): boolean {
   return (
     (a.boot - b.boot ||
@@ -231,7 +232,7 @@ function factsKey(facts: MemberFacts): string {
   return JSON.stringify([name, address, peerAddress, incarnation, incomplete, speaks])
 }
 
-/** A change that `author` records now, after all that it has seen. */
+/** A new change by `author` that follows all changes in `state`. */
 export function nextChange(state: ClusterState, author: string, act: Act, atMs: number): Change {
   const { changes, birth } = state
   const stamp = highestStamp(changes) + 1
@@ -246,14 +247,14 @@ function highestStamp(changes: readonly Change[]): number {
   return changes.reduce((highest, { stamp }) => Math.max(highest, stamp), 0)
 }
 
-/** Partitions stay where they are settled until they have been handed over to where the change wants them. */
+/** Adds a change. Partitions keep their current owners until they have been transferred. */
 export function withChange(state: ClusterState, change: Change): ClusterState {
   const changes = mergeChanges(state.changes, [change])
   const moves = splitMoves(movesOf(state), partitionsIn(state.birth, changes))
   return canonical({ ...state, changes, moves })
 }
 
-/** A change made while no member holds a row, and none takes any: there is nothing to hand over. */
+/** Adds a change that takes effect at once. Only safe while no member holds or accepts rows. */
 export function withChangeWithoutTransfer(state: ClusterState, change: Change): ClusterState {
   const { moves, ...rest } = state
   const changes = mergeChanges(state.changes, [change])
@@ -274,18 +275,18 @@ export function withBucket(state: ClusterState, register: BucketRegister): Clust
   return { ...state, buckets: mergeBuckets(state.buckets, [register]) }
 }
 
-/** Ids that were removed or left: they never return. One that leaves is still at work until it has handed over what it holds. */
+/** Ids that were removed or told to leave; they never return. A leaving node works on until its transfers end. */
 export function departed(state: ClusterState): ReadonlySet<string> {
   return new Set(tableOf(state.birth, state.changes).gone)
 }
 
-/** Who is not there any more because of this, without having been asked. */
+/** The member that this act removes or replaces, if any. */
 function removedBy(act: Act): string | undefined {
   if (act.kind === 'replace') return act.replaced
   return act.kind === 'remove' ? act.member : undefined
 }
 
-/** Ids that were removed or replaced, sorted: nothing is to be expected of them. */
+/** Ids that were removed or replaced, sorted. Nothing waits for them. */
 export function removed(state: ClusterState): readonly string[] {
   const asked = new Set(state.changes.flatMap((change) => removedBy(change) ?? []))
   if (asked.size === 0) return NO_IDS
@@ -293,12 +294,12 @@ export function removed(state: ClusterState): readonly string[] {
   return tableOf(state.birth, state.changes).gone.filter(isAsked)
 }
 
-/** Ids that nobody talks to any more: removed, or left with nothing to hand over. */
+/** Ids that are no longer contacted: removed, or finished leaving. */
 export function gone(state: ClusterState): ReadonlySet<string> {
   return new Set([...removed(state), ...(state.moves?.left ?? []), ...neverStarted(state)])
 }
 
-/** Processes that their members have no more, and that were never started. */
+/** Extra processes that their member dropped before they ever started. */
 function neverStarted(state: ClusterState): readonly string[] {
   if (hostsByProcess(state.changes).size === 0) return NO_IDS
   const away = departed(state)
@@ -306,7 +307,7 @@ function neverStarted(state: ClusterState): readonly string[] {
   return state.facts.flatMap((facts) => (isOne(facts) && away.has(facts.id) ? [facts.id] : []))
 }
 
-/** The processes of members that are present: joined and not gone, by id. Those that are leaving are among them. */
+/** The processes that have joined and are not gone, sorted by id. Includes those that are leaving. */
 export function presentMembers(state: ClusterState): readonly MemberFacts[] {
   const away = gone(state)
   const joined = new Set(state.changes.filter(isArrival).map(({ member }) => member))
@@ -314,18 +315,18 @@ export function presentMembers(state: ClusterState): readonly MemberFacts[] {
   return state.facts.filter(({ id }) => (joined.has(id) || cores.has(id)) && !away.has(id))
 }
 
-/** By it the member came into the cluster. */
+/** True if the act adds a member. */
 export function isArrival({ kind }: Act): boolean {
   return kind === 'join' || kind === 'replace'
 }
 
-/** Who took the place of `id`, if anybody did. */
+/** The member that replaced `id`, if any. */
 export function successorOf(state: ClusterState, id: string): string | undefined {
   const host = hostOf(state, id)
   return state.changes.find(({ replaced }) => replaced === host)?.member
 }
 
-/** A place that was taken over for a machine which has not come yet: it never held anything. */
+/** True for a reserved place whose node has not joined yet, and so has never held data. */
 export function isAwaited({ boot }: MemberFacts): boolean {
   return boot === 0
 }

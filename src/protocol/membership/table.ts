@@ -1,8 +1,10 @@
 /**
- * The placement table that follows from a set of changes: partition → owners in order. Computed by the kernel; every node that has the same changes
- * computes the same one. A table is named by its level (how many changes it follows from) and a digest over them.
+ * The placement table: the owners of each partition, in order. The kernel computes it from the membership changes, so
+ * nodes with the same changes get the same table. A table is named by its level (the number of changes) and their
+ * digest.
  *
- * A table is made from the one before it, not from the beginning: the kernel's checkpoint takes what it knows already, whatever the changes are.
+ * Tables are computed incrementally: the kernel's checkpoint reuses earlier work, whatever the changes are. The kernel
+ * places members, and `Cores` picks a process within each.
  */
 import {
   type Act,
@@ -20,7 +22,7 @@ import { encodeChange } from './change-codec.js'
 import type { Birth, Change, ClusterState } from './state.js'
 
 export interface Table {
-  /** How many changes it follows from: of two tables of which one follows from all that the other follows from, that one is higher. */
+  /** The number of changes. A table built from a superset of changes has a higher level. */
   readonly level: number
   readonly digest: Digest64
   /** 16 hex digits of the digest. */
@@ -32,17 +34,17 @@ export interface Table {
   readonly cores: Cores
   /** Ids that were removed or are to leave, sorted. */
   readonly gone: readonly string[]
-  /** The latest changes: those that no other one follows. What the next change says that it follows. */
+  /** The changes that no other one follows. They become the `after` of the next change. */
   readonly heads: readonly ChangeMark[]
-  /** Q in force. */
+  /** The present Q. */
   readonly partitions: number
-  /** The N in force: as wanted, or the number of members where they are fewer. */
+  /** The effective N: `copies`, but at most the number of members. */
   readonly n: number
-  /** The N that is wanted, whatever the number of members. */
+  /** The configured N. */
   readonly copies: number
   /** For each partition its owners' ids in order. */
   readonly lists: readonly (readonly string[])[]
-  /** In the order of `hosts`: copies of partitions that each should hold. */
+  /** Each member's fair share of partition copies, in the order of `hosts`. */
   readonly dues: readonly number[]
 }
 
@@ -54,7 +56,10 @@ interface Computed {
 
 /** Tables already computed: states share their list of changes as long as none is added. */
 const TABLES = new WeakMap<readonly Change[], Computed>()
-/** The latest, oldest first: the way to the next one, and the same for who hears of the same changes again. Each keeps up to eight tables in the kernel. */
+/**
+ * The latest tables, oldest first. They are the base for the next one, and a cache for equal lists of changes. Each
+ * keeps up to eight tables in the kernel.
+ */
 const LATEST: Computed[] = []
 const KEPT = 4
 
@@ -62,13 +67,12 @@ export function tableOf(birth: Birth, changes: readonly Change[]): Table {
   return computed(birth, changes).table
 }
 
-/** What would be if there were one more change. */
 export interface ChangePreview {
   readonly plan: Plan
   readonly after: Placement
 }
 
-/** What would become of the table if `author` recorded this now. Nothing is remembered of it. */
+/** A dry run: the moves and the placement if `author` recorded this act now. The result is not cached. */
 export function previewChange(
   birth: Birth,
   changes: readonly Change[],
@@ -189,23 +193,10 @@ export function digestText(digest: Digest64): string {
   return digest.high.toString(16).padStart(8, '0') + digest.low.toString(16).padStart(8, '0')
 }
 
-/**
- * Members that are made of several processes, one for each core that they use. The ring knows members: each owns partitions as a whole, so no two copies of a key come to
- * one machine. Within a member each partition belongs to one of its processes, which is its owner for everybody who reads, writes, repairs or keeps hints: a node of its own, with
- * its own directory and links.
- *
- *     member   n1 ─┬─ process n1      partitions 0, 3, 6 …
- *                  ├─ process n1/2    partitions 1, 4, 7 …
- *                  └─ process n1/3    partitions 2, 5, 8 …
- *
- * Partitions are dealt out by their number in turn, everywhere alike: where all members have as many processes, each of them talks to one of each other member, and what it sends at a time is as
- * much as without cores.
- */
-
 const NONE: ReadonlyMap<string, string> = new Map()
 const HOSTS_BY_PROCESS = new WeakMap<readonly Change[], ReadonlyMap<string, string>>()
 
-/** The member of each process that has another id than its member has, those that are gone included. */
+/** Maps each extra process to its member, including processes that are gone. */
 export function hostsByProcess(changes: readonly Change[]): ReadonlyMap<string, string> {
   const known = HOSTS_BY_PROCESS.get(changes)
   if (known !== undefined) return known
@@ -217,19 +208,30 @@ export function hostsByProcess(changes: readonly Change[]): ReadonlyMap<string, 
   return all
 }
 
-/** The member that a process belongs to: itself, unless it is a further one. */
+/** The member that a process belongs to. A member's first process has the member's id. */
 export function hostOf({ changes }: Pick<ClusterState, 'changes'>, id: string): string {
   return hostsByProcess(changes).get(id) ?? id
 }
 
-/** Which processes of a member take what belongs to it. */
+/**
+ * Spreads a member's partitions over its processes, one per core. The ring places whole members, so no host
+ * gets two copies of a key. Within a member, one process owns the partition for reads, writes, repair and hints. Each
+ * process is a node with its own directory and links.
+ *
+ *     member   n1 ─┬─ process n1      partitions 0, 3, 6 …
+ *                  ├─ process n1/2    partitions 1, 4, 7 …
+ *                  └─ process n1/3    partitions 2, 5, 8 …
+ *
+ * Every member deals partitions out round-robin by number. If all members have equally many processes, each process
+ * talks to one process per member, and batches stay as large as with a single core.
+ */
 class Cores {
-  /** By member; those that are one process are not in it. */
+  /** Processes by member. Omits members with a single process. */
   readonly #cores: ReadonlyMap<string, readonly string[]>
   readonly #hosts: ReadonlyMap<string, string>
   readonly #born: number
 
-  /** `born`: the partitions that the cluster began with. Partitions that come of one stay with its process, so a split moves nothing. */
+  /** `born`: the initial number of partitions. Split partitions stay with their process, so a split moves nothing. */
   constructor(members: readonly string[], further: readonly (readonly string[])[], born: number) {
     const several = members.flatMap((member, i) => {
       const others = further[i]!
@@ -260,7 +262,7 @@ class Cores {
     return this.#hosts.get(core) ?? core
   }
 
-  /** `partition`: of `partitions`. */
+  /** The member's process for `partition`, in a ring of `partitions`. */
   owner(member: string, partition: number, partitions: number): string {
     const cores = this.#cores.get(member)
     if (cores === undefined) return member

@@ -1,37 +1,39 @@
 /**
- * API tokens as members know them: a set of records that is merged like the rest of what members gossip, in any order and any number of times.
+ * API tokens as members store them: a set of records that merges in any order, any number of times.
  *
- *   - A record is known by the SHA-256 of its token. The token itself has 256 random bits and is nowhere: a slow hash would protect nothing more.
- *   - A record never changes but once: it is revoked, and a revoked one wins over every other. So no old copy of the set brings a token back.
- *   - Revoked records stay, so that they can win.
- *   - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the disk, because the clock may be wrong.
+ * - A record is keyed by the SHA-256 of its token. The token has 256 random bits and is not stored, so a slow hash
+ *   would add nothing.
+ * - The only change to a record is its revocation, which wins every merge. An old copy cannot bring a token back.
+ * - Revoked records stay, so that they can win.
+ * - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the
+ *   disk, because the clock may be wrong.
  */
 import { limits } from '../../limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
-/** `status`: what every token opens, the pages that say how the cluster is. The order is the wire's: append, never renumber. */
+/** Every token has `status`, for the cluster's status pages. The order is on the wire: append, never renumber. */
 export const SCOPES = ['status', 'read', 'write', 'admin'] as const
 export type Scope = (typeof SCOPES)[number]
 
 export interface Grant {
   readonly scope: Scope
-  /** For buckets that begin with this; '' = for all of them. */
+  /** Applies to buckets with this prefix. Empty means all. */
   readonly prefix: string
   /** `prefix` is the whole name of one bucket. */
   readonly exact?: true
 }
 
 export interface TokenRecord {
-  /** Of the token: 64 hex digits. */
+  /** The token's SHA-256, as 64 hex digits. */
   readonly hash: string
   /** For people; '' once it is revoked. */
   readonly name: string
   /** Wall time, in ms since the Unix epoch. */
   readonly madeMs: number
-  /** From then on it opens nothing; 0 = it has no end. */
+  /** When the token expires. 0 means never. */
   readonly endsMs: number
   readonly revoked: boolean
-  /** Nobody has the token: it is for whoever shows a certificate of this name. */
+  /** The record has no token. It applies to clients with a certificate of this name. */
   readonly byCertificate?: true
   readonly grants: readonly Grant[]
 }
@@ -40,9 +42,9 @@ export interface TokenRecord {
 const STATES = ['live', 'revoked', 'byCertificate'] as const
 
 const HASH_BYTES = 32
-/** Hash, two times, a flag, and the lengths of nothing. */
+/** The smallest record: a hash, two times, a flag, an empty name and no scopes. */
 const LEAST_BYTES = HASH_BYTES + 8 + 8 + 1 + 2 + 1
-/** Clocks of members may differ by much less. */
+/** Far more than the clock skew between members. */
 const RETIRED_AFTER_MS = 24 * 3_600_000
 /**
  * An exact grant is encoded as a `status` grant whose prefix is the scope's first letter and the bucket. Earlier builds reject the whole set for an unknown scope,
@@ -73,12 +75,12 @@ export function scopeText({ scope, prefix, exact }: Grant): string {
   return prefix === '' ? scope : `${scope}${exact ? '=' : ':'}${prefix}`
 }
 
-/** What is left of a record that is revoked: all that is needed to know it again. */
+/** The revoked form of a record, which keeps just enough to recognise it. */
 export function revoked({ hash, endsMs }: TokenRecord): TokenRecord {
   return { hash, name: '', madeMs: 0, endsMs, revoked: true, grants: [] }
 }
 
-/** Sorted by hash. `a` itself where nothing of `b` is new. */
+/** Sorted by hash. Returns `a` itself if `b` adds nothing. */
 export function mergeTokens(a: readonly TokenRecord[], b: readonly TokenRecord[]): readonly TokenRecord[] {
   const known = new Map(a.map((record) => [record.hash, record]))
   let isNew = false
@@ -147,7 +149,7 @@ export function encodeTokens(records: readonly TokenRecord[]): Buffer {
   return writer.take()
 }
 
-/** Total: throws WireError for anything that encodeTokens does not write. */
+/** Throws WireError for anything that encodeTokens does not write. */
 export function decodeTokens(bytes: Uint8Array): readonly TokenRecord[] {
   const reader = new ByteReader(bytes)
   if (reader.u8() !== 1) throw new WireError('the version of the tokens is unknown')
@@ -178,11 +180,11 @@ function decodeRecord(reader: ByteReader): TokenRecord {
   return state === 'byCertificate' ? { ...record, byCertificate: true } : record
 }
 
-/** Does it open what needs this scope, at this moment? `bucket` is undefined for what concerns no single bucket: then a prefix is too little. */
+/** True if the token has this scope for the bucket. Without a bucket, a scope limited to a prefix is not enough. */
 export function allows(record: TokenRecord, scope: Scope, bucket: Uint8Array | undefined): boolean {
   if (scope === 'status') return true
   return record.grants.some(
-    // Whoever may take a backup, restore one and make tokens reads and writes all that there is.
+    // `admin` implies read and write, since backups, restores and new tokens give that access anyway.
     (grant) => (grant.scope === scope || grant.scope === 'admin') && covers(grant, bucket),
   )
 }
@@ -203,10 +205,10 @@ function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined): boole
   return true
 }
 
-/** The set as requests look at it. Another one takes its place when something changes. */
+/** An immutable index of the tokens, for authorising requests. */
 export class TokenSet {
   readonly records: readonly TokenRecord[]
-  /** Those that were not revoked. */
+  /** The records that are not revoked. */
   readonly live: readonly TokenRecord[]
   readonly #byHash: ReadonlyMap<string, TokenRecord>
   readonly #byCertificate = new Map<string, readonly TokenRecord[]>()
@@ -221,13 +223,13 @@ export class TokenSet {
     }
   }
 
-  /** Undefined: there is none, it was revoked, or its time is over. */
+  /** Undefined if the token is unknown, revoked or expired. */
   find(hash: string, wallMs: number): TokenRecord | undefined {
     const record = this.#byHash.get(hash)
     return record === undefined || record.byCertificate || hasEnded(record, wallMs) ? undefined : record
   }
 
-  /** What whoever shows a certificate of this name may do. Two nodes may have been told of one at the same time. */
+  /** The valid records for a certificate name. Concurrent requests to two nodes may have made several. */
   ofCertificate(name: string, wallMs: number): readonly TokenRecord[] {
     return (this.#byCertificate.get(name) ?? []).filter((record) => !hasEnded(record, wallMs))
   }

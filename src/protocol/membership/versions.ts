@@ -1,12 +1,15 @@
 /**
- * Which versions the members use together, as one node sees it (wire/versions.ts says of what, docs/protocol.md why so).
+ * The wire and storage versions that the cluster uses, as one node sees it (see wire/versions.ts and
+ * docs/protocol.md).
  *
- *   wire      the highest that every present member speaks by its facts, those that are away included: one of them may come back at any time. What is
- *             sent to a connected peer is never above what that one said when it connected.
- *   storage   rises in two steps, so that no row of a version reaches a directory that does not say that it may hold it:
- *               1. a member that sees all the others connected, each able to read version v, records v in its directory and tells so (the lowest
- *                  version of its range goes up to v: from now on no build that cannot read v can start there);
- *               2. v is written when every present member has told so.
+ * The wire version is the highest that all present members support. Members that are down count too, because they may
+ * return at any time. A peer never gets a version above the one in its handshake.
+ *
+ * The storage version rises in two steps, so that no row reaches a directory that is not marked for its version:
+ *
+ * 1. When all other members are connected and can read version v, a member records v in its directory and gossips v as
+ *    its minimum. Builds that cannot read v can no longer start there.
+ * 2. Rows are written in v once every present member has done so.
  */
 import { FIRST, type SupportedVersions, sameRanges } from '../../wire/versions.js'
 import type { ClusterState, MemberFacts } from './state.js'
@@ -21,19 +24,19 @@ export function speaksOf({ speaks }: Pick<MemberFacts, 'speaks'>): SupportedVers
   return speaks ?? FIRST
 }
 
-/** As facts say it: nothing where it is what silence says. `recorded` is the storage version that the directory says it may hold. */
+/** The `speaks` field of member facts, omitted if it is the default. `recorded`: the directory's storage version. */
 export function asFacts(speaks: SupportedVersions, recorded: number): Pick<MemberFacts, 'speaks'> {
   const { wire, storage } = speaks
   const told = { wire, storage: { min: Math.max(storage.min, recorded), max: storage.max } }
   return sameRanges(told, FIRST) ? {} : { speaks: told }
 }
 
-/** Those that have come: a machine for which a place is kept says what it speaks when it comes, and is told what is in use. */
+/** Leaves out reserved places, whose nodes negotiate versions when they join. */
 function arrived(state: ClusterState): readonly MemberFacts[] {
   return presentMembers(state).filter((facts) => !isAwaited(facts))
 }
 
-/** `before`: what was in use here until now; storage never falls. */
+/** `before`: the versions used until now. The storage version never falls. */
 export function versionsInUse(
   state: ClusterState,
   own: SupportedVersions,
@@ -56,8 +59,8 @@ export function readableByAll(state: ClusterState, own: SupportedVersions): numb
 }
 
 /**
- * Is this node the one that is too old or too new? It is where more than half of the other members say so, and none has talked to it: with less
- * it may be they who have to go.
+ * True if this node is the one that is too old or too new: more than half of the other members refuse it, and none has
+ * accepted it. With fewer, they may be the incompatible ones.
  */
 export function isIncompatibleNode(others: number, refusedBy: number, wasHeard: boolean): boolean {
   return !wasHeard && refusedBy * 2 > others

@@ -1,13 +1,14 @@
 /**
- * Handing partitions over to other owners (paper 4.9; docs/correctness.md).
+ * Plans this node's partition transfers to new owners (paper 4.9; docs/correctness.md).
  *
- * Whoever holds a partition under an older list compares it with every node of the new one, tree against tree, and sends what they lack. When a comparison that was
- * begun after this node adopted the new table has come to its end, the peer holds every row that this node had taken before it adopted it; what came
- * later was sent to both by whoever coordinated it. So one sound comparison with each of them is enough, however many writes go on meanwhile.
+ * Each older owner compares hash trees with every new owner and sends the missing rows. An exchange that starts after
+ * this node adopted the new table covers every row that it accepted before. Coordinators send later writes to both
+ * lists. So one clean exchange with each new owner is enough, however many writes go on.
  *
- *     adopted the table ──► all that was under way here has landed ──► compared with each new owner ──► "handed" ──► all have ──► "released"
+ *     adopt the table ─► drain writes in flight ─► exchange with each new owner ─► record "transferred"
+ *                     ─► wait for the other old owners ─► acknowledge the cutover
  *
- * Nothing has to be remembered over a restart: a comparison begun anew finds only what is still missing.
+ * No progress needs to survive a restart: a new exchange finds only the rows that are still missing.
  */
 
 import type { ExchangeOutcome } from '../anti-entropy/exchange.js'
@@ -15,27 +16,27 @@ import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../ant
 import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 
-/** Before a chunk is compared again that was broken off, or could not be told from. */
+/** The retry delays after an aborted exchange, and after an inconclusive one. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
 
-/** Of a partition that this node has nothing to do with but to be given it. */
+/** The rank of a partition that this node only receives. */
 const LAST = 255
 
 interface Entry {
   readonly list: readonly string[]
-  /** Of the nodes that hand the partition over, where this one stands. */
+  /** This node's position among the current owners. */
   readonly rank: number
-  /** Peers that have all of it, and in which of their starts. */
+  /** The peers that have the whole partition, each with its boot count at that time. */
   readonly covered: Map<string, number>
 }
 
 interface Comparison extends Chunk {
-  /** Comparisons begun before the last change of lists tell nothing about it. */
+  /** An exchange does not count if the lists have changed since it began. */
   readonly epoch: number
 }
 
-/** What may be recorded now. */
+/** The progress that can be recorded now. */
 interface Due {
   readonly transferred: ReadonlyMap<number, readonly string[]>
   readonly cutoverAcked: ReadonlySet<number>
@@ -49,25 +50,25 @@ export class PartitionTransfer {
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
   #partitions = 0
   #epoch = 0
-  /** What was under way when the lists changed has landed. */
+  /** True once the writes that were in flight when the lists changed have finished. */
   #drained = false
-  /** What the latest plan followed from. */
+  /** The inputs of the latest plan. */
   #planned: { readonly moving: Ring['moving']; readonly own: readonly TransferRecord[] } | undefined
   readonly #running = new Set<Chunk>()
   readonly #retryAtMs = new Map<string, number>()
 
-  /** `bootOf`: in which start a peer is, as far as is known here. */
+  /** `bootOf`: a peer's latest known boot count. */
   constructor(self: string, bootOf: (peer: string) => number) {
     this.#self = self
     this.#bootOf = bootOf
   }
 
-  /** Partitions of which this node has something to hand over. */
+  /** The number of partitions that this node still has to transfer. */
   get left(): number {
     return this.#entries.size
   }
 
-  /** Other lists may be in force. True: what is under way here now has to land (`drained`) before anything is compared. */
+  /** Plans for a new ring. If it returns true, no exchange starts until `drained` is called. */
   plan(ring: Ring, transfers: readonly TransferRecord[]): boolean {
     const own = transfers.filter(({ by }) => by === this.#self)
     if (this.#planned?.moving === ring.moving && sameItems(this.#planned.own, own)) return false
@@ -80,7 +81,7 @@ export class PartitionTransfer {
       if (now === 'transfer') due.set(partition, entryOf(pending.at(-1)!.list, current.indexOf(this.#self)))
       else if (now === 'ackCutover') cutoverAcked.add(partition)
     }
-    // Numbers mean other partitions now: what was found out about them is found out again, by a digest each.
+    // A split renumbers the partitions. They are compared again, at the cost of one digest each.
     if (ring.partitions !== this.#partitions) this.#entries.clear()
     this.#partitions = ring.partitions
     this.#cutoverAcked = cutoverAcked
@@ -88,7 +89,7 @@ export class PartitionTransfer {
     return this.#take(due)
   }
 
-  /** A list that is the same as before keeps what was found out about it: it was in force all the time. */
+  /** A partition keeps its progress if its target is unchanged, because writes went to that list all along. */
   #take(due: ReadonlyMap<number, Entry>): boolean {
     let isNew = false
     for (const [partition, { list }] of this.#entries)
@@ -105,12 +106,12 @@ export class PartitionTransfer {
     return isNew
   }
 
-  /** Everything that was under way when `plan` said so is on the disk here, or never will be. */
+  /** Call when every write that was in flight at `plan` is on the disk or has failed. */
   drained(): void {
     this.#drained = true
   }
 
-  /** What is to be compared next, of those peers that can be asked now; it is under way until `ended`. */
+  /** The next chunk to compare with a free peer. Report the result to `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     if (!this.#drained || this.#entries.size === 0) return undefined
     for (const [peer, shared] of this.#shared) {
@@ -128,8 +129,9 @@ export class PartitionTransfer {
   }
 
   /**
-   * Several nodes hand over what they all have. So that they do not all send the same rows at the same time, each begins with partitions in which it stands first: when
-   * it comes to the others, those who stand first there have sent most of it, and little is left to compare. What it is to be given itself comes last.
+   * The order in which partitions are sent. Several owners have the same rows, so each starts with the partitions in
+   * whose list it is first. By the time it reaches the others, little is left to send. Partitions that it only
+   * receives come last.
    */
   rankOf(partition: number): number {
     return this.#entries.get(partition)?.rank ?? LAST
@@ -145,7 +147,7 @@ export class PartitionTransfer {
     for (const partition of partitions) this.#entries.get(partition)?.covered.set(peer, this.#bootOf(peer))
   }
 
-  /** `isFullyReadable`: what this node holds of the partition can be told for certain. */
+  /** `isFullyReadable`: whether this node knows all its rows of a partition for certain. */
   due(isFullyReadable: (partition: number) => boolean): Due {
     const transferred = new Map<number, readonly string[]>()
     if (this.#drained)
@@ -156,7 +158,7 @@ export class PartitionTransfer {
     return { transferred, cutoverAcked: this.#cutoverAcked }
   }
 
-  /** A start of the peer that this comparison knows nothing of may have lost what it had. */
+  /** True if the peer still needs an exchange. One that has restarted since the last may have lost rows. */
   #isOpen(partition: number, peer: string): boolean {
     const entry = this.#entries.get(partition)
     if (entry?.list.includes(peer) !== true) return false

@@ -1,24 +1,24 @@
 /**
- * How far partitions have come that move, as this node sees it: how many are left, how fast they become settled, and whom they wait for. The numbers follow from the
- * membership state, so all nodes that have heard the same say the same; the rate is what this node has seen itself.
+ * Rebalancing progress for operators: the partitions left, their rate, and the members that they wait for. The counts
+ * follow from the membership state, so nodes with equal states agree. Each node measures the rate itself.
  */
 import { nextTransferStep, type PartitionLists, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 import type { ClusterState } from '../membership/state.js'
 
-/** The rate is taken over so long, and over so many looks at most. */
+/** The window over which the rate is measured. */
 const WINDOW_MS = 60_000
 const MAX_SAMPLES = 64
-/** Before so long a rate says nothing. */
+/** A shorter window gives no useful rate. */
 const MIN_WINDOW_MS = 1_000
 
-/** What somebody has to do before partitions can go on. */
+/** The step of a member that moving partitions wait for. */
 type Task =
   /** Send the new owners what they lack. */
   | 'hand-over'
-  /** Record that it reads nothing from the old owners any more. */
+  /** Acknowledge the cutover. */
   | 'let-go'
-  /** Be there, to be sent what it lacks. */
+  /** Be reachable, to receive rows. */
   | 'receive'
 
 interface WaitsFor {
@@ -28,12 +28,12 @@ interface WaitsFor {
 }
 
 export interface Pace {
-  /** Partitions that become settled in a second; undefined: not known yet. */
+  /** Partitions finished per second. Undefined if not known yet. */
   readonly perSecond: number | undefined
   readonly leftMs: number | undefined
 }
 
-/** How many partitions the present change gives other owners, those that have come there included. */
+/** The number of partitions that the latest change moves, including finished ones. */
 export function partitionsMoved({ moves }: ClusterState, { table, moving }: Ring): number {
   const current = moves?.current.filter(
     ({ level }, partition) => level === table.level && !moving.has(partition),
@@ -42,13 +42,16 @@ export function partitionsMoved({ moves }: ClusterState, { table, moving }: Ring
 }
 
 interface BytesMoving {
-  /** Of partitions that some new owner may still lack rows of, once for each such owner; undefined where that cannot be told. */
+  /** The bytes of all unfinished partitions, counted once per new owner. Undefined if unknown. */
   readonly all: number | undefined
-  /** Of them, what is at this node already, where it is a new owner. */
+  /** The part that this node has already received as a new owner. */
   readonly arrived: number
 }
 
-/** `bytesOf`: about so many has a partition, undefined where nobody can tell; `bytesHere`: what this node has of it. A partition that is handed over as a whole counts no more. */
+/**
+ * `bytesOf`: a partition's estimated size, if known. `bytesHere`: its size on this node. Fully transferred partitions
+ * do not count.
+ */
 export function bytesMoving(
   self: string,
   moving: ReadonlyMap<number, PartitionLists>,
@@ -66,7 +69,7 @@ export function bytesMoving(
   return { all, arrived }
 }
 
-/** Whom partitions wait for, those who hold up most first. A new owner is only named while it cannot be reached. */
+/** The members that moves wait for, most partitions first. A new owner is listed only while it is unreachable. */
 export function waitsFor(
   moving: ReadonlyMap<number, PartitionLists>,
   transfers: readonly TransferRecord[],
@@ -101,7 +104,7 @@ export class ProgressMeter {
   #samples: { readonly atMs: number; readonly left: number }[] = []
   #table = ''
 
-  /** Call often; `left`: partitions that move now, under the table of that name. */
+  /** `left`: the number of partitions still moving under the table of this name. */
   sample(nowMs: number, table: string, left: number): void {
     const last = this.#samples.at(-1)
     if (table !== this.#table || left === 0 || (last !== undefined && left > last.left)) this.#samples = []

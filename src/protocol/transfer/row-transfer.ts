@@ -1,6 +1,6 @@
 /**
- * One row on its way out: this node holds it and owns it no more. All who own it now get it, and when every one of them has answered that its disk
- * has it, it may go here. Whatever goes wrong leaves the row where it is; giving it twice changes nothing.
+ * Sends one row that this node no longer owns to all its owners. The row may be dropped here once each has it on its
+ * disk. After any failure the row stays, and sending it twice is harmless.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
@@ -15,7 +15,7 @@ export class RowTransferMachine implements StateMachine {
   readonly #self: string
   readonly #object: Uint8Array
   #placement: Placement
-  /** Those who have not answered yet that they hold it. */
+  /** The owners that have not acknowledged yet. */
   readonly #missing = new Set<string>()
 
   constructor(
