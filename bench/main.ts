@@ -16,7 +16,7 @@ import {
 import { comparePeers } from './peers/main.js'
 import { peersOptions, peersUsage } from './peers/options.js'
 import { allocationTable, cpuTable, Profiler } from './profiler.js'
-import { jsonOf, linesOf, tableOf, tooDear } from './report.js'
+import { jsonOf, linesOf, overBudget, tableOf } from './report.js'
 import { type Round, Subject } from './subject.js'
 
 const FIRST_INSPECTOR_PORT = 39_229
@@ -113,7 +113,7 @@ function finish({ options, rounds }: Bench): void {
   if (options.jsonFile !== undefined) writeFileSync(options.jsonFile, jsonOf(lines, rounds, options))
   if (lines.some(({ faults }) => faults > 0)) process.exitCode = 1
   if (options.assertRatio === undefined) return
-  for (const { row, ratio } of tooDear(lines, options.assertRatio)) {
+  for (const { row, ratio } of overBudget(lines, options.assertRatio)) {
     console.log(`${row}: ${ratio.toFixed(2)} × the floor is more than ${options.assertRatio}`)
     process.exitCode = 1
   }

@@ -132,6 +132,6 @@ export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options
 }
 
 /** The rows that cost more than `most` times the floor; blind puts have no equal there and are not judged. */
-export function tooDear(lines: readonly Line[], most: number): Line[] {
+export function overBudget(lines: readonly Line[], most: number): Line[] {
   return lines.filter(({ row, system, ratio }) => row !== 'blind' && system !== 'floor' && !(ratio <= most))
 }

@@ -10,7 +10,7 @@ import { freePorts } from '../test/cluster/free-ports.js'
 import { Cluster } from './clusters.js'
 import { freshDirectory } from './disk.js'
 import { lineOf } from './peers/report.js'
-import { Ways } from './tails/ways.js'
+import { DelayProxy } from './tails/delay-proxy.js'
 
 const { values } = parseArgs({
   options: { 'round-trip-ms': { type: 'string', default: '30' }, calls: { type: 'string', default: '200' } },
@@ -57,12 +57,12 @@ async function measure(port: number, call: Call): Promise<string> {
 const directory = freshDirectory(undefined)
 const ports = await freePorts(12)
 const told = ports.splice(6)
-const ways = await Ways.open(told, ports)
+const proxy = await DelayProxy.open(told, ports)
 let cluster: Cluster | undefined
 try {
   cluster = await Cluster.start({ system: 'rotunda', durability: 'fsync', directory, ports, told })
   const delayMs = Number(values['round-trip-ms']) / 2
-  await ways.slow({ node: NODE_IN_B, pids: cluster.pidsOf(NODE_IN_B), delayMs })
+  await proxy.slow({ node: NODE_IN_B, pids: cluster.pidsOf(NODE_IN_B), delayMs })
   console.log(lineOf(['ms, p50 · p90', 'client in A', 'client in B']))
   for (const [name, call] of Object.entries(CALLS))
     console.log(
@@ -70,6 +70,6 @@ try {
     )
 } finally {
   await cluster?.stop()
-  ways.close()
+  proxy.close()
   rmSync(directory, { recursive: true, force: true })
 }

@@ -9,8 +9,8 @@ import { type Answer, keyName, writePut } from '../load/connection.js'
 import { fillOver, Generator } from '../load/generator.js'
 import { KeyedWorkload, KeySet, type Turn, Values, type Workload } from '../load/workload.js'
 import { cpuTime } from '../measure/cpu.js'
-import { Crowd, sleep } from '../overload/crowd.js'
-import { type Metrics, metricsOf, most, sum } from '../overload/watch.js'
+import { ClientPool, sleep } from '../overload/client-pool.js'
+import { type Metrics, metricsOf, most, sum } from '../overload/metrics.js'
 
 export const stageNames = [
   'restart',
@@ -56,10 +56,10 @@ const FROZEN_MS = 3_000
 const TOMBSTONES_REST_MS = 13_000
 /** Of the fourth node before it grows: no more than a partition or two for it. */
 const LIGHT = 0.01
-const SETTLING_MS = 100
+const STABLE_POLL_MS = 100
 /** Nobody has let go of anything for so long: there is nothing left of it. */
-const SWEPT_MS = 3_000
-const GRANT = 'rotunda_background_grant'
+const CLEANUP_MS = 3_000
+const RATE_LIMIT = 'rotunda_background_grant'
 const HELD = 'rotunda_hints_held'
 
 interface ClusterView {
@@ -68,7 +68,7 @@ interface ClusterView {
 }
 
 /** What a stage felt like. */
-interface Felt {
+interface ClientImpact {
   readonly latency: Histogram
   readonly seconds: number
   /** What each node did meanwhile. */
@@ -80,7 +80,7 @@ export class Stages {
   readonly #options: StageOptions
   readonly #keys: KeySet
   readonly #values: Values
-  readonly #crowd: Crowd
+  readonly #pool: ClientPool
   #frozen = false
 
   constructor(cluster: Cluster, options: StageOptions) {
@@ -90,7 +90,7 @@ export class Stages {
     this.#keys = new KeySet(keys)
     this.#values = new Values(valueBytes)
     const workload = { keys: this.#keys, values: this.#values, shareOfGets, exactVersions: true }
-    this.#crowd = new Crowd(this.#keys, new KeyedWorkload(workload))
+    this.#pool = new ClientPool(this.#keys, new KeyedWorkload(workload))
   }
 
   get #twoPorts(): readonly number[] {
@@ -101,16 +101,16 @@ export class Stages {
     const { clients, valueBytes } = this.#options
     if (this.#cluster.size > THIRD + 1) {
       await this.#change('weight', { member: 'n4', weight: LIGHT })
-      while (!(await this.#isSettled(THIRD + 2))) await sleep(SETTLING_MS)
+      while (!(await this.#isStable(THIRD + 2))) await sleep(STABLE_POLL_MS)
     }
     await this.#fill()
-    await this.#crowd.grow(this.#twoPorts, clients, valueBytes)
-    await this.#crowd.run(clients, 0, WARM_MS)
-    await this.#crowd.rest()
+    await this.#pool.grow(this.#twoPorts, clients, valueBytes)
+    await this.#pool.run(clients, 0, WARM_MS)
+    await this.#pool.rest()
   }
 
   close(): void {
-    this.#crowd.close()
+    this.#pool.close()
   }
 
   /** The p99 of the stage over that of the quiet windows around it, which are not alike where it changes how many nodes serve. */
@@ -118,7 +118,7 @@ export class Stages {
     const { profiled } = this.#options
     const before = await profiled(`${name}-quiet`, () => this.#quietUs())
     const felt = await profiled(name, () => this.#stage(name))
-    await this.#untilSwept()
+    await this.#untilCleanedUp()
     const after = await this.#quietUs()
     const quietUs = (before + after) / 2
     const p99 = felt.latency.quantile(0.99)
@@ -130,7 +130,7 @@ export class Stages {
     return ratio
   }
 
-  #stage(name: StageName): Promise<Felt> {
+  #stage(name: StageName): Promise<ClientImpact> {
     switch (name) {
       case 'restart':
         return this.#restart()
@@ -141,7 +141,7 @@ export class Stages {
       case 'exchange':
         return this.#exchange()
       case 'reaping':
-        return this.#reaping()
+        return this.#tombstoneGc()
       case 'refill':
         return this.#refill()
       case 'grow':
@@ -159,38 +159,38 @@ export class Stages {
 
   async #quietUs(): Promise<number> {
     const { clients, say } = this.#options
-    await this.#crowd.run(clients, 0, WINDOW_MS)
+    await this.#pool.run(clients, 0, WINDOW_MS)
     let windows = 0
     const { latency, seconds, work } = await this.#watch(async () => {
       // What a stage asks for every second costs the same here.
-      await this.#isSettled(THIRD + 2)
+      await this.#isStable(THIRD + 2)
       return ++windows === QUIET_WINDOWS
     })
     say(`  quiet: ${(latency.total / seconds).toFixed(0)} /s, p99 ${ms(latency.quantile(0.99))}; ${work}`)
     return latency.quantile(0.99)
   }
 
-  async #restart(): Promise<Felt> {
+  async #restart(): Promise<ClientImpact> {
     await this.#cluster.stopNode(THIRD)
     await this.#cluster.startNode(THIRD)
     let windows = 0
     return this.#during(() => ++windows === RESTART_WINDOWS)
   }
 
-  async #return(): Promise<Felt> {
+  async #return(): Promise<ClientImpact> {
     await this.#cluster.stopNode(THIRD)
     await this.#fill()
     await this.#cluster.startNode(THIRD)
     return this.#during((nodes) => sum(nodes, HELD) === 0)
   }
 
-  async #handoff(): Promise<Felt> {
+  async #handoff(): Promise<ClientImpact> {
     await this.#writeWithoutThird()
     return this.#during((nodes) => sum(nodes, HELD) === 0)
   }
 
   /** The third has been found alike with either other node, or made so, since it is there again. What those two compare with each other comes up in its own time. */
-  async #exchange(): Promise<Felt> {
+  async #exchange(): Promise<ClientImpact> {
     await this.#writeWithoutThird()
     const startMs = performance.now()
     return this.#during((nodes) => {
@@ -199,7 +199,7 @@ export class Stages {
     })
   }
 
-  async #reaping(): Promise<Felt> {
+  async #tombstoneGc(): Promise<ClientImpact> {
     const { keys, valueBytes } = this.#options
     const generator = await Generator.open(this.#twoPorts, FILLERS, valueBytes)
     const workload = new DeletingWorkload(keys, this.#values)
@@ -210,28 +210,28 @@ export class Stages {
     return this.#during((nodes) => sum(nodes, 'rotunda_tombstones') === 0)
   }
 
-  async #refill(): Promise<Felt> {
+  async #refill(): Promise<ClientImpact> {
     await this.#cluster.stopNode(THIRD)
     await this.#cluster.startNode(THIRD, true)
     return this.#during((nodes) => most(nodes, 'rotunda_rebuilding') === 0)
   }
 
   /** The fourth node, which was there all the time, takes its part over or gives it back: rows move, and no process starts. */
-  async #weigh(weight: number): Promise<Felt> {
+  async #weigh(weight: number): Promise<ClientImpact> {
     return this.#during(
-      () => this.#isSettled(THIRD + 2),
+      () => this.#isStable(THIRD + 2),
       () => this.#change('weight', { member: 'n4', weight }),
     )
   }
 
   /** A fourth node starts and takes its part over. */
-  async #join(): Promise<Felt> {
+  async #join(): Promise<ClientImpact> {
     await this.#cluster.addNode()
-    return this.#during(() => this.#isSettled(THIRD + 2))
+    return this.#during(() => this.#isStable(THIRD + 2))
   }
 
   /** It gives all of it back, and goes. */
-  async #leave(): Promise<Felt> {
+  async #leave(): Promise<ClientImpact> {
     const felt = await this.#during(
       () => this.#cluster.lastHasEnded,
       () => this.#change('leave', { member: 'n4' }),
@@ -247,7 +247,7 @@ export class Stages {
   }
 
   /** There are so many members, and nothing is on its way to any of them, as those see it that clients use. */
-  async #isSettled(members: number): Promise<boolean> {
+  async #isStable(members: number): Promise<boolean> {
     const views = await Promise.all(
       this.#twoPorts.map(async (port) => {
         const view = (await (await fetch(`http://127.0.0.1:${port}/v1/cluster`)).json()) as ClusterView
@@ -258,13 +258,13 @@ export class Stages {
   }
 
   /** Those who handed rows over have let go of them: that goes on when nothing moves any more, and is not quiet. */
-  async #untilSwept(): Promise<void> {
+  async #untilCleanedUp(): Promise<void> {
     let [dropped, since] = [-1, performance.now()]
-    while (performance.now() - since < SWEPT_MS) {
+    while (performance.now() - since < CLEANUP_MS) {
       const now = sum(await this.#metrics(), 'rotunda_transfer_rows_dropped_total')
       if (now !== dropped) since = performance.now()
       dropped = now
-      await sleep(SETTLING_MS)
+      await sleep(STABLE_POLL_MS)
     }
   }
 
@@ -282,22 +282,24 @@ export class Stages {
   async #during(
     done: (nodes: readonly Metrics[]) => boolean | Promise<boolean>,
     begin: () => Promise<void> = async () => {},
-  ): Promise<Felt> {
+  ): Promise<ClientImpact> {
     const { say, failed } = this.#options
     const p99s: string[] = []
-    const grants: string[] = []
+    const rateLimits: string[] = []
     const cpus: string[] = []
     let over = false
     const felt = await this.#watch(async (nodes, latency, shares) => {
       p99s.push((latency.quantile(0.99) / 1_000).toFixed(0))
-      grants.push(Math.min(...nodes.map((node) => node.get(GRANT) ?? Number.POSITIVE_INFINITY)).toFixed(0))
+      rateLimits.push(
+        Math.min(...nodes.map((node) => node.get(RATE_LIMIT) ?? Number.POSITIVE_INFINITY)).toFixed(0),
+      )
       cpus.push(shares.map((share) => share.toFixed(0)).join('/'))
       over = await done(nodes)
       return over || p99s.length === MOST_WINDOWS
     }, begin)
     if (!over) failed(`not done within ${MOST_WINDOWS} s`)
     say(`  p99 second by second, ms  ${p99s.join(' ')}`)
-    say(`  least grant               ${grants.join(' ')}`)
+    say(`  least grant               ${rateLimits.join(' ')}`)
     say(`  % of a core, each node    ${cpus.join(' ')}`)
     say(`  in all                    ${felt.work}`)
     say(`  slices, p99 (longest), ms ${slicesOf(await this.#metrics())}`)
@@ -308,7 +310,7 @@ export class Stages {
   async #watch(
     isLast: (nodes: readonly Metrics[], latency: Histogram, shares: readonly number[]) => Promise<boolean>,
     begin: () => Promise<void> = async () => {},
-  ): Promise<Felt> {
+  ): Promise<ClientImpact> {
     const { clients, failed } = this.#options
     const latency = new Histogram()
     const atStart = await this.#workDone()
@@ -319,7 +321,7 @@ export class Stages {
     for (let over = false; !over; ) {
       const before = this.#cpuUs()
       const fromMs = performance.now()
-      const running = this.#crowd.run(clients, begun === undefined ? 0 : LOOKED_MS, WINDOW_MS)
+      const running = this.#pool.run(clients, begun === undefined ? 0 : LOOKED_MS, WINDOW_MS)
       begun ??= begin()
       const window = await running
       await begun
@@ -334,7 +336,7 @@ export class Stages {
       collectGarbage()
     }
     const work = workBetween(atStart, await this.#workDone(), (performance.now() - startMs) / 1_000)
-    await this.#crowd.rest()
+    await this.#pool.rest()
     return { latency, seconds, work }
   }
 

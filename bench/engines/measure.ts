@@ -104,8 +104,8 @@ async function medianMs(turns: number, call: (turn: number) => Promise<unknown>)
 function bytesOnDisk({ engine }: Subject, data: Data): number {
   const path = data.name === 'mysql' ? join(filesOf(data), 'rotunda') : filesOf(data)
   const sizes = filesBelow(path).map((file) => 512 * statSync(file).blocks)
-  const room = engine instanceof LmdbEngine ? engine.freeBytesInside : 0
-  return sizes.reduce((sum, size) => sum + size, -room)
+  const freeBytes = engine instanceof LmdbEngine ? engine.freeBytesInside : 0
+  return sizes.reduce((sum, size) => sum + size, -freeBytes)
 }
 
 /** Takes the files out of the system's memory. */

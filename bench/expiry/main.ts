@@ -17,7 +17,7 @@ import { limits } from '../../src/limits.js'
 import { Cluster } from '../clusters.js'
 import { freshDirectory } from '../disk.js'
 import { cpuTime } from '../measure/cpu.js'
-import { metricsOf, sum } from '../overload/watch.js'
+import { metricsOf, sum } from '../overload/metrics.js'
 import type { PeerClient } from '../peers/system.js'
 import { Load } from '../tails/load.js'
 
@@ -90,9 +90,9 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
     const cores = (cpuTime(cluster.pids).totalUs - beforeUs) / 1_000 / WINDOW_MS
     const nodes = await Promise.all(cluster.clientPorts.map(metricsOf))
     const gone = sum(nodes, 'rotunda_tombstones_reaped_total')
-    const grants = nodes.map((node) => node.get('rotunda_background_grant')?.toFixed(0)).join('/')
+    const rateLimits = nodes.map((node) => node.get('rotunda_background_grant')?.toFixed(0)).join('/')
     console.log(
-      `${sinceLastEnd()} s: p99 ${p99Ms(latency).toFixed(1)} ms, ${sum(nodes, 'rotunda_expired_keys_total')} values and ${gone} rows gone, ${storedMegabytes()} MB, ${cores.toFixed(2)} cores, grants ${grants}`,
+      `${sinceLastEnd()} s: p99 ${p99Ms(latency).toFixed(1)} ms, ${sum(nodes, 'rotunda_expired_keys_total')} values and ${gone} rows gone, ${storedMegabytes()} MB, ${cores.toFixed(2)} cores, grants ${rateLimits}`,
     )
     return gone
   }

@@ -55,7 +55,7 @@ export class Connection {
 /** Requests written straight into a connection's own buffer. */
 
 /** Room for the head of a request with the largest context that a server gives. */
-export const HEAD_ROOM_BYTES = 64 * 1024
+export const HEAD_BUFFER_BYTES = 64 * 1024
 
 interface Written {
   readonly bucket: string

@@ -4,7 +4,7 @@
  * answered within the window is counted.
  */
 import { Histogram } from '../../src/cli/bench/histogram.js'
-import { type Answer, Connection, HEAD_ROOM_BYTES } from './connection.js'
+import { type Answer, Connection, HEAD_BUFFER_BYTES } from './connection.js'
 import { FillWorkload, type KeySet, type Turn, type Values, type Workload } from './workload.js'
 import { XorShift } from './xorshift.js'
 
@@ -29,14 +29,14 @@ export interface LoadResult {
   readonly firstFault: string | undefined
 }
 
-interface Lane {
+interface Slot {
   readonly connection: Connection
   readonly turn: Turn
   sentMs: number
 }
 
 export class Generator {
-  readonly #lanes: readonly Lane[]
+  readonly #slots: readonly Slot[]
   readonly #latency = new Histogram()
   #faults = 0
   #firstFault: string | undefined
@@ -46,19 +46,19 @@ export class Generator {
   #onIdle: () => void = () => {}
   #onBroken: (error: Error) => void = () => {}
 
-  private constructor(lanes: readonly Lane[]) {
-    this.#lanes = lanes
-    for (const lane of lanes) {
-      lane.connection.onAnswer = (answer) => this.#answered(lane, answer)
-      lane.connection.onBroken = (error) => this.#onBroken(error)
+  private constructor(slots: readonly Slot[]) {
+    this.#slots = slots
+    for (const slot of slots) {
+      slot.connection.onAnswer = (answer) => this.#answered(slot, answer)
+      slot.connection.onBroken = (error) => this.#onBroken(error)
     }
   }
 
   /** Connections are spread evenly over the servers' ports. */
   static async open(ports: readonly number[], connections: number, valueBytes: number): Promise<Generator> {
-    const lanes = Array.from({ length: connections }, async (_, i) => {
+    const slots = Array.from({ length: connections }, async (_, i) => {
       const port = ports[i % ports.length]!
-      const out = Buffer.allocUnsafeSlow(HEAD_ROOM_BYTES + valueBytes)
+      const out = Buffer.allocUnsafeSlow(HEAD_BUFFER_BYTES + valueBytes)
       const turn = {
         host: `127.0.0.1:${port}`,
         random: new XorShift(i + 1),
@@ -69,11 +69,11 @@ export class Generator {
       }
       return { connection: await Connection.open(port), turn, sentMs: 0 }
     })
-    return new Generator(await Promise.all(lanes))
+    return new Generator(await Promise.all(slots))
   }
 
   close(): void {
-    for (const lane of this.#lanes) lane.connection.close()
+    for (const slot of this.#slots) slot.connection.close()
   }
 
   /** Runs a workload that ends by itself. */
@@ -119,8 +119,8 @@ export class Generator {
     this.#faults = 0
     this.#firstFault = undefined
     this.#latency.clear()
-    this.#running = this.#lanes.length
-    for (const lane of this.#lanes) this.#sendNext(lane)
+    this.#running = this.#slots.length
+    for (const slot of this.#slots) this.#sendNext(slot)
   }
 
   async #warmUp({ warmupMs, warmupOperations }: Window): Promise<void> {
@@ -135,25 +135,25 @@ export class Generator {
     })
   }
 
-  #sendNext(lane: Lane): void {
-    const length = this.#stopping ? 0 : (this.#workload?.next(lane.turn) ?? 0)
+  #sendNext(slot: Slot): void {
+    const length = this.#stopping ? 0 : (this.#workload?.next(slot.turn) ?? 0)
     if (length === 0) {
       this.#running -= 1
       if (this.#running === 0) queueMicrotask(this.#onIdle)
       return
     }
-    lane.sentMs = performance.now()
-    lane.connection.send(lane.turn.out.subarray(0, length))
+    slot.sentMs = performance.now()
+    slot.connection.send(slot.turn.out.subarray(0, length))
   }
 
-  #answered(lane: Lane, answer: Answer): void {
-    this.#latency.record((performance.now() - lane.sentMs) * 1000)
-    const wrong = this.#workload?.check(lane.turn, answer)
+  #answered(slot: Slot, answer: Answer): void {
+    this.#latency.record((performance.now() - slot.sentMs) * 1000)
+    const wrong = this.#workload?.check(slot.turn, answer)
     if (wrong !== undefined) {
       this.#faults += 1
       this.#firstFault ??= wrong
     }
-    this.#sendNext(lane)
+    this.#sendNext(slot)
   }
 }
 

@@ -15,8 +15,8 @@ import { freshDirectory } from '../disk.js'
 import { fillOver } from '../load/generator.js'
 import { KeyedWorkload, KeySet, Values } from '../load/workload.js'
 import { residentBytes } from '../measure/cpu.js'
-import { Crowd, type Tally } from './crowd.js'
-import { type Metrics, metricsOf, sum, Watcher } from './watch.js'
+import { ClientPool, type Tally } from './client-pool.js'
+import { type Metrics, metricsOf, sum, Watcher } from './metrics.js'
 
 const { values: given } = parseArgs({
   options: {
@@ -67,11 +67,14 @@ function line(clients: number, tally: Tally): string {
 }
 
 /** Twice as many clients each time, until twice as many bring nothing: the peak, and the fewest that come near it. */
-async function ramp(crowd: Crowd, ports: readonly number[]): Promise<{ peak: number; saturating: number }> {
+async function ramp(
+  pool: ClientPool,
+  ports: readonly number[],
+): Promise<{ peak: number; saturating: number }> {
   const steps: { clients: number; goodput: number }[] = []
   for (let clients = FIRST_CLIENTS; clients <= Number(given.most); clients *= 2) {
-    await crowd.grow(ports, clients, valueBytes)
-    const tally = await crowd.run(clients, RAMP_WARMUP_MS, RAMP_MS)
+    await pool.grow(ports, clients, valueBytes)
+    const tally = await pool.run(clients, RAMP_WARMUP_MS, RAMP_MS)
     refuseFaults(tally)
     say(line(clients, tally))
     steps.push({ clients, goodput: perSecond(tally) })
@@ -111,22 +114,22 @@ async function measure(cluster: Cluster): Promise<void> {
   const values = new Values(valueBytes)
   await fillOver(ports, 24, valueBytes, keys, values)
   const workload = new KeyedWorkload({ keys, values, shareOfGets: Number(given.gets), exactVersions: true })
-  const crowd = new Crowd(keys, workload)
+  const pool = new ClientPool(keys, workload)
   say(
     `three nodes on one core, clients on another (${pinned}); values of ${valueBytes} bytes, ${given.gets} gets`,
   )
-  const { peak, saturating } = await ramp(crowd, ports)
+  const { peak, saturating } = await ramp(pool, ports)
   const clients = Math.ceil(saturating * Number(given.factor))
-  await crowd.grow(ports, clients, valueBytes)
-  await crowd.rest()
+  await pool.grow(ports, clients, valueBytes)
+  await pool.rest()
   const rssBefore = residentBytes(cluster.pids)
   const before = await Promise.all(ports.map(metricsOf))
   const watcher = new Watcher(ports, [PROBE, LIMIT, LATE], 500)
   say(`${given.factor} × the ${saturating} that saturate:`)
-  const warm = await crowd.run(clients, 2_000, 2_000)
+  const warm = await pool.run(clients, 2_000, 2_000)
   const rss = [rssBefore]
   const sampler = setInterval(() => rss.push(residentBytes(cluster.pids)), measureMs / 5)
-  const tally = await crowd.run(clients, 0, measureMs)
+  const tally = await pool.run(clients, 0, measureMs)
   watcher.stop()
   refuseFaults(warm)
   const after = await Promise.all(ports.map(metricsOf))
@@ -142,8 +145,8 @@ async function measure(cluster: Cluster): Promise<void> {
   say(
     `resident memory of the three nodes before and then: ${rss.map((bytes) => (bytes / 2 ** 20).toFixed(0)).join(', ')} MiB`,
   )
-  await crowd.rest()
-  crowd.close()
+  await pool.rest()
+  pool.close()
 }
 
 const directory = freshDirectory(given.dir)

@@ -16,7 +16,7 @@ const WARM_UP_MS = 2_000
 /** Until V8 has compiled what is hot: until then a put costs a third more. */
 const FIRST_WARM_UP_MS = 12_000
 /** For a minute after their start the nodes of Rotunda write down more of what each version replaces (src/node/requests/prunable-fingerprints.ts): up to a fifth of a put. Then each key has to be written once more. */
-const SETTLED_MS = 90_000
+const STEADY_STATE_MS = 90_000
 
 function say(line: string): void {
   process.stderr.write(`${line}\n`)
@@ -45,7 +45,7 @@ async function measure(
 ): Promise<Measured[]> {
   const windows = new Map<Subject, Window[]>(subjects.map((subject) => [subject, []]))
   do for (const subject of subjects) await subject.run(row, FIRST_WARM_UP_MS)
-  while (performance.now() < startedMs + SETTLED_MS)
+  while (performance.now() < startedMs + STEADY_STATE_MS)
   for (let round = 0; round < rounds; round++)
     for (const subject of subjects) {
       await subject.run(row, WARM_UP_MS)

@@ -56,7 +56,7 @@ function idOf(number: number): string {
 }
 
 /** All have joined, and everything is settled. */
-export function settledCluster(members: number): ClusterState {
+export function stableCluster(members: number): ClusterState {
   const ids = Array.from({ length: members }, (_, number) => idOf(number))
   const changes = ids.map((member, at) => ({
     ...{ stamp: at + 1, author: ids[0]!, kind: 'join' as const, member, weight: 1, zone: '', atMs: 1 },
@@ -85,7 +85,7 @@ export class Cluster {
     const prng = new Prng(`scale ${size}`)
     this.timeline = new Timeline(prng.split('order'), new Trace(false))
     this.mesh = new Mesh(this.timeline, prng.split('network'))
-    const state = settledCluster(size)
+    const state = stableCluster(size)
     const membersById = new Map<string, Member>()
     for (const { id } of state.facts)
       membersById.set(id, new Member(id, state, this.timeline, this.mesh, prng.split(id), membersById))

@@ -13,7 +13,7 @@ import { Cluster } from '../clusters.js'
 import { freshDirectory } from '../disk.js'
 import { residentBytes } from '../measure/cpu.js'
 import { median } from '../measure/statistics.js'
-import { Others } from './others.js'
+import { NormalClients } from './normal-clients.js'
 
 const USAGE = `npm run bench:slow -- [options]
   --clients 1000   slow ones
@@ -42,8 +42,8 @@ function say(line: string): void {
 }
 
 /** Resolves when nearly all of them are connected. */
-async function startCrawlers(port: number, clients: number): Promise<ChildProcess> {
-  const program = fileURLToPath(new URL('crawlers.js', import.meta.url))
+async function startSlowClients(port: number, clients: number): Promise<ChildProcess> {
+  const program = fileURLToPath(new URL('slow-clients.js', import.meta.url))
   const child = spawn(process.execPath, [program, `${port}`, `${clients}`], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -55,7 +55,7 @@ async function startCrawlers(port: number, clients: number): Promise<ChildProces
 
 async function measure(cluster: Cluster): Promise<void> {
   const [port] = cluster.clientPorts as [number]
-  const others = new Others(port)
+  const others = new NormalClients(port)
   for (let sibling = 0; sibling < SIBLINGS; sibling++)
     await others.ask('PUT', '/v1/kv/slow/large', Buffer.alloc(1 << 20, sibling))
   await others.ask('PUT', '/v1/kv/slow/medium', Buffer.alloc(100 * 1024))
@@ -64,12 +64,12 @@ async function measure(cluster: Cluster): Promise<void> {
   const p99s: Record<'without' | 'with', number[]> = { without: [], with: [] }
   for (let round = 1; round <= Number(values.rounds); round++) {
     for (const kind of ['without', 'with'] as const) {
-      const crawlers = kind === 'with' ? await startCrawlers(port, Number(values.clients)) : undefined
+      const slowClients = kind === 'with' ? await startSlowClients(port, Number(values.clients)) : undefined
       const { latency, failures } = await others.work(ms)
       const memory = (residentBytes(cluster.pids) / 2 ** 20).toFixed(0)
-      if (crawlers !== undefined) {
-        crawlers.kill()
-        await once(crawlers, 'exit')
+      if (slowClients !== undefined) {
+        slowClients.kill()
+        await once(slowClients, 'exit')
       }
       const p99 = latency.quantile(0.99) / 1000
       p99s[kind].push(p99)

@@ -4,12 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { residentBytes } from '../measure/cpu.js'
 import { median } from '../measure/statistics.js'
 
-interface Look {
+interface Sample {
   readonly bytes: number
   readonly files: number
 }
 
-const LOOKS = 240
+const SAMPLES = 240
 const MiB = 1024 * 1024
 /** Caches fill up to their bounds meanwhile. */
 const MORE_BYTES = 64 * MiB
@@ -18,7 +18,7 @@ const MORE_FILES = 32
 export class Growth {
   readonly #pid: number
   readonly #url: string
-  readonly #looks: Look[] = []
+  readonly #samples: Sample[] = []
   #bugs = 0
 
   constructor(pid: number, url: string) {
@@ -28,8 +28,8 @@ export class Growth {
 
   async watch(durationMs: number, over: AbortSignal): Promise<void> {
     while (!over.aborted) {
-      this.#looks.push({ bytes: residentBytes([this.#pid]), files: openFiles(this.#pid) })
-      await sleep(durationMs / LOOKS, undefined, { signal: over }).catch(() => {})
+      this.#samples.push({ bytes: residentBytes([this.#pid]), files: openFiles(this.#pid) })
+      await sleep(durationMs / SAMPLES, undefined, { signal: over }).catch(() => {})
     }
     const metrics = await (await fetch(`${this.#url}/metrics`)).text()
     this.#bugs = Number(/^rotunda_bugs_total (\d+)/m.exec(metrics)?.[1] ?? Number.NaN)
@@ -53,9 +53,9 @@ export class Growth {
   }
 
   /** The median of a part of the time. */
-  #between(from: number, to: number): Look {
-    const { length } = this.#looks
-    const part = this.#looks.slice(Math.floor(from * length), Math.max(1, Math.floor(to * length)))
+  #between(from: number, to: number): Sample {
+    const { length } = this.#samples
+    const part = this.#samples.slice(Math.floor(from * length), Math.max(1, Math.floor(to * length)))
     return { bytes: median(part.map(({ bytes }) => bytes)), files: median(part.map(({ files }) => files)) }
   }
 }

@@ -4,7 +4,7 @@ import { Pace } from '../../src/cli/bench/pace.js'
 import { Values } from '../load/workload.js'
 import type { PeerClient } from '../peers/system.js'
 
-export interface Felt {
+export interface ClientImpact {
   readonly puts: Histogram
   readonly gets: Histogram
   readonly seconds: number
@@ -37,7 +37,7 @@ export class Load {
   }
 
   /** `rate`: requests a second; undefined: the next when the last was answered. */
-  async run(clients: readonly PeerClient[], rate: number | undefined, ms: number): Promise<Felt> {
+  async run(clients: readonly PeerClient[], rate: number | undefined, ms: number): Promise<ClientImpact> {
     const felt = { puts: new Histogram(), gets: new Histogram(), seconds: ms / 1_000, failed: 0, stale: 0 }
     const pace = new Pace(rate, ms)
     await workers(clients, async (number, client) => {
@@ -57,7 +57,13 @@ export class Load {
     return felt
   }
 
-  async #try(isPut: boolean, key: number, client: PeerClient, felt: Felt, untilMs: number): Promise<boolean> {
+  async #try(
+    isPut: boolean,
+    key: number,
+    client: PeerClient,
+    felt: ClientImpact,
+    untilMs: number,
+  ): Promise<boolean> {
     try {
       if (isPut) await this.#put(key, client)
       else if (!(await this.#get(key, client))) felt.stale++

@@ -14,8 +14,8 @@ import { freshDirectory } from '../disk.js'
 import { lineOf } from '../peers/report.js'
 import { Missing, type Peer, type PeerClient } from '../peers/system.js'
 import { SYSTEMS } from '../peers/systems.js'
-import { type Felt, Load } from './load.js'
-import { Ways } from './ways.js'
+import { DelayProxy } from './delay-proxy.js'
+import { type ClientImpact, Load } from './load.js'
 
 const STATES = ['healthy', 'slow', 'return', 'dying', 'dead'] as const
 type State = (typeof STATES)[number]
@@ -60,23 +60,23 @@ const HEAD = ['state', 'system', 'put p50', 'p99', 'p99.9', 'max', 'get p50', 'p
 interface Row {
   readonly state: State
   readonly system: string
-  readonly felt: Felt
+  readonly felt: ClientImpact
   /** 0 … 1, of all processors. */
   readonly busy: number
 }
 
 class Subject {
   readonly #peer: Peer
-  readonly #ways: Ways
+  readonly #proxy: DelayProxy
   readonly #load = new Load(Number(values.keys), Number(values['value-bytes']))
   readonly #clients: readonly PeerClient[]
   /** No leader. */
   readonly #victim: number
   #isDead = false
 
-  private constructor(peer: Peer, ways: Ways, clients: readonly PeerClient[], victim: number) {
+  private constructor(peer: Peer, proxy: DelayProxy, clients: readonly PeerClient[], victim: number) {
     this.#peer = peer
-    this.#ways = ways
+    this.#proxy = proxy
     this.#clients = clients
     this.#victim = victim
   }
@@ -87,14 +87,14 @@ class Subject {
       ? Array.from({ length: 4 * NODES }, (_, at) => first + at)
       : await freePorts(4 * NODES)
     const [told, own] = [ports.slice(0, 2 * NODES), ports.slice(2 * NODES)]
-    const ways = await Ways.open(told, own)
+    const proxy = await DelayProxy.open(told, own)
     try {
       const peer = await SYSTEMS[name]!({ directory, ports: own, told })
       const clients = await Promise.all([0, 1, 2].map((number) => peer.connect(number, true)))
       const leader = await peer.leader()
-      return new Subject(peer, ways, clients, leader === NODES - 1 ? 0 : NODES - 1)
+      return new Subject(peer, proxy, clients, leader === NODES - 1 ? 0 : NODES - 1)
     } catch (error) {
-      ways.close()
+      proxy.close()
       throw error
     }
   }
@@ -119,7 +119,7 @@ class Subject {
     this.#signal('SIGCONT')
     await Promise.race([Promise.all(this.#clients.map((client) => client.close())), sleep(CALM_MS)])
     await this.#peer.stop()
-    this.#ways.close()
+    this.#proxy.close()
   }
 
   #signal(signal: NodeJS.Signals): void {
@@ -136,10 +136,10 @@ class Subject {
         return async () => {}
       case 'slow': {
         const delayMs = Number(values['slow-ms']) / 2
-        await this.#ways.slow({ node, pids: this.#peer.pidsOf(node), delayMs })
+        await this.#proxy.slow({ node, pids: this.#peer.pidsOf(node), delayMs })
         await this.#load.run(this.#clients, RATE, CALM_MS)
         return async () => {
-          await this.#ways.slow(null)
+          await this.#proxy.slow(null)
           await this.#load.run(this.#clients, RATE, CALM_MS)
         }
       }

@@ -24,7 +24,7 @@ const EXPECTED = [
   /^docs\/[\w./-]+\.(md|svg|png)$/,
   /^dist\/src\/.*\.(js|d\.ts)$/,
   /^dist\/src\/commonjs\/[\w-]+\.(cjs|d\.cts)$/,
-  /^dist\/src\/page\/[\w.]+\.(html|css|svg)$/,
+  /^dist\/src\/dashboard\/[\w.]+\.(html|css|svg)$/,
   /^native\/(load\.cjs|load\.d\.cts|rotunda\.cjs|kernel\/index\.d\.ts)$/,
   /^native\/kernel\/prebuilds\/\w+-\w+\/kernel\.napi(\.glibc|\.musl)?\.node$/,
   /^native\/rocksdb\/prebuilds\/\w+-\w+\/rocksdb\.napi(\.glibc|\.musl)?\.node$/,

@@ -24,25 +24,25 @@ export async function compile() {
   say('Compiling TypeScript …')
   const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'tsconfig.json')])
   if (code !== 0) throw new Impossible('The TypeScript sources do not compile; the errors are above.')
-  await makePage()
+  await buildDashboard()
   // Loaded here, where the development dependencies are known to be installed.
   await (await import('./inline-ws.mjs')).inlineWs()
   await (await import('./commonjs.mjs')).makeCommonJs()
   writeFileSync(STAMP, wanted)
 }
 
-/** The page for operators, as browsers load it: one script and one style sheet of all that src/page/ has. Its sources are checked against the DOM, which no other file may use. */
-async function makePage() {
-  const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'src', 'page')])
+/** The page for operators, as browsers load it: one script and one style sheet of all that src/dashboard/ has. Its sources are checked against the DOM, which no other file may use. */
+async function buildDashboard() {
+  const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'src', 'dashboard')])
   if (code !== 0) throw new Impossible('The sources of the page do not compile; the errors are above.')
-  const sources = ['page=src/page/main.ts', 'page=src/page/styles/page.css']
+  const sources = ['page=src/dashboard/main.ts', 'page=src/dashboard/styles/page.css']
   const esbuild = path.join(ROOT, 'node_modules', 'esbuild', 'bin', 'esbuild')
-  const out = path.join('dist', 'src', 'page')
+  const out = path.join('dist', 'src', 'dashboard')
   const options = ['--bundle', '--minify', '--format=esm', '--target=es2022', '--log-level=warning']
   const { code: bundled } = await run(process.execPath, [esbuild, ...sources, ...options, `--outdir=${out}`])
   if (bundled !== 0) throw new Impossible('The page could not be put together; the errors are above.')
   for (const file of ['index.html', 'icon.svg'])
-    copyFileSync(path.join(ROOT, 'src', 'page', file), path.join(ROOT, out, file))
+    copyFileSync(path.join(ROOT, 'src', 'dashboard', file), path.join(ROOT, out, file))
 }
 
 /** Takes away what a source that is gone had left in dist/, so that no test of a removed file is run. */

@@ -17,7 +17,7 @@ const PAGE_KEYS = 100
 /** A cluster that refused expiry is asked again after this time: it may have been upgraded. */
 const ASK_AGAIN_MS = 5_000
 
-export function isOver({ until }: Expiring<unknown>): boolean {
+export function isExpired({ until }: Expiring<unknown>): boolean {
   return until !== null && until <= Date.now()
 }
 
@@ -80,15 +80,15 @@ export async function purge<Entry extends Expiring<unknown>>(bucket: Bucket<Entr
   let purged = 0
   for await (const keys of pagesOf(bucket.keys())) {
     const found = await bucket.getMany(keys)
-    const over = keys.flatMap((key, index) => {
+    const expired = keys.flatMap((key, index) => {
       const read = found[index]!
-      return read.found && read.expiresAt === undefined && isOver(read.value)
+      return read.found && read.expiresAt === undefined && isExpired(read.value)
         ? [{ key, context: read.context }]
         : []
     })
     // With the context of the read: what was written since stays.
-    await Promise.all(over.map(({ key, context }) => bucket.delete(key, { context })))
-    purged += over.length
+    await Promise.all(expired.map(({ key, context }) => bucket.delete(key, { context })))
+    purged += expired.length
   }
   return purged
 }

@@ -48,7 +48,7 @@ const DRIFT_MS = 100
 const LEAST_MAX_AGE_MS = 1_000
 
 /** A result, or nothing but an error, as the middleware wants it. */
-function settle<Result>(work: Promise<Result>, done: Callback<Result> | undefined): void {
+function toCallback<Result>(work: Promise<Result>, done: Callback<Result> | undefined): void {
   work.then(
     (result) => done?.(null, result),
     (error: unknown) => done?.(error),
@@ -97,28 +97,28 @@ export class RotundaStore extends Store {
   }
 
   override get(id: string, done: Callback<SessionData | null>): void {
-    settle(this.#get(id), done)
+    toCallback(this.#get(id), done)
   }
 
   /** Does nothing if the session was read from this store and has since been destroyed or has expired. */
   override set(id: string, session: SessionData, done?: (error?: unknown) => void): void {
-    settle(this.#set(id, session), done)
+    toCallback(this.#set(id, session), done)
   }
 
   /** Requests that are under way cannot bring the session back, in this process or another. */
   override destroy(id: string, done?: (error?: unknown) => void): void {
-    settle(this.#destroy(id), done)
+    toCallback(this.#destroy(id), done)
   }
 
   /** Extends a live session. What other requests have changed meanwhile stays. */
   override touch(id: string, session: SessionData, done?: (error?: unknown) => void): void {
-    settle(this.#touch(id, session), done)
+    toCallback(this.#touch(id, session), done)
   }
 
   /** All live sessions, each with its `id`. */
   override all(done: Callback<(SessionData & { id: string })[]>): void {
     const all: (SessionData & { id: string })[] = []
-    settle(
+    toCallback(
       this.#forEach((session, id) => all.push({ ...session, id })).then(() => all),
       done,
     )
@@ -127,7 +127,7 @@ export class RotundaStore extends Store {
   /** The number of live sessions. It reads them all. */
   override length(done: Callback<number>): void {
     let length = 0
-    settle(
+    toCallback(
       this.#forEach(() => length++).then(() => length),
       done,
     )
@@ -135,7 +135,7 @@ export class RotundaStore extends Store {
 
   /** Destroys every session. */
   override clear(done?: (error?: unknown) => void): void {
-    settle(this.#clear(), done)
+    toCallback(this.#clear(), done)
   }
 
   /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */

@@ -3,7 +3,7 @@ import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
 import { limits } from '../limits.js'
-import { type Expiring, ExpirySupport, isOver, purge } from './expiring.js'
+import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
@@ -17,7 +17,7 @@ interface Entry extends Expiring<string> {
   readonly key?: string
 }
 
-const MOST_LISTENERS = 100
+const MAX_LISTENERS = 100
 
 const encoder = new TextEncoder()
 
@@ -77,7 +77,7 @@ export class KeyvRotunda {
   on(event?: string, listener?: (error: unknown) => void): this {
     if (event !== 'error' || listener === undefined) return this
     // A program may make a Keyv for each request, and none ever removes its listener.
-    if (this.#errorListeners.length === MOST_LISTENERS) this.#errorListeners.pop()
+    if (this.#errorListeners.length === MAX_LISTENERS) this.#errorListeners.pop()
     this.#errorListeners.push(listener)
     this.#isAttaching = true
     queueMicrotask(() => {
@@ -118,7 +118,7 @@ export class KeyvRotunda {
     const read = await this.#bucket.get(stored)
     if (!read.found) return false
     await this.#bucket.delete(stored, { context: read.context })
-    return !isOver(read.value)
+    return !isExpired(read.value)
   }
 
   /** True where one of them was there. */
@@ -148,7 +148,7 @@ export class KeyvRotunda {
   async #read(keys: readonly string[], throws = this.opts.throwOnErrors): Promise<(string | undefined)[]> {
     try {
       const found = await this.#bucket.getMany(await Promise.all(keys.map(storedKey)))
-      return found.map((read) => (read.found && !isOver(read.value) ? read.value.value : undefined))
+      return found.map((read) => (read.found && !isExpired(read.value) ? read.value.value : undefined))
     } catch (error) {
       this.#report(error)
       if (throws || this.#errorListeners.length === 0) throw error
@@ -163,7 +163,7 @@ export class KeyvRotunda {
     if (takenBy !== this.#namespace && this.#earlierNamespaces.has(takenBy))
       return this.#report(this.#sharedError('iterator', takenBy))
     for await (const [key, entry] of this.#bucket.entries(prefixOf(namespace)))
-      if (!isOver(entry)) yield [entry.key ?? key, entry.value]
+      if (!isExpired(entry)) yield [entry.key ?? key, entry.value]
   }
 
   #report(error: unknown): void {

@@ -1,5 +1,5 @@
 /** What browsers give a client, and workers and other places with a `WebSocket` of their own. */
-import { joined } from './codecs.js'
+import { concatBytes } from './codecs.js'
 import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 
 // Taken now, so that fake timers in a program's tests neither hold calls up nor time them out.
@@ -23,9 +23,9 @@ function socketOf(webSocket: WebSocket): PlatformSocket {
     get unsentBytes() {
       return webSocket.bufferedAmount
     },
-    send: (pieces) => webSocket.send(joined(pieces) as Uint8Array<ArrayBuffer>),
+    send: (pieces) => webSocket.send(concatBytes(pieces) as Uint8Array<ArrayBuffer>),
     close: () => webSocket.close(1000),
-    cut: () => webSocket.close(),
+    terminate: () => webSocket.close(),
   }
   webSocket.onmessage = ({ data }) =>
     socket.received(typeof data === 'string' ? new TextEncoder().encode(data) : new Uint8Array(data))

@@ -2,7 +2,7 @@
 
 import { browserPlatform } from './browser-platform.js'
 import type { Client, ClientOptions } from './client.js'
-import { answering, openOn } from './open.js'
+import { openOn, untilConnected } from './open.js'
 
 export * from './exports.js'
 
@@ -13,5 +13,5 @@ export function open(urls: string | readonly string[], options?: ClientOptions):
 
 /** A client that has reached a node. Rejects by the deadline (`timeoutMs`), naming each address and why. */
 export async function connect(urls: string | readonly string[], options?: ClientOptions): Promise<Client> {
-  return await answering(open(urls, options))
+  return await untilConnected(open(urls, options))
 }

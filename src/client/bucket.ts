@@ -7,7 +7,7 @@ import {
   type EntriesOptions,
   entriesOf,
   forMany,
-  listedKeys,
+  listKeys,
   type Many,
 } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
@@ -105,7 +105,7 @@ type Key = string | Uint8Array
 /** Reads of one `getMany` that are under way at a time. */
 const READS_AT_ONCE = 1_000
 /** How often an update merges a key's siblings to make room for its own write. */
-const MOST_MERGES = 16
+const MAX_MERGES = 16
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -166,7 +166,7 @@ export class Bucket<Value> {
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
     const deadline = this.#caller.deadline(options)
-    return this.#one(key, await this.#versions(key, await this.#read(key, options.r, deadline), deadline))
+    return this.#toRead(key, await this.#versions(key, await this.#read(key, options.r, deadline), deadline))
   }
 
   /** Any number of keys within one time limit. Results are in the order of the keys; it rejects where one of them does. */
@@ -180,7 +180,7 @@ export class Bucket<Value> {
       while (next < all.length) {
         const index = next++
         const key = all[index]!
-        reads[index] = this.#one(
+        reads[index] = this.#toRead(
           key,
           await this.#versions(key, await this.#read(key, options.r, deadline), deadline),
         )
@@ -258,7 +258,7 @@ export class Bucket<Value> {
       return this.#queueOf(key).add(group, deadline, {
         read: () => this.#read(key, r, deadline),
         change: async (reply, before, queue) => {
-          const read = this.#one(
+          const read = this.#toRead(
             key,
             await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
           )
@@ -309,7 +309,7 @@ export class Bucket<Value> {
   /** Live keys in the order of their bytes, page by page as they are wanted. */
   keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
     checkOptions(options)
-    return listedKeys(this.#caller, this.#name, options)
+    return listKeys(this.#caller, this.#name, options)
   }
 
   /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
@@ -368,7 +368,7 @@ export class Bucket<Value> {
     return etag === undefined ? { versions, context } : { versions, context, etag }
   }
 
-  #one(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
+  #toRead(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
     const [first, second] = versions
     if (first === undefined) return { found: false, context }
     let { value } = first
@@ -404,7 +404,7 @@ export class Bucket<Value> {
         if (merges > 0) await this.#mergeSiblings(key, w, deadline)
         return await this.#put(key, value, { context, w, ...expiry }, deadline)
       } catch (error) {
-        if (!isAtSiblingCap(error) || merges === MOST_MERGES) throw error
+        if (!isAtSiblingCap(error) || merges === MAX_MERGES) throw error
       }
     }
   }
@@ -412,7 +412,7 @@ export class Bucket<Value> {
   async #mergeSiblings(key: Key, w: unknown, deadline: Deadline): Promise<void> {
     const all = await this.#versions(key, await this.#read(key, undefined, deadline), deadline)
     if (all.versions.length < 2) return
-    const read = this.#one(key, all)
+    const read = this.#toRead(key, all)
     await this.#put(
       key,
       this.#bytesOf(key, read.value!),

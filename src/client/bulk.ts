@@ -134,7 +134,7 @@ export async function clearKeys<Value>(
 
 const PAGE_KEYS = 500
 
-export async function* listedKeys(
+export async function* listKeys(
   caller: Caller,
   bucket: string | Uint8Array,
   { prefix, signal, ...options }: { readonly prefix?: string } & CallOptions,

@@ -36,19 +36,19 @@ export const RETRYABLE: readonly ClientErrorCode[] = [
   'TIMEOUT',
 ]
 /** The last ones say enough. */
-const ATTEMPTS_TOLD = 32
+const MAX_REPORTED_ATTEMPTS = 32
 /** A node gets this share of the time that is left, so that another one can still be asked. */
 const SHARE_OF_TIME = 0.45
 const SHORTEST_TRY_MS = 100
 /** After this share of the time, and no later than that, a call looks after what it has asked: late reads are hedged, silent nodes probed. */
-const LOOK_SHARE = 0.1
-const LOOK_AT_MOST_MS = 250
+const HEDGE_SHARE = 0.1
+const MAX_HEDGE_MS = 250
 /** After this share of the time, a read that has no other node to go to takes a second connection. */
 const RACE_SHARE = 0.2
 /** A call that is shed more often than this pauses for as long as the node asks. */
-const MOST_TURNS = 8
-const FIRST_PAUSE_MS = 10
-const LONGEST_PAUSE_MS = 1_000
+const MAX_REQUEUES = 8
+const FIRST_BACKOFF_MS = 10
+const MAX_BACKOFF_MS = 1_000
 
 type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: string }
 
@@ -62,8 +62,8 @@ export class Call {
   readonly #platform: Platform
   readonly #targets: Targets
   readonly #request: CallRequest
-  readonly #settle: (outcome: Outcome) => void
-  readonly #lookMs: number
+  readonly #done: (outcome: Outcome) => void
+  readonly #hedgeMs: number
   readonly attempts: Attempt[] = []
   /** Those that have not answered. */
   #tries: Try[] = []
@@ -71,30 +71,25 @@ export class Call {
   #tried: Target[] = []
   #timer: Timer | undefined
   #dueMs = 0
-  #isPausing = false
-  #turns = 0
+  #isBackingOff = false
+  #requeues = 0
   #stopListening: (() => void) | undefined
   #stopWaiting: (() => void) | undefined
-  #pauseMs = FIRST_PAUSE_MS
+  #backoffMs = FIRST_BACKOFF_MS
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
   #mayBeWritten = false
   /** Each of them was shown another token since it refused the last one. */
   #renewed: Target[] | undefined
-  #isSettled = false
+  #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
-  constructor(
-    platform: Platform,
-    targets: Targets,
-    request: CallRequest,
-    settle: (outcome: Outcome) => void,
-  ) {
+  constructor(platform: Platform, targets: Targets, request: CallRequest, done: (outcome: Outcome) => void) {
     this.#platform = platform
     this.#targets = targets
     this.#request = request
-    this.#settle = settle
-    this.#lookMs = Math.min(request.deadline.timeoutMs * LOOK_SHARE, LOOK_AT_MOST_MS)
+    this.#done = done
+    this.#hedgeMs = Math.min(request.deadline.timeoutMs * HEDGE_SHARE, MAX_HEDGE_MS)
   }
 
   start(): void {
@@ -105,7 +100,7 @@ export class Call {
   }
 
   #enter(): void {
-    this.#isPausing = false
+    this.#isBackingOff = false
     if (this.#request.window?.enter(this) === false) this.#wakeIn(this.#leftMs)
     else this.#ask()
   }
@@ -113,7 +108,7 @@ export class Call {
   /** Its turn has come. If calls were sent in their last moment, a queue that stays long would let none of them succeed. */
   resume(): void {
     if (this.#request.deadline.signal?.aborted === true) this.#abort()
-    else if (this.#leftMs < this.#lookMs) this.#expire()
+    else if (this.#leftMs < this.#hedgeMs) this.#expire()
     else this.#ask()
   }
 
@@ -157,7 +152,7 @@ export class Call {
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
     one.forget = target.ask(timed, (reply) => this.#answered(one, reply))
-    this.#wakeIn(Math.min(leftMs, this.#lookMs))
+    this.#wakeIn(Math.min(leftMs, this.#hedgeMs))
   }
 
   #wakeIn(ms: number): void {
@@ -173,19 +168,19 @@ export class Call {
     if (leftMs <= 0 && this.#tries.length > 0)
       this.#timer = afterInput(this.#platform, lateMs, () => this.#expire())
     else if (leftMs <= 0) this.#expire()
-    else if (this.#tries.length > 0) this.#lookAfter()
-    else if (this.#isPausing) this.#enter()
+    else if (this.#tries.length > 0) this.#probeAndHedge()
+    else if (this.#isBackingOff) this.#enter()
     else this.#wakeIn(leftMs)
   }
 
-  #lookAfter(): void {
+  #probeAndHedge(): void {
     const nowMs = this.#platform.monotonicMs()
-    this.#wakeIn(Math.min(this.#leftMs, this.#lookMs))
+    this.#wakeIn(Math.min(this.#leftMs, this.#hedgeMs))
     for (const { target, sinceMs } of this.#tries)
-      if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#lookMs / 2) target.probe()
+      if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#hedgeMs / 2) target.probe()
     if (this.#request.isWrite) return
     const [first, second] = this.#tries
-    if (second !== undefined && !this.#tries.every(({ target }) => target.isDoubted)) return
+    if (second !== undefined && !this.#tries.every(({ target }) => target.isSuspected)) return
     if (this.#askAnother() || !first!.target.hasPool) return
     if (nowMs - first!.sinceMs >= this.#request.deadline.timeoutMs * RACE_SHARE) this.#send(first!.target)
   }
@@ -201,7 +196,7 @@ export class Call {
 
   #answered(one: Try, reply: Reply | Lost): void {
     this.#tries = this.#tries.filter((other) => other !== one)
-    if (this.#isSettled) return
+    if (this.#isDone) return
     if (reply.status !== 'lost' && reply.status !== 'error') {
       this.#end({ reply: reply as Reply })
       return
@@ -211,14 +206,14 @@ export class Call {
     const mayBeWritten = error === undefined ? mayHaveBegun : error.written === 'maybe'
     this.#mayBeWritten ||= this.#request.isWrite && mayBeWritten
     this.#error = error ?? this.#error
-    if (this.attempts.length === ATTEMPTS_TOLD) this.attempts.shift()
+    if (this.attempts.length === MAX_REPORTED_ATTEMPTS) this.attempts.shift()
     this.attempts.push({
       address: one.target.address,
       reason: error === undefined ? reason : `${error.code}: ${error.message}`,
       ms: Math.round(this.#platform.monotonicMs() - one.sinceMs),
     })
     if (error !== undefined && this.#isFinal(error.code, one.target)) this.#fail(error.code, error.message)
-    else if (this.#tries.length === 0 && !this.#askAnother()) this.#pause(error)
+    else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)
   }
 
   /** Would the same request get the same answer again? */
@@ -232,16 +227,16 @@ export class Call {
   }
 
   /** All have been asked: then all once more, after a pause that grows. */
-  #pause(error: ErrorReply | undefined): void {
+  #backOff(error: ErrorReply | undefined): void {
     const { window } = this.#request
     this.#tried = []
     this.#wakeIn(this.#leftMs)
-    if (error?.code === 'OVERLOADED' && this.#turns++ < MOST_TURNS && window?.shed(this)) return
+    if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && window?.requeue(this)) return
     const askedMs = Number(error?.retryAfterSeconds ?? 0) * 1_000
-    const pauseMs = Math.max(this.#pauseMs, askedMs) * (0.5 + this.#platform.random())
-    this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS)
-    this.#isPausing = true
-    if (pauseMs < this.#leftMs) this.#wakeIn(pauseMs)
+    const backoffMs = Math.max(this.#backoffMs, askedMs) * (0.5 + this.#platform.random())
+    this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
+    this.#isBackingOff = true
+    if (backoffMs < this.#leftMs) this.#wakeIn(backoffMs)
     else this.#expire()
     window?.leave(this)
   }
@@ -257,14 +252,14 @@ export class Call {
     else if (this.attempts.length === 0 && this.#targets.isReachable !== false)
       this.#fail('TIMEOUT', `the call did not get its turn within ${timeoutMs} ms; nothing was sent`)
     else {
-      const unreached = this.#targets.troubles.map((one) => ({ ...one, ms: Math.round(timeoutMs) }))
+      const unreached = this.#targets.connectErrors.map((one) => ({ ...one, ms: Math.round(timeoutMs) }))
       this.#fail('UNREACHABLE', 'no node could be reached', [...this.attempts, ...unreached])
     }
   }
 
-  /** `told`: attempts that the message is to name, each address with the last that was heard of it. */
-  #fail(code: ClientErrorCode, said: string, told?: readonly Attempt[]): void {
-    const reasons = new Map(told?.map(({ address, reason }) => [address, reason]))
+  /** `reported`: attempts that the message is to name, each address with the last that was heard of it. */
+  #fail(code: ClientErrorCode, said: string, reported?: readonly Attempt[]): void {
+    const reasons = new Map(reported?.map(({ address, reason }) => [address, reason]))
     const why = [...reasons].map(([address, reason]) => `${address}: ${reason}`).join('; ')
     const numbers = Object.entries(this.#error ?? {}).filter(
       ([name, value]) => name !== 'id' && typeof value === 'number',
@@ -275,20 +270,20 @@ export class Call {
         message: why === '' ? said : `${said} (${why})`,
         isRetryable: code === 'UNREACHABLE' || RETRYABLE.includes(code),
         isIndeterminate: this.#request.isWrite && (this.#mayBeWritten || this.#tries.length > 0),
-        attempts: told ?? this.attempts,
+        attempts: reported ?? this.attempts,
         numbers: Object.fromEntries(numbers) as Record<string, number>,
       },
     })
   }
 
   #end(outcome: Outcome): void {
-    if (this.#isSettled) return
-    this.#isSettled = true
+    if (this.#isDone) return
+    this.#isDone = true
     this.#timer?.cancel()
     this.#stopWaiting?.()
     for (const { forget } of this.#tries) forget()
     this.#stopListening?.()
-    this.#settle(outcome)
+    this.#done(outcome)
     this.#request.window?.leave(this)
   }
 }
@@ -299,13 +294,13 @@ export class Call {
  */
 
 /** With fewer requests than this, the client is not the cause of an overload. */
-const SMALLEST = 32
+const MIN_WINDOW = 32
 const GROWTH_PER_CALL = 1 / 16
 
 export class CallWindow {
   readonly #capacity: () => number
   /** Each with the number of those that were under way before it. */
-  readonly #underWay = new Map<Call, number>()
+  readonly #inFlight = new Map<Call, number>()
   /** The client bounds them, with all its calls. */
   readonly #waiting = new Set<Call>()
   /** Kept, because a new iterator would walk over all entries deleted so far. */
@@ -318,31 +313,31 @@ export class CallWindow {
     this.#capacity = capacity
   }
 
-  get #hasRoom(): boolean {
-    return this.#underWay.size + 1 <= Math.min(this.#size, this.#capacity())
+  get #hasCapacity(): boolean {
+    return this.#inFlight.size + 1 <= Math.min(this.#size, this.#capacity())
   }
 
   /** True if the call may send now. Otherwise its `resume` is called in its turn. */
   enter(call: Call): boolean {
-    const maySend = this.#waiting.size === 0 && this.#hasRoom
-    if (maySend) this.#underWay.set(call, this.#underWay.size)
+    const maySend = this.#waiting.size === 0 && this.#hasCapacity
+    if (maySend) this.#inFlight.set(call, this.#inFlight.size)
     else this.#waiting.add(call)
     return maySend
   }
 
   /** The nodes have shed this call. True if it now waits for another turn, behind the client's other calls. */
-  shed(call: Call): boolean {
-    if (this.#underWay.get(call)! < SMALLEST) return false
-    this.#underWay.delete(call)
+  requeue(call: Call): boolean {
+    if (this.#inFlight.get(call)! < MIN_WINDOW) return false
+    this.#inFlight.delete(call)
     this.#waiting.add(call)
-    this.#size = Math.max(SMALLEST, this.#underWay.size)
+    this.#size = Math.max(MIN_WINDOW, this.#inFlight.size)
     this.#resumeWaiting()
     return true
   }
 
   /** The call has ended, or pauses. */
   leave(call: Call): void {
-    if (this.#underWay.delete(call)) this.#size += GROWTH_PER_CALL
+    if (this.#inFlight.delete(call)) this.#size += GROWTH_PER_CALL
     else this.#waiting.delete(call)
     this.#resumeWaiting()
   }
@@ -351,15 +346,15 @@ export class CallWindow {
     // A call may end as it resumes; thousands of those would overflow the stack.
     if (this.#isStarting) return
     this.#isStarting = true
-    while (this.#waiting.size > 0 && this.#hasRoom) {
+    while (this.#waiting.size > 0 && this.#hasCapacity) {
       this.#next ??= this.#waiting.values()
       const next: Call = this.#next.next().value
       this.#waiting.delete(next)
-      this.#underWay.set(next, this.#underWay.size)
+      this.#inFlight.set(next, this.#inFlight.size)
       next.resume()
     }
     if (this.#waiting.size === 0) this.#next = undefined
-    if (this.#underWay.size === 0) this.#size = Number.POSITIVE_INFINITY
+    if (this.#inFlight.size === 0) this.#size = Number.POSITIVE_INFINITY
     this.#isStarting = false
   }
 }

@@ -62,7 +62,7 @@ export interface Caller {
 }
 
 /** How a client reaches its nodes; made by those who open one. */
-export interface Connections extends Targets {
+export interface Transport extends Targets {
   /** Requests that may be under way; more wait for their turn. */
   readonly capacity?: number
   close?(): Promise<void>
@@ -77,7 +77,7 @@ const CALL_BYTES = 4_096
 export class Client implements Caller {
   readonly #timeoutMs: number
   readonly #platform: Platform
-  readonly #connections: Connections
+  readonly #transport: Transport
   readonly #options: ClientOptions
   readonly #queues = new Map<string, KeyQueue>()
   /** Admitted calls of the program. */
@@ -89,12 +89,12 @@ export class Client implements Caller {
   #closed: Promise<void> | undefined
   #whenIdle: (() => void) | undefined
 
-  constructor(platform: Platform, connections: Connections, options: ClientOptions) {
+  constructor(platform: Platform, transport: Transport, options: ClientOptions) {
     this.#platform = platform
-    this.#connections = connections
+    this.#transport = transport
     this.#options = options
     if (!platform.isolatesRequests)
-      this.#window = new CallWindow(() => connections.capacity ?? DEFAULT_CAPACITY)
+      this.#window = new CallWindow(() => transport.capacity ?? DEFAULT_CAPACITY)
     this.#timeoutMs = checkedTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS)
   }
 
@@ -184,7 +184,7 @@ export class Client implements Caller {
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve
       })
-    await this.#connections.close?.()
+    await this.#transport.close?.()
   }
 
   #outcome(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Outcome> {
@@ -192,7 +192,7 @@ export class Client implements Caller {
       const startMs = this.#platform.monotonicMs()
       const hasToken = this.#options.token !== undefined
       const request = { fields, isWrite, deadline, hasToken, window: this.#window }
-      const call = new Call(this.#platform, this.#connections, request, (outcome) => {
+      const call = new Call(this.#platform, this.#transport, request, (outcome) => {
         resolve(outcome)
         this.#report(fields, call, outcome, startMs)
       })

@@ -22,7 +22,7 @@ const json: Codec = {
 }
 
 /** As it is given back, if it has bytes at all. */
-function whole(value: string): string {
+function wellFormed(value: string): string {
   if (/\p{Surrogate}/u.test(value)) throw new TypeError('half of a surrogate pair has no bytes')
   return value
 }
@@ -31,7 +31,7 @@ const text: Codec = {
   contentType: 'text/plain; charset=utf-8',
   encode(value) {
     if (typeof value !== 'string') throw new TypeError(`a ${typeof value} is no text`)
-    return encoder.encode(whole(value))
+    return encoder.encode(wellFormed(value))
   },
   decode: (bytes) => decoder.decode(bytes),
 }
@@ -45,18 +45,18 @@ const bytes: Codec = {
   decode: (value) => value,
 }
 
-const WHOLE_TEXTS: Texts = {
+const WELL_FORMED_TEXTS: Texts = {
   read: PORTABLE_TEXTS.read,
-  write: (value, target, at) => PORTABLE_TEXTS.write(whole(value), target, at),
+  write: (value, target, at) => PORTABLE_TEXTS.write(wellFormed(value), target, at),
 }
 
 function packed(value: unknown): Uint8Array {
-  const writer = new MsgpackWriter(WHOLE_TEXTS, EXTENSIONS)
+  const writer = new MsgpackWriter(WELL_FORMED_TEXTS, EXTENSIONS)
   writer.write(value)
-  return joined(writer.take())
+  return concatBytes(writer.take())
 }
 
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0]!
   const all = new Uint8Array(pieces.reduce((length, piece) => length + piece.length, 0))
   let at = 0
@@ -156,38 +156,40 @@ export const CODECS: Readonly<Record<CodecName, Codec>> = { json, msgpack, text,
 /** JSON that comes back as it went: what JSON.stringify would silently change is refused, with the path to it. */
 
 /** Deeper than any document; JSON.parse and a stack of ours take as much. */
-const DEEPEST = 1_000
+const MAX_JSON_DEPTH = 1_000
 
-function refused(what: string, path: string): never {
+function refuseJson(what: string, path: string): never {
   throw new TypeError(`${what} at ${path || 'the top'} would not come back from JSON as it is`)
 }
 
-function named(value: object): string {
+function classNameOf(value: object): string {
   return value.constructor?.name ?? 'object'
 }
 
 /** Walks the value; returns whether a -0 is in it, which JSON can say and JSON.stringify does not. */
-function check(value: unknown, path: string, depth: number): boolean {
+function checkJson(value: unknown, path: string, depth: number): boolean {
   switch (typeof value) {
     case 'string':
     case 'boolean':
       return false
     case 'number':
-      return Number.isFinite(value) ? Object.is(value, -0) : refused(String(value), path)
+      return Number.isFinite(value) ? Object.is(value, -0) : refuseJson(String(value), path)
     case 'object':
       if (value === null) return false
-      if (depth > DEEPEST)
-        throw new TypeError(`a value within itself, or more than ${DEEPEST} deep, at ${path.slice(0, 100)}…`)
+      if (depth > MAX_JSON_DEPTH)
+        throw new TypeError(
+          `a value within itself, or more than ${MAX_JSON_DEPTH} deep, at ${path.slice(0, 100)}…`,
+        )
       return Array.isArray(value) ? checkArray(value, path, depth) : checkObject(value, path, depth)
     default:
-      return refused(typeof value === 'undefined' ? 'undefined' : `a ${typeof value}`, path)
+      return refuseJson(typeof value === 'undefined' ? 'undefined' : `a ${typeof value}`, path)
   }
 }
 
 function checkArray(array: readonly unknown[], path: string, depth: number): boolean {
   let hasNegativeZero = false
   for (let index = 0; index < array.length; index++)
-    hasNegativeZero = check(array[index], `${path}[${index}]`, depth + 1) || hasNegativeZero
+    hasNegativeZero = checkJson(array[index], `${path}[${index}]`, depth + 1) || hasNegativeZero
   return hasNegativeZero
 }
 
@@ -195,28 +197,28 @@ function checkObject(object: object, path: string, depth: number): boolean {
   const prototype = Object.getPrototypeOf(object)
   // Objects of another realm (an iframe, vm) have an Object.prototype of their own, which inherits from nothing.
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
-    refused(`an instance of ${named(object)}`, path)
-  if ('toJSON' in object && typeof object.toJSON === 'function') refused('an object with toJSON', path)
+    refuseJson(`an instance of ${classNameOf(object)}`, path)
+  if ('toJSON' in object && typeof object.toJSON === 'function') refuseJson('an object with toJSON', path)
   let hasNegativeZero = false
   for (const [name, member] of Object.entries(object)) {
     if (member === undefined) continue
-    hasNegativeZero = check(member, path === '' ? name : `${path}.${name}`, depth + 1) || hasNegativeZero
+    hasNegativeZero = checkJson(member, path === '' ? name : `${path}.${name}`, depth + 1) || hasNegativeZero
   }
   return hasNegativeZero
 }
 
 /** The same as JSON.stringify, with -0. */
-function spelled(value: unknown): string {
+function stringifyWithNegativeZero(value: unknown): string {
   if (Object.is(value, -0)) return '-0'
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
-  if (Array.isArray(value)) return `[${value.map(spelled).join(',')}]`
+  if (Array.isArray(value)) return `[${value.map(stringifyWithNegativeZero).join(',')}]`
   const members = Object.entries(value).filter(([, member]) => member !== undefined)
-  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${spelled(member)}`).join(',')}}`
+  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${stringifyWithNegativeZero(member)}`).join(',')}}`
 }
 
 /** Throws TypeError. Members that are undefined are left out. */
 export function jsonText(value: unknown): string {
-  return check(value, '', 0) ? spelled(value) : JSON.stringify(value)
+  return checkJson(value, '', 0) ? stringifyWithNegativeZero(value) : JSON.stringify(value)
 }
 
 /** The part of Standard Schema (https://standardschema.dev) that is used here: Zod, Valibot, ArkType and others have it. */
@@ -224,12 +226,12 @@ export interface Schema<Value = unknown> {
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
-    readonly validate: (value: unknown) => Checked<Value> | Promise<Checked<Value>>
+    readonly validate: (value: unknown) => SchemaResult<Value> | Promise<SchemaResult<Value>>
     readonly types?: { readonly input: unknown; readonly output: Value } | undefined
   }
 }
 
-type Checked<Value> =
+type SchemaResult<Value> =
   | { readonly value: Value; readonly issues?: undefined }
   | {
       readonly issues: readonly { readonly message: string; readonly path?: readonly unknown[] | undefined }[]
@@ -238,7 +240,7 @@ type Checked<Value> =
 /** The first thing that is wrong, in a sentence. */
 export function issueText({
   issues,
-}: Extract<Checked<unknown>, { readonly issues: readonly unknown[] }>): string {
+}: Extract<SchemaResult<unknown>, { readonly issues: readonly unknown[] }>): string {
   const [first] = issues
   const path = first?.path?.map((part) =>
     typeof part === 'object' && part !== null && 'key' in part ? part.key : part,

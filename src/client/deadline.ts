@@ -43,26 +43,26 @@ export class Deadline {
   /** What the application computes before a write, as long as the call's time lasts. Nothing has been written when that is over. */
   async holds<T>(work: T | Promise<T>): Promise<T> {
     const result = await this.awaits(work)
-    if (this.leftMs <= 0) throw this.#tooLate()
+    if (this.leftMs <= 0) throw this.#timeoutError()
     return result
   }
 
   /** Waits no longer than the call's time lasts, but takes a result that is there. */
   awaits<T>(work: T | Promise<T>): T | Promise<T> {
-    return isPromise(work) ? this.#firstOf(work) : work
+    return isPromise(work) ? this.#race(work) : work
   }
 
-  #tooLate(): RotundaError {
+  #timeoutError(): RotundaError {
     const message = `what the application computes within this call took longer than ${this.timeoutMs} ms; nothing was written`
     return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
   }
 
   /** The work, the end of the time, or that of the signal. */
-  async #firstOf<T>(work: Promise<T>): Promise<T> {
+  async #race<T>(work: Promise<T>): Promise<T> {
     const { signal } = this
-    const { promise: ended, reject } = settledLater()
+    const { promise: ended, reject } = rejectablePromise()
     const abort = (): void => reject(signal?.reason)
-    const timer = this.#platform.later(Math.max(0, this.leftMs), () => reject(this.#tooLate()))
+    const timer = this.#platform.later(Math.max(0, this.leftMs), () => reject(this.#timeoutError()))
     if (signal?.aborted === true) abort()
     const stopListening = onAbort(signal, abort)
     try {
@@ -74,7 +74,10 @@ export class Deadline {
   }
 }
 
-function settledLater(): { readonly promise: Promise<never>; readonly reject: (reason: unknown) => void } {
+function rejectablePromise(): {
+  readonly promise: Promise<never>
+  readonly reject: (reason: unknown) => void
+} {
   let reject = (_reason: unknown): void => {}
   const promise = new Promise<never>((_, rejects) => {
     reject = rejects

@@ -2,19 +2,19 @@
 import type { ErrorCode } from '../errors.js'
 import { answerTimer } from './deadline.js'
 import type { Platform } from './platform.js'
-import type { Asked, Fields, Lost, Reply, Target, Targets } from './target.js'
+import type { Fields, Lost, Reply, Target, TargetQuery, Targets } from './target.js'
 
 const NOT_FOUND = 404
 /** What every build says of a missing key. Its other 404s are about the path, such as one with a gateway's prefix left in it. */
 const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
-const SEVERAL = 300
+const MULTIPLE_CHOICES = 300
 const META = 'rotunda-meta-'
 /** Each request under way takes a connection, and a process may open only so many. */
-const MOST_FETCHES = 256
+const MAX_FETCHES = 256
 const PING_MS = 2_000
 /** A node that has its timeout from us answers by then, or says nothing at all. */
-const PATIENCE = 1.1
+const TIMEOUT_FACTOR = 1.1
 
 function base64url(bytes: Uint8Array): string {
   let text = ''
@@ -98,22 +98,22 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   const isMarked = context !== undefined || headers.has('Rotunda-Api')
   // Without quotes, and without what the form of the answer or a compressing proxy adds.
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
-  if (!response.ok && status !== SEVERAL) return errorOf(response, op, context)
+  if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
     const json = await jsonOf(response)
-    if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreign(response)
-    if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreign(response)
-    if (!Array.isArray(json?.keys) || json.cursor === undefined) return foreign(response)
+    if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
+    if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreignReply(response)
+    if (!Array.isArray(json?.keys) || json.cursor === undefined) return foreignReply(response)
     const keys = json.keys.map((key) => (typeof key === 'string' ? key : fromBase64(key.key64)))
     return { status: 'ok', cursor: json.cursor, keys }
   }
   // A redirect can turn a write into a GET, or lead to another page of a node.
   if (op === 'get' ? context === undefined : !isMarked || status !== NO_CONTENT) {
     await response.body?.cancel()
-    return foreign(response)
+    return foreignReply(response)
   }
   if (status === NO_CONTENT) return { status: 'written', context }
-  if (status === SEVERAL) {
+  if (status === MULTIPLE_CHOICES) {
     const { versions } = (await response.json()) as { versions: VersionJson[] }
     return {
       status: 'siblings',
@@ -144,7 +144,7 @@ async function jsonOf(response: Response): Promise<Record<string, unknown> | und
 }
 
 /** A gateway or a sign-in page has answered. It may have passed a write on before. */
-function foreign({ status }: Response): Reply {
+function foreignReply({ status }: Response): Reply {
   const message = `HTTP ${status} from something that is no node of Rotunda`
   return { status: 'error', code: 'QUORUM_UNMET', message, written: 'maybe' }
 }
@@ -154,7 +154,7 @@ async function errorOf(response: Response, op: unknown, context: string | undefi
   const error = (await jsonOf(response))?.error as { code: ErrorCode; message: string } | undefined
   // Gateways have errors of the same shape. Browsers hide the header from pages of other origins.
   const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
-  if (!isMarked || typeof error?.code !== 'string') return foreign(response)
+  if (!isMarked || typeof error?.code !== 'string') return foreignReply(response)
   if (status === NOT_FOUND && (op === 'get' || op === 'touch') && error.message === NO_SUCH_KEY)
     return { status: 'missing', context }
   const mayBe = status >= 500 && !['OVERLOADED', 'NOT_READY'].includes(error.code)
@@ -178,11 +178,11 @@ class HttpTarget implements Target {
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     const aborter = new AbortController()
-    const late = answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * PATIENCE, () =>
+    const late = answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, () =>
       aborter.abort(new Error('no answer in time')),
     )
     let isForgotten = false
-    this.#fetched(fields, aborter.signal)
+    this.#send(fields, aborter.signal)
       .catch((error): Lost => {
         const { message, cause } = error as Error
         const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
@@ -212,7 +212,7 @@ class HttpTarget implements Target {
     return this.#platform.fetch(url, request)
   }
 
-  async #fetched(fields: Fields, signal: AbortSignal): Promise<Reply> {
+  async #send(fields: Fields, signal: AbortSignal): Promise<Reply> {
     const token = await this.#token?.()
     const request: RequestInit = {
       method: METHODS[fields.op as string]!,
@@ -225,7 +225,7 @@ class HttpTarget implements Target {
     const reply = await replyOf(await this.#fetchUncached(urlOf(this.address, fields), request), fields)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
-      return this.#fetched({ ...fields, ttl: undefined }, signal)
+      return this.#send({ ...fields, ttl: undefined }, signal)
     return reply
   }
 }
@@ -233,14 +233,14 @@ class HttpTarget implements Target {
 export class HttpTargets implements Targets {
   readonly #targets: readonly Target[]
   #turn = 0
-  readonly troubles = []
-  readonly capacity = MOST_FETCHES
+  readonly connectErrors = []
+  readonly capacity = MAX_FETCHES
 
   constructor(platform: Platform, urls: readonly string[], token: (() => Promise<string>) | undefined) {
     this.#targets = urls.map((url) => new HttpTarget(platform, url, token))
   }
 
-  choose({ tried }: Asked): Target {
+  choose({ tried }: TargetQuery): Target {
     const first = this.#turn++
     const inTurn = this.#targets.map((_, index) => this.#targets[(first + index) % this.#targets.length]!)
     return inTurn.find((target) => !tried.includes(target)) ?? inTurn[0]!

@@ -48,8 +48,8 @@ interface Drafted extends Draft {
 }
 
 /** Bounds of one shared write: calls, bytes of their drafts, and the time that the first draft waits for the others. */
-const MOST_JOBS = 4_096
-const MOST_DRAFT_BYTES = 32 * 1024 * 1024
+const MAX_JOBS = 4_096
+const MAX_DRAFT_BYTES = 32 * 1024 * 1024
 const GATHER_MS = 50
 
 /** A promise callback runs in the async context in which it was attached, so `change` sees its own caller's AsyncLocalStorage. */
@@ -178,7 +178,7 @@ export class KeyQueue {
     while (this.#jobs.size > 0) {
       const batch: Job[] = []
       for (const job of this.#jobs)
-        if (job.group !== (batch[0] ?? job).group || batch.push(job) === MOST_JOBS) break
+        if (job.group !== (batch[0] ?? job).group || batch.push(job) === MAX_JOBS) break
       if (typeof batch[0]!.work === 'function') await this.#overwrite(batch as Job<Overwrite>[])
       else await this.#update(batch as Job<Update>[])
     }
@@ -216,7 +216,7 @@ export class KeyQueue {
       const waitMs = endMs - this.#platform.monotonicMs()
       // A shared write ends with the earliest deadline, so only calls with about as much time share one.
       const hasLikeTime = job.deadline.leftMs > leftMs / 2 && job.deadline.leftMs < leftMs * 2
-      if (job !== first && (waitMs <= 0 || !hasLikeTime || bytes > MOST_DRAFT_BYTES || !this.#context)) break
+      if (job !== first && (waitMs <= 0 || !hasLikeTime || bytes > MAX_DRAFT_BYTES || !this.#context)) break
       if (this.#begin(job)) bytes += await this.#draft(job, read, drafts, waitMs)
     }
     await this.#write(drafts)

@@ -11,19 +11,19 @@ import type { Version } from './errors.js'
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value
 
 /** A name for a value by which the same one is known: object members in the order of their names. */
-function nameOf(value: unknown): string {
+function canonicalText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
-  if (Array.isArray(value)) return `[${value.map(nameOf).join()}]`
-  if (!isPlainObject(value)) return jsonNameOf(value)
+  if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`
+  if (!isPlainObject(value)) return instanceText(value)
   return `{${Object.keys(value)
     .sort()
-    .map((name) => `${JSON.stringify(name)}:${nameOf((value as Record<string, unknown>)[name])}`)
+    .map((name) => `${JSON.stringify(name)}:${canonicalText((value as Record<string, unknown>)[name])}`)
     .join()}}`
 }
 
-function jsonNameOf(value: object): string {
+function instanceText(value: object): string {
   if (isDate(value)) return `Date ${value.getTime()}`
-  if (isMap(value) || isSet(value)) return `${value.constructor.name} ${nameOf([...value])}`
+  if (isMap(value) || isSet(value)) return `${value.constructor.name} ${canonicalText([...value])}`
   if (isBytes(value)) return `bytes ${value.join()}`
   return jsonText({ ...value })
 }
@@ -32,13 +32,13 @@ function jsonNameOf(value: object): string {
 export function newest<Value>(_values: Value[], versions: readonly Version<Value>[]): Value {
   return versions.reduce((best, one) => {
     const later = one.writtenAt.getTime() - best.writtenAt.getTime()
-    return later > 0 || (later === 0 && nameOf(one.value) > nameOf(best.value)) ? one : best
+    return later > 0 || (later === 0 && canonicalText(one.value) > canonicalText(best.value)) ? one : best
   }).value
 }
 
 /** All members of lists, each once, in an order that does not depend on who had them. A member that one writer removed comes back if another version still has it. */
 export function union<Member>(lists: readonly (readonly Member[])[]): Member[] {
-  const byName = new Map(lists.flat().map((member) => [nameOf(member), member]))
+  const byName = new Map(lists.flat().map((member) => [canonicalText(member), member]))
   return [...byName].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, member]) => member)
 }
 
@@ -71,7 +71,7 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       string)[]
     const merged = names.map((name) => {
       const found = values.filter((value) => value[name] !== undefined).map((value) => value[name])
-      const distinct = [...new Map(found.map((one) => [nameOf(one), one])).entries()].sort(ascending)
+      const distinct = [...new Map(found.map((one) => [canonicalText(one), one])).entries()].sort(ascending)
       const alternatives = distinct.map(([, one]) => one)
       const merge = merges[name]
       return [

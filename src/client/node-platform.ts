@@ -78,7 +78,7 @@ function secureConnection(url: string, tls: ConnectionOptions, opened: (tcp: Tcp
 }
 
 function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}): PlatformSocket {
-  let trouble = ''
+  let lastError = ''
   let reset = (): void => {}
   /** Otherwise what is on its way still arrives when the network does its work again. */
   const resetBy = (tcp: Tcp): void => {
@@ -114,7 +114,7 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
       }
     },
     close: () => webSocket.close(1000),
-    cut() {
+    terminate() {
       reset()
       webSocket.terminate()
     },
@@ -122,13 +122,13 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   webSocket.on('message', (message: Uint8Array) => socket.received(message))
   webSocket.on('error', (error: Error & { code?: string }) => {
     const said = NO_TLS.test(error.message) ? 'it does not speak TLS' : error.message
-    trouble ||= said || error.code || 'the connection failed'
+    lastError ||= said || error.code || 'the connection failed'
   })
   webSocket.on('unexpected-response', async (_request, response) => {
-    trouble = await reasonOf(response as HttpAnswer)
+    lastError = await reasonOf(response as HttpAnswer)
     webSocket.terminate()
   })
-  webSocket.on('close', (code, reason) => socket.closed(code, reason.toString() || trouble))
+  webSocket.on('close', (code, reason) => socket.closed(code, reason.toString() || lastError))
   return socket
 }
 

@@ -1,7 +1,7 @@
 /** `rotunda/client` in Node. */
 import type { Client, ClientOptions } from './client.js'
 import { type ClientTls, nodePlatform, nodePlatformWith } from './node-platform.js'
-import { answering, openOn } from './open.js'
+import { openOn, untilConnected } from './open.js'
 
 export * from './exports.js'
 export type { ClientTls }
@@ -22,5 +22,5 @@ export async function connect(
   urls: string | readonly string[],
   options?: NodeClientOptions,
 ): Promise<Client> {
-  return await answering(open(urls, options))
+  return await untilConnected(open(urls, options))
 }

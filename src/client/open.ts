@@ -1,8 +1,8 @@
 /** Opening a client, the same wherever it runs. */
 import { badArgument, checkOption, checkOptions } from './arguments.js'
-import { Client, type ClientEvent, type ClientOptions, type Connections } from './client.js'
+import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
+import { ConnectionPool } from './connection-pool.js'
 import { HttpTargets } from './http-targets.js'
-import { Links } from './links.js'
 import type { Platform } from './platform.js'
 
 /** A node's URL as people write it: `n1:7400` and `ws://…` are meant as well. */
@@ -55,22 +55,22 @@ export function openOn(
   checkClientOptions(options)
   const token = tokenOf(options)
   let client: Client | undefined
-  const connections: Connections =
+  const transport: Transport =
     options.transport === 'http'
       ? new HttpTargets(platform, urls, token)
-      : new Links(platform, {
+      : new ConnectionPool(platform, {
           urls,
           direct: options.direct ?? directByDefault,
           timeoutMs: options.timeoutMs ?? 5_000,
           token,
-          tell: (event: ClientEvent) => client?.tell(event),
+          emit: (event: ClientEvent) => client?.tell(event),
         })
-  client = new Client(platform, connections, options)
+  client = new Client(platform, transport, options)
   return client
 }
 
 /** Resolves once any of the URLs has answered; rejects by the deadline, with each address and why. */
-export async function answering(client: Client): Promise<Client> {
+export async function untilConnected(client: Client): Promise<Client> {
   try {
     await client.call({ op: 'ping' }, false, client.deadline({}))
     return client

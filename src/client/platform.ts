@@ -11,7 +11,7 @@ export interface PlatformSocket {
   send(pieces: readonly Uint8Array[]): void
   close(): void
   /** At once, whatever the other side does. */
-  cut(): void
+  terminate(): void
 }
 
 export interface Timer {
@@ -53,7 +53,7 @@ export function refusedSocket(reason: string): PlatformSocket {
     unsentBytes: 0,
     send: nothing,
     close: nothing,
-    cut: nothing,
+    terminate: nothing,
   }
   void Promise.resolve().then(() => (socket as PlatformSocket).closed(1006, reason))
   return socket

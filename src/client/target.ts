@@ -19,7 +19,7 @@ export interface Target {
   /** When it was last heard, on the platform's monotonic clock. */
   readonly lastHeardMs: number
   /** It has been probed and has not answered yet. */
-  readonly isDoubted?: boolean
+  readonly isSuspected?: boolean
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
   /** `done` is called once, later. The function that comes back forgets the request: then it is not called. */
@@ -29,7 +29,7 @@ export interface Target {
 }
 
 /** A request for one key or bucket, as far as it decides who is asked. */
-export interface Asked {
+export interface TargetQuery {
   readonly fields: Fields
   readonly isWrite: boolean
   /** Asked already, for this call. */
@@ -38,11 +38,11 @@ export interface Asked {
 
 export interface Targets {
   /** Who is to be asked next; undefined: nobody can be, now. */
-  choose(asked: Asked): Target | undefined
+  choose(asked: TargetQuery): Target | undefined
   /** Calls `again` once, when there may be somebody; the function that comes back takes that back. */
   wait(again: () => void): () => void
   /** False while no connection works. */
   readonly isReachable?: boolean
   /** Why nobody can be reached, for the error. */
-  readonly troubles: readonly { readonly address: string; readonly reason: string }[]
+  readonly connectErrors: readonly { readonly address: string; readonly reason: string }[]
 }

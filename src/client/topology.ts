@@ -17,17 +17,17 @@ export interface TopologyMessage {
   readonly partitions: readonly (readonly number[])[]
 }
 
-const NOBODY: readonly Member[] = []
+const NO_MEMBERS: readonly Member[] = []
 
 const encoder = new TextEncoder()
 /** Holds every valid bucket and key. Longer ones are cut, and any node refuses them. */
-const named = new Uint8Array(2_048)
+const hashInput = new Uint8Array(2_048)
 
-/** Writes a name into `named`, and returns where it ends. */
+/** Writes a name into `hashInput`, and returns where it ends. */
 function append(name: string | Uint8Array, at: number): number {
-  if (typeof name === 'string') return at + encoder.encodeInto(name, named.subarray(at)).written
-  const bytes = name.subarray(0, named.length - at)
-  named.set(bytes, at)
+  if (typeof name === 'string') return at + encoder.encodeInto(name, hashInput.subarray(at)).written
+  const bytes = name.subarray(0, hashInput.length - at)
+  hashInput.set(bytes, at)
   return at + bytes.length
 }
 
@@ -47,12 +47,12 @@ export class Topology {
 
   /** In the order of the preference list. */
   ownersOf(bucket: string | Uint8Array, key: string | Uint8Array): readonly Member[] {
-    if (this.#partitions.length === 0) return NOBODY
+    if (this.#partitions.length === 0) return NO_MEMBERS
     const keyAt = append(bucket, 1)
-    named[0] = keyAt - 1
+    hashInput[0] = keyAt - 1
     const end = append(key, keyAt)
     // Shifts are taken modulo 32: one partition is number 0.
-    const partition = this.#shift === 32 ? 0 : md5Top32(named.subarray(0, end)) >>> this.#shift
+    const partition = this.#shift === 32 ? 0 : md5Top32(hashInput.subarray(0, end)) >>> this.#shift
     return this.#partitions[partition]!
   }
 }

@@ -1,23 +1,23 @@
 /** The node in this process as a client's only target: no network, the same requests and answers. */
-import type { Connections } from '../client/client.js'
+import type { Transport } from '../client/client.js'
 import type { Fields, Lost, Reply, Target } from '../client/target.js'
 import { isBytes } from '../realms.js'
 import type { Api } from '../server/api.js'
 
 /** Bytes that belong to whoever gets them: the other side uses its own again. */
-function ownBytes<Value>(value: Value): Value {
+function copyBytes<Value>(value: Value): Value {
   return isBytes(value) ? (Uint8Array.from(value) as Value) : value
 }
 
-function ownReply(answer: Reply): Reply {
+function copyReply(answer: Reply): Reply {
   const { versions } = answer as { readonly versions?: readonly { readonly value: Uint8Array }[] }
   if (versions === undefined) return answer
-  return { ...answer, versions: versions.map((version) => ({ ...version, value: ownBytes(version.value) })) }
+  return { ...answer, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
 }
 
-export class LocalTargets implements Connections, Target {
+export class LocalTargets implements Transport, Target {
   readonly address = 'this process'
-  readonly troubles = []
+  readonly connectErrors = []
   readonly #perform: Api['perform']
 
   constructor(perform: Api['perform']) {
@@ -41,9 +41,9 @@ export class LocalTargets implements Connections, Target {
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     let isWanted = true
-    const given = 'value' in fields ? { ...fields, value: ownBytes(fields.value) } : fields
+    const given = 'value' in fields ? { ...fields, value: copyBytes(fields.value) } : fields
     this.#perform(given, (answer) => {
-      const reply = ownReply(answer)
+      const reply = copyReply(answer)
       // Fake timers replace queueMicrotask.
       void Promise.resolve().then(() => {
         if (isWanted) done(reply)

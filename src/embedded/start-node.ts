@@ -27,12 +27,12 @@ import { type NodeSettings, planOf } from './settings.js'
 const READY_STEP_MS = 5
 
 const PORT_TRIES = 10
-const TAKEN = /EADDRINUSE|another process listens at/
+const PORT_IN_USE = /EADDRINUSE|another process listens at/
 
 const NO_LOG: Log = { debug() {}, info() {}, warn() {}, error() {} }
 
 /** Parts that the caller supplies. */
-export interface OwnParts {
+export interface StartOverrides {
   readonly makeNode?: MakeNode
   readonly clientClass?: typeof Client
 }
@@ -110,7 +110,7 @@ async function close(
 /** Resolves when the node serves. Rejects with one sentence where it cannot. */
 export async function startNode(
   settings: NodeSettings,
-  { makeNode, clientClass = Client }: OwnParts = {},
+  { makeNode, clientClass = Client }: StartOverrides = {},
 ): Promise<StartedNode> {
   const { config: wanted, temporary } = planOf(settings)
   const remove = () => {
@@ -127,12 +127,12 @@ export async function startNode(
     for (let tries = 1; ; tries++) {
       const config = await withPorts(wanted)
       try {
-        const composed = await serving(config, secret, log, settings.signal, makeNode)
+        const composed = await startServing(config, secret, log, settings.signal, makeNode)
         const client = new clientClass(nodePlatform, new LocalTargets(composed.api.perform), {})
         return new StartedNode(config, composed, client, remove)
       } catch (error) {
         // Others have to be told the port before the node listens there: meanwhile somebody may have taken it.
-        if (!isAnyPort || tries === PORT_TRIES || !TAKEN.test(String(error))) throw error
+        if (!isAnyPort || tries === PORT_TRIES || !PORT_IN_USE.test(String(error))) throw error
       }
     }
   } catch (error) {
@@ -147,7 +147,7 @@ async function untilReady({ node }: ComposedNode): Promise<void> {
   while (!node.health().ready && performance.now() < untilMs) await sleep(READY_STEP_MS)
 }
 
-async function serving(
+async function startServing(
   config: NodeConfig,
   secret: Secret,
   log: Log,
@@ -178,7 +178,7 @@ async function serving(
   // An old copy of its directory: the other members fill an empty one.
   const directory = await setAside(config, Date.now())
   log.warn('set-aside', { reason: failure.message, directory })
-  return serving(
+  return startServing(
     { ...config, join: failure.join?.map(hostPort) ?? config.join },
     secret,
     log,

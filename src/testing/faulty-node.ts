@@ -69,7 +69,7 @@ export class FaultyNode {
   }
 
   /** True if the node is ready and knows of no partition that moves. */
-  get isSettled(): boolean {
+  get isStable(): boolean {
     const { members, transfers } = this.#node.cluster()
     return (
       this.#node.health().ready &&
@@ -168,14 +168,14 @@ class FaultyNetwork implements Network {
   cut(peerId: string): void {
     if (this.#cut.has(peerId)) return
     this.#cut.add(peerId)
-    if (this.#connected.has(peerId)) this.#tell((sink) => sink.peerDown(peerId, 'cut by a test'))
+    if (this.#connected.has(peerId)) this.#emit((sink) => sink.peerDown(peerId, 'cut by a test'))
   }
 
   heal(): void {
     for (const peerId of this.#cut) {
       this.#cut.delete(peerId)
       const hello = this.#connected.get(peerId)
-      if (hello !== undefined) this.#tell((sink) => sink.peerUp(peerId, hello))
+      if (hello !== undefined) this.#emit((sink) => sink.peerUp(peerId, hello))
     }
   }
 
@@ -184,20 +184,20 @@ class FaultyNetwork implements Network {
     const filter: Required<NetworkSink> = {
       peerUp: (peerId, peerHello) => {
         this.#connected.set(peerId, peerHello)
-        this.#tellUnlessCut(peerId, (sink) => sink.peerUp(peerId, peerHello))
+        this.#emitUnlessCut(peerId, (sink) => sink.peerUp(peerId, peerHello))
       },
       peerDown: (peerId, reason) => {
         this.#connected.delete(peerId)
-        this.#tellUnlessCut(peerId, (sink) => sink.peerDown(peerId, reason))
+        this.#emitUnlessCut(peerId, (sink) => sink.peerDown(peerId, reason))
       },
       frame: (peerId, channel, bytes) => this.#receive(peerId, channel, bytes),
-      drained: (peerId) => this.#tellUnlessCut(peerId, (sink) => sink.drained?.(peerId)),
+      drained: (peerId) => this.#emitUnlessCut(peerId, (sink) => sink.drained?.(peerId)),
       dialReached: (address, peerId) =>
-        this.#tellUnlessCut(peerId, (sink) => sink.dialReached?.(address, peerId)),
-      dialFailed: (...args) => this.#tell((sink) => sink.dialFailed(...args)),
-      peerDialFailed: (...args) => this.#tell((sink) => sink.peerDialFailed?.(...args)),
-      refused: (...args) => this.#tell((sink) => sink.refused?.(...args)),
-      sought: (...args) => this.#tell((sink) => sink.sought?.(...args)),
+        this.#emitUnlessCut(peerId, (sink) => sink.dialReached?.(address, peerId)),
+      dialFailed: (...args) => this.#emit((sink) => sink.dialFailed(...args)),
+      peerDialFailed: (...args) => this.#emit((sink) => sink.peerDialFailed?.(...args)),
+      refused: (...args) => this.#emit((sink) => sink.refused?.(...args)),
+      sought: (...args) => this.#emit((sink) => sink.sought?.(...args)),
     }
     this.#real.start(hello, filter, done)
   }
@@ -240,17 +240,17 @@ class FaultyNetwork implements Network {
     // A connection to a frozen process ends too, once its send window stays full.
     if (this.#heldBytes > limits.peerDataWindowBytes) return this.#real.drop(peerId, 'paused by a test')
     this.#heldBytes += bytes.length
-    this.#tell((sink) => {
+    this.#emit((sink) => {
       this.#heldBytes -= bytes.length
       sink.frame(peerId, channel, bytes)
     })
   }
 
-  #tellUnlessCut(peerId: string, event: (sink: NetworkSink) => void): void {
-    if (!this.#cut.has(peerId)) this.#tell(event)
+  #emitUnlessCut(peerId: string, event: (sink: NetworkSink) => void): void {
+    if (!this.#cut.has(peerId)) this.#emit(event)
   }
 
-  #tell(event: (sink: NetworkSink) => void): void {
+  #emit(event: (sink: NetworkSink) => void): void {
     this.#scheduler.run(() => {
       if (this.#sink !== undefined) event(this.#sink)
     })

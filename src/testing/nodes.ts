@@ -15,7 +15,7 @@ const PARTITIONS = 16
 
 const POLL_MS = 2
 /** Counted in polls, at least 30 seconds, so that a breakpoint does not use them up. */
-const MOST_POLLS = 15_000
+const MAX_POLLS = 15_000
 
 export async function startNodes(settings: TestClusterSettings, wallMs: () => number): Promise<Nodes> {
   const isKnown = (name: string) => SETTINGS.some((known) => known === name)
@@ -54,7 +54,7 @@ export class Nodes {
     }
     await until(
       'its nodes have not all joined',
-      () => this.#areConnected() && this.#all.every((node) => node.isSettled),
+      () => this.#areConnected() && this.#all.every((node) => node.isStable),
     )
   }
 
@@ -120,7 +120,7 @@ export class Nodes {
 }
 
 async function until(problem: string, isDone: () => boolean): Promise<void> {
-  for (let polls = 0; polls < MOST_POLLS; polls++) {
+  for (let polls = 0; polls < MAX_POLLS; polls++) {
     await sleep(POLL_MS)
     if (isDone()) return
   }

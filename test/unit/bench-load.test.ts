@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { decodeFrame, encodeFrame, type Message } from '../../bench/floor/frames.js'
-import { type Answer, HEAD_ROOM_BYTES, ResponseReader } from '../../bench/load/connection.js'
+import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../bench/load/connection.js'
 import { BlindWorkload, KeyedWorkload, KeySet, type Turn, Values } from '../../bench/load/workload.js'
 import { XorShift } from '../../bench/load/xorshift.js'
 import { parseOptions, UsageError } from '../../bench/options.js'
@@ -13,7 +13,7 @@ function answerOf(status: number, context = '', body: Buffer = NOTHING): Answer 
 }
 
 function turnOf(seed = 1): Turn {
-  const out = Buffer.alloc(HEAD_ROOM_BYTES + 64)
+  const out = Buffer.alloc(HEAD_BUFFER_BYTES + 64)
   return { host: 'h', random: new XorShift(seed), out, key: 0, version: 0, writing: false }
 }
 

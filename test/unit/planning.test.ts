@@ -1,6 +1,6 @@
 /** Plans against what happens when the change is recorded. */
 import test from 'ava'
-import { makeRow } from '../../bench/entropy/replica.js'
+import { makeRow } from '../../bench/anti-entropy/replica.js'
 import type { Planned, PlanRequest } from '../../src/node/administration.js'
 import { plan } from '../../src/node/rebalance/planning.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'

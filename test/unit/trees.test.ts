@@ -1,6 +1,6 @@
 /** After any mix of commits, scans and invalidations, the trees equal those built from the same rows. */
 import test from 'ava'
-import { makeRow, type StoredRow } from '../../bench/entropy/replica.js'
+import { makeRow, type StoredRow } from '../../bench/anti-entropy/replica.js'
 import { type ScannedPage, type TreePage, Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Prng } from '../sim/prng.js'
 

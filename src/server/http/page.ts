@@ -15,7 +15,7 @@ import { TEXT } from './schema.js'
 export const PAGE_PATH = '/page'
 
 /** Beside the compiled code. */
-const FOLDER = new URL('../../page/', import.meta.url)
+const FOLDER = new URL('../../dashboard/', import.meta.url)
 
 const OK = 200
 const NOT_MODIFIED = 304

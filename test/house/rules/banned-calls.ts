@@ -33,7 +33,7 @@ const OUTSIDE = within(
   'src/testing/',
   'src/real-timers.ts',
   'src/adapters/',
-  'src/page/',
+  'src/dashboard/',
   'src/main.ts',
   'src/client/node-platform.ts',
   'src/client/browser-platform.ts',

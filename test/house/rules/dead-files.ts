@@ -8,7 +8,7 @@ const ENTRIES = [
   'src/client/node.ts',
   'src/client/browser.ts',
   'src/testing/index.ts',
-  'src/page/main.ts',
+  'src/dashboard/main.ts',
   'src/adapters/keyv.ts',
   'src/adapters/express-session.ts',
 ]

@@ -18,7 +18,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   io: ['ports', 'wire', 'kernel', 'base', 'native'],
   adapters: ['client', 'base'],
   findings: ['wire', 'base'],
-  page: ['findings', 'client', 'base'],
+  dashboard: ['findings', 'client', 'base'],
   client: ['base'],
   kernel: ['base', 'native'],
   ports: ['base'],
@@ -26,8 +26,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Layers without Node's own modules, and those without packages. */
-const NO_NODE = new Set(['protocol', 'wire', 'ports', 'client', 'findings', 'page', 'node', 'kernel'])
-const NO_PACKAGE = new Set(['protocol', 'wire', 'ports', 'findings', 'page', 'node', 'kernel', 'base'])
+const NO_NODE = new Set(['protocol', 'wire', 'ports', 'client', 'findings', 'dashboard', 'node', 'kernel'])
+const NO_PACKAGE = new Set(['protocol', 'wire', 'ports', 'findings', 'dashboard', 'node', 'kernel', 'base'])
 
 /** Base files that pure layers lean on are pure themselves. */
 const PURE_BASE = new Set(['src/limits.ts', 'src/errors.ts'])

@@ -2,7 +2,7 @@ import { blanked } from '../blank.js'
 import { type Finding, lineAt, type Source } from '../repository.js'
 
 /** Code that never runs inside the tests of an application, and the replacements themselves. */
-const EXEMPT = /^src\/(cli\/|page\/|main\.ts|realms\.ts|real-timers\.ts|client\/browser-platform\.ts)/
+const EXEMPT = /^src\/(cli\/|dashboard\/|main\.ts|realms\.ts|real-timers\.ts|client\/browser-platform\.ts)/
 
 const TIMER = /(?<![.\w])(?:set|clear)(?:Timeout|Interval|Immediate)(?=\()/g
 const BYTES = /\binstanceof Uint8Array\b/g

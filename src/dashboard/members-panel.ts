@@ -4,8 +4,8 @@ import type { MemberJson, RingJson } from '../cluster-json.js'
 import { bytesText, duration } from '../findings/amounts.js'
 import type { Seen as SeenMember } from '../findings/look.js'
 import { type Child, html } from './dom.js'
-import type { Machine, Machines } from './machines.js'
-import type { Seen } from './watch.js'
+import type { Host, HostView } from './hosts.js'
+import type { Snapshot } from './poller.js'
 
 /** Whoever is pointed at or pressed stands out in the ring. */
 interface Choice {
@@ -15,7 +15,7 @@ interface Choice {
   press(id: string): void
 }
 
-export function membersPanel({ cluster, ring }: Machines, look: Seen['look'], choice: Choice): Node {
+export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look'], choice: Choice): Node {
   const owned = partitionsOwned(ring)
   const most = Math.max(1, ...owned.values())
   const present = cluster.members
@@ -96,10 +96,10 @@ function place({ zone, weight, address }: MemberJson, hasZones: boolean): string
 }
 
 /** A sign, a word, and for how long. */
-function stateOf(member: Machine): Child[] {
-  const { ailing } = member
-  const { status, liveness, incomplete, silentSeconds, address } = ailing ?? member
-  const who = ailing === undefined ? '' : `${ailing.name} `
+function stateOf(member: Host): Child[] {
+  const { unhealthyProcess } = member
+  const { status, liveness, incomplete, silentSeconds, address } = unhealthyProcess ?? member
+  const who = unhealthyProcess === undefined ? '' : `${unhealthyProcess.name} `
   const since = silentSeconds == null ? '' : ` for ${duration(silentSeconds)}`
   const signed = (sign: string, mood: string, word: string) => [
     html('span', { class: `sign is-${mood}`, 'aria-hidden': 'true' }, sign),

@@ -108,10 +108,10 @@ export class MemoryReplica {
     const found = this.#rows[at]
     const here = found !== undefined && Buffer.compare(found.rowKey, rowKey) === 0 ? found.row : undefined
     const before = here === undefined || here === 'unreadable' ? NOTHING : here
-    const room = Buffer.allocUnsafe(mergeBound(before, object))
-    const length = mergeRow(before, object, here === 'unreadable', room)
+    const buffer = Buffer.allocUnsafe(mergeBound(before, object))
+    const length = mergeRow(before, object, here === 'unreadable', buffer)
     if (length <= 0) return
-    const row = Buffer.from(room.subarray(0, length))
+    const row = Buffer.from(buffer.subarray(0, length))
     sealRow(rowKey, row, 1)
     this.#rows.splice(at, here === undefined ? 0 : 1, { rowKey, row })
     this.trees.committed(rowKey, here === 'unreadable' ? undefined : here, row)

@@ -2,9 +2,9 @@
 import { bytesText, duration } from '../findings/amounts.js'
 import type { Report } from '../findings/look.js'
 import { html } from './dom.js'
-import type { Seen } from './watch.js'
+import type { Snapshot } from './poller.js'
 
-export function upkeepPanel({ cluster, look }: Seen): Node {
+export function backgroundPanel({ cluster, look }: Snapshot): Node {
   const reports = (look?.members ?? []).flatMap(({ name, report }) =>
     report === undefined ? [] : [{ name, ...report }],
   )

@@ -3,9 +3,9 @@
 import type { ClusterJson } from '../cluster-json.js'
 import { barText, shareMoved } from '../findings/move-progress.js'
 import { type Child, html } from './dom.js'
-import type { Seen } from './watch.js'
+import type { Snapshot } from './poller.js'
 
-export function movePanel({ move, members }: ClusterJson, arrived: Seen['arrived']): Child {
+export function rebalancePanel({ move, members }: ClusterJson, arrived: Snapshot['arrived']): Child {
   if (move == null) return undefined
   const share = shareMoved(move, arrived)
   return html(

@@ -1,9 +1,9 @@
 import test from 'ava'
-import { AnswerTimes } from '../../src/client/link.js'
+import { LatencyTracker } from '../../src/client/connection.js'
 
-function timesOf(...answers: readonly (readonly [ms: number, nowMs: number])[]): AnswerTimes {
-  const times = new AnswerTimes()
-  for (const [ms, nowMs] of answers) times.took(ms, nowMs)
+function timesOf(...answers: readonly (readonly [ms: number, nowMs: number])[]): LatencyTracker {
+  const times = new LatencyTracker()
+  for (const [ms, nowMs] of answers) times.record(ms, nowMs)
   return times
 }
 
@@ -12,15 +12,15 @@ test('a node is far when even its soonest answers take much longer than those of
   t.false(timesOf([40, 0], [2, 100]).isFar(1), 'a pause is nothing')
   t.false(timesOf([9, 0]).isFar(1), 'nor are some milliseconds')
   t.false(timesOf([60, 0]).isFar(40), 'where all are far away, none is')
-  t.false(new AnswerTimes().isFar(1), 'nothing is known yet')
+  t.false(new LatencyTracker().isFar(1), 'nothing is known yet')
 })
 
 test('what was long ago says nothing', (t) => {
-  t.is(timesOf([1, 0], [30, 499]).leastMs, 1)
-  t.is(timesOf([1, 0], [30, 600]).leastMs, 1)
-  t.is(timesOf([1, 0], [30, 600], [30, 1_100]).leastMs, 30)
-  t.is(timesOf([30, 0], [1, 9_000]).leastMs, 1)
-  t.is(timesOf([1, 0], [30, 9_000]).leastMs, 30)
+  t.is(timesOf([1, 0], [30, 499]).minMs, 1)
+  t.is(timesOf([1, 0], [30, 600]).minMs, 1)
+  t.is(timesOf([1, 0], [30, 600], [30, 1_100]).minMs, 30)
+  t.is(timesOf([30, 0], [1, 9_000]).minMs, 1)
+  t.is(timesOf([1, 0], [30, 9_000]).minMs, 30)
 })
 
 test('a node that is avoided is tried once in a while', (t) => {

@@ -1,7 +1,7 @@
 /** Members with several processes, as the page shows them. */
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
-import { asMachines } from '../../src/page/machines.js'
+import { groupByHost } from '../../src/dashboard/hosts.js'
 
 const process = (name: string, liveness = 'up') => ({
   id: `id of ${name}`,
@@ -18,9 +18,9 @@ function seen(members: readonly ReturnType<typeof process>[]): readonly [Cluster
 }
 
 test('a member owns what its processes own, and goes by its own name', (t) => {
-  const { cluster, ring } = asMachines(...seen(['b', 'b/2', 'a', 'a/2'].map((name) => process(name))))
+  const { cluster, ring } = groupByHost(...seen(['b', 'b/2', 'a', 'a/2'].map((name) => process(name))))
   t.deepEqual(
-    cluster.members.map(({ name, ailing }) => [name, ailing]),
+    cluster.members.map(({ name, unhealthyProcess }) => [name, unhealthyProcess]),
     [
       ['a', undefined],
       ['b', undefined],
@@ -40,17 +40,17 @@ test('a member owns what its processes own, and goes by its own name', (t) => {
 
 test('a process that is away is named beside its member, also when it was the one that was asked', (t) => {
   const [asked, ring] = seen([process('a/2', 'self'), process('a'), process('b'), process('b/2', 'down')])
-  const { cluster } = asMachines(asked, ring)
+  const { cluster } = groupByHost(asked, ring)
   t.is(cluster.self, 'id of a')
   t.deepEqual(
-    cluster.members.map(({ ailing }) => ailing?.name),
+    cluster.members.map(({ unhealthyProcess }) => unhealthyProcess?.name),
     [undefined, 'b/2'],
   )
 })
 
 test('members of one process each stay as they are', (t) => {
   const [cluster, ring] = seen([process('a'), process('b'), process('c')])
-  const machines = asMachines(cluster, ring)
-  t.is(machines.cluster, cluster)
-  t.is(machines.ring, ring)
+  const hosts = groupByHost(cluster, ring)
+  t.is(hosts.cluster, cluster)
+  t.is(hosts.ring, ring)
 })

@@ -5,10 +5,10 @@ import { machineName } from '../core-names.js'
 import { count } from '../findings/amounts.js'
 import type { Finding } from '../findings/finding.js'
 
-export type Mood = 'well' | 'soon' | 'now'
+export type Severity = 'well' | 'soon' | 'now'
 
 export interface Verdict {
-  readonly mood: Mood
+  readonly mood: Severity
   readonly sentence: string
   /** What to do, where the sentence is about one thing. */
   readonly remedy: string | undefined
@@ -56,10 +56,10 @@ function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions
   if (n === 0) return 'It serves nobody until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)
-  const machines = (some: typeof owners) => new Set(some.map(({ name }) => machineName(name))).size
-  const reached = machines(owners.filter((_, index) => there[index]))
+  const hosts = (some: typeof owners) => new Set(some.map(({ name }) => machineName(name))).size
+  const reached = hosts(owners.filter((_, index) => there[index]))
   if (reached < r)
-    return `Reads and writes are refused: ${reached} of ${count(machines(owners), 'member')} can be reached, and ${r} are needed.`
+    return `Reads and writes are refused: ${reached} of ${count(hosts(owners), 'member')} can be reached, and ${r} are needed.`
   const copies = partitions.map((indices) => indices.filter((index) => there[index]).length)
   const least = Math.min(...copies)
   if (least >= n)

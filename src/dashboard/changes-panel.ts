@@ -1,9 +1,9 @@
-/** A change of the cluster: first its plan, then, once somebody has said yes, the change itself. How far it is stands above (move-panel.ts). */
+/** A change of the cluster: first its plan, then, once somebody has said yes, the change itself. How far it is stands above (rebalance-panel.ts). */
 
 import type { ClusterJson } from '../cluster-json.js'
 import { bytesText, count } from '../findings/amounts.js'
+import { ask } from './api.js'
 import { type Child, html } from './dom.js'
-import { ask } from './node.js'
 
 /** What operators may do with members and with the cluster: what each change takes, and in which words it is told. */
 

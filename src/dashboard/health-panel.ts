@@ -1,13 +1,13 @@
 /** The top of the page: is all well, and if not, what is to be done? */
 import type { Finding } from '../findings/finding.js'
 import { type Child, html } from './dom.js'
-import { type Mood, verdictOf } from './verdict.js'
-import type { Seen } from './watch.js'
+import type { Snapshot } from './poller.js'
+import { type Severity, verdictOf } from './verdict.js'
 
 const SIGNS = { well: '✓', soon: '!', now: '!' } as const
 const URGENCY = { now: 'Now', soon: 'Soon', later: 'Later' } as const
 
-export function headPanel({ cluster, ring, findings }: Seen): Child[] {
+export function healthPanel({ cluster, ring, findings }: Snapshot): Child[] {
   const { mood, sentence: text, remedy, meaning, others } = verdictOf(cluster, ring, findings)
   return [
     sentence({
@@ -20,7 +20,7 @@ export function headPanel({ cluster, ring, findings }: Seen): Child[] {
 }
 
 interface Sentence {
-  readonly mood: Mood
+  readonly mood: Severity
   readonly sentence: string
   readonly meaning: readonly Child[]
 }

@@ -4,7 +4,7 @@
  */
 
 import { Histogram } from '../../src/cli/bench/histogram.js'
-import { type Answer, Connection, HEAD_ROOM_BYTES } from '../load/connection.js'
+import { type Answer, Connection, HEAD_BUFFER_BYTES } from '../load/connection.js'
 import type { KeySet, Turn, Workload } from '../load/workload.js'
 import { XorShift } from '../load/xorshift.js'
 
@@ -29,7 +29,7 @@ interface Client {
   busy: boolean
 }
 
-export class Crowd {
+export class ClientPool {
   readonly #keys: KeySet
   readonly #workload: Workload
   readonly #clients: Client[] = []
@@ -50,7 +50,7 @@ export class Crowd {
     while (this.#clients.length < clients) {
       const number = this.#clients.length
       const port = ports[number % ports.length]!
-      const out = Buffer.allocUnsafeSlow(HEAD_ROOM_BYTES + valueBytes)
+      const out = Buffer.allocUnsafeSlow(HEAD_BUFFER_BYTES + valueBytes)
       const random = new XorShift(number + 1)
       const turn = { host: `127.0.0.1:${port}`, random, out, key: 0, version: 0, writing: false }
       const client = { number, connection: await Connection.open(port), turn, sentMs: 0, busy: false }

@@ -1,26 +1,27 @@
 /** The page for operators: it watches one node, and shows what it knows in panels. */
+
+import { token } from './api.js'
+import { backgroundPanel } from './background-panel.js'
 import { BucketsPanel } from './buckets-panel.js'
 import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
 import { type Child, html, show } from './dom.js'
-import { headPanel, sentence } from './head-panel.js'
+import { Failover } from './failover.js'
+import { healthPanel, sentence } from './health-panel.js'
+import { groupByHost } from './hosts.js'
 import { KeysPanel } from './keys-panel.js'
 import { loginPanel } from './login-panel.js'
-import { asMachines } from './machines.js'
 import { membersPanel } from './members-panel.js'
-import { movePanel } from './move-panel.js'
-import { token } from './node.js'
+import { Poller, type Snapshot, type State } from './poller.js'
+import { rebalancePanel } from './rebalance-panel.js'
 import { RingPanel } from './ring-panel.js'
-import { upkeepPanel } from './upkeep-panel.js'
-import { type Seen, type State, Watch } from './watch.js'
-import { WayOn } from './way-on.js'
 
-const watch = new Watch(draw)
-const wayOn = new WayOn(() => draw(watch.state))
+const poller = new Poller(draw)
+const failover = new Failover(() => draw(poller.state))
 const ringPanel = new RingPanel(point)
 const changesPanel = new ChangesPanel(
-  () => draw(watch.state),
-  () => watch.hurry(),
+  () => draw(poller.state),
+  () => poller.pollNow(),
 )
 /** Members, by id: to whom the pointer points, and who was chosen by a press. */
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
@@ -30,16 +31,16 @@ let bucketsPanel: BucketsPanel | undefined
 
 function point(id: string | undefined): void {
   pointed = id
-  draw(watch.state)
+  draw(poller.state)
 }
 
 function press(id: string): void {
   pressed = pressed === id ? undefined : id
-  draw(watch.state)
+  draw(poller.state)
 }
 
 function draw(state: State): void {
-  if (state.is === 'seen') wayOn.consider(state)
+  if (state.is === 'seen') failover.consider(state)
   document.title = titleOf(state)
   show(
     document.body,
@@ -56,7 +57,7 @@ function titleOf(state: State): string {
   return `${self}: ${mood} · Rotunda`
 }
 
-function selfOf({ cluster }: Seen): string {
+function selfOf({ cluster }: Snapshot): string {
   return cluster.members.find(({ id }) => id === cluster.self)?.name ?? 'this node'
 }
 
@@ -97,7 +98,7 @@ function content(state: State): Child[] {
     case 'locked':
       keysPanel = undefined
       bucketsPanel = undefined
-      return [loginPanel(state.refused, () => watch.hurry())]
+      return [loginPanel(state.refused, () => poller.pollNow())]
     case 'silent':
       return [
         sentence({
@@ -113,28 +114,28 @@ function content(state: State): Child[] {
   }
 }
 
-function overview(seen: Seen): Child[] {
+function overview(seen: Snapshot): Child[] {
   // No member of a cluster yet: it can say no more than for whom it waits.
-  if (seen.cluster.members.length === 0) return headPanel(seen)
+  if (seen.cluster.members.length === 0) return healthPanel(seen)
   keysPanel ??= new KeysPanel((found) => {
     if (found !== undefined) bucketsPanel?.lookedUp(found)
-    draw(watch.state)
+    draw(poller.state)
   })
   bucketsPanel ??= new BucketsPanel(
-    () => draw(watch.state),
+    () => draw(poller.state),
     (bucket, key) => keysPanel?.open(bucket, key),
     seen.findings.some(({ urgency }) => urgency === 'now'),
   )
-  const machines = asMachines(seen.cluster, seen.ring)
-  ringPanel.show(machines.cluster, machines.ring, pointed ?? pressed, keysPanel.partition)
+  const hosts = groupByHost(seen.cluster, seen.ring)
+  ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, keysPanel.partition)
   return [
-    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : headPanel(seen), bucketsPanel.notice()),
-    movePanel(machines.cluster, seen.arrived),
+    html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : healthPanel(seen), bucketsPanel.notice()),
+    rebalancePanel(hosts.cluster, seen.arrived),
     html(
       'section',
       { id: 'ring', class: 'card', 'aria-label': 'Members' },
       ringPanel.element,
-      html('div', { class: 'table' }, membersPanel(machines, seen.look, { pointed, pressed, point, press })),
+      html('div', { class: 'table' }, membersPanel(hosts, seen.look, { pointed, pressed, point, press })),
     ),
     html(
       'section',
@@ -142,17 +143,22 @@ function overview(seen: Seen): Child[] {
       html('h2', {}, `Requests at ${selfOf(seen)}`),
       html('div', { class: 'charts' }, chartsPanel(seen.traffic)),
     ),
-    html('section', { id: 'upkeep', class: 'card' }, html('h2', {}, 'Background work'), upkeepPanel(seen)),
+    html(
+      'section',
+      { id: 'upkeep', class: 'card' },
+      html('h2', {}, 'Background work'),
+      backgroundPanel(seen),
+    ),
     html('section', { id: 'buckets', class: 'card' }, bucketsPanel.panel()),
     html('section', { id: 'keys', class: 'card' }, keysPanel.panel()),
-    html('section', { id: 'changes', class: 'card' }, changesPanel.panel(machines.cluster)),
+    html('section', { id: 'changes', class: 'card' }, changesPanel.panel(hosts.cluster)),
   ]
 }
 
-function lost(seen: Seen): Child {
+function lost(seen: Snapshot): Child {
   const text = `${selfOf(seen)} has not answered since ${timeText(seen.answeredMs)}.`
-  return sentence({ mood: 'now', sentence: text, meaning: wayOn.panel() })
+  return sentence({ mood: 'now', sentence: text, meaning: failover.panel() })
 }
 
-draw(watch.state)
-await watch.run()
+draw(poller.state)
+await poller.run()

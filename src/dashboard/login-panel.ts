@@ -1,6 +1,7 @@
 /** Asks for an API token where the node serves nobody without one. */
+
+import { token } from './api.js'
 import { html } from './dom.js'
-import { token } from './node.js'
 
 export function loginPanel(refused: string | undefined, done: () => void): Node {
   const wasShown = token.value !== undefined

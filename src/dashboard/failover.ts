@@ -3,17 +3,17 @@
  * an answer can be seen all the same.
  */
 import type { MemberJson } from '../cluster-json.js'
+import { token } from './api.js'
 import { type Child, html } from './dom.js'
-import { token } from './node.js'
-import type { Seen } from './watch.js'
+import type { Snapshot } from './poller.js'
 
-const PATIENCE_MS = 2_000
+const TIMEOUT_MS = 2_000
 /** Time to say no. */
 const LEAVE_MS = 8_000
 
 type Found = 'looking' | 'nobody' | MemberJson
 
-export class WayOn {
+export class Failover {
   readonly #changed: () => void
   #found: Found | undefined
   #leaving: ReturnType<typeof setTimeout> | undefined
@@ -23,7 +23,7 @@ export class WayOn {
   }
 
   /** Call it with each look. */
-  consider({ isLost, cluster }: Seen): void {
+  consider({ isLost, cluster }: Snapshot): void {
     if (!isLost) this.#forget()
     else if (this.#found === undefined)
       this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
@@ -89,7 +89,7 @@ function isInUse(): boolean {
 async function answers(member: MemberJson): Promise<MemberJson> {
   await fetch(new URL('health/live', urlOf(member)), {
     mode: 'no-cors',
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   })
   return member
 }

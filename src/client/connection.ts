@@ -16,20 +16,20 @@ export interface Hello {
   readonly features?: readonly string[]
 }
 
-export interface LinkEvents {
+export interface ConnectionEvents {
   /** Why this node is not the one that is wanted; undefined: it is. */
-  accepts(link: Link, hello: Hello): string | undefined
+  checkHello(connection: Connection, hello: Hello): string | undefined
   /** Where tokens are in use: what is said first, and again once the node no longer takes the last one. */
   readonly token: (() => Promise<string>) | undefined
-  opened(link: Link): void
+  opened(connection: Connection): void
   /** `reason` of a link that never opened says why. */
-  closed(link: Link, reason: string): void
+  closed(connection: Connection, reason: string): void
   /** It has room again, or has answered. */
-  stirred(): void
+  capacityChanged(): void
   /** It is late in answering a probe. */
   stalled(): void
   /** What the server says without being asked. */
-  told(link: Link, message: Reply & { readonly op: string }): void
+  notified(connection: Connection, message: Reply & { readonly op: string }): void
 }
 
 interface Pending {
@@ -44,7 +44,7 @@ const PROTOCOL = 'rotunda.v1'
 /** Bytes that may wait in the socket before this link takes nothing new: what is given to it can not be taken back. */
 const UNSENT_BYTES = 4 * 1024 * 1024
 /** About what a request takes beside its value. */
-const AROUND_VALUE_BYTES = 2_048
+const REQUEST_OVERHEAD_BYTES = 2_048
 const GOING_AWAY = 1001
 /** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
 const NODE_STOPS = 'this node is stopping'
@@ -52,20 +52,20 @@ const NODE_STOPS = 'this node is stopping'
 const KEEP_ALIVE_MS = 20_000
 /** A second connection is raced after this share of a call's time, and no later than that. */
 const RACE_SHARE = 0.1
-const RACE_AT_MOST_MS = 500
+const MAX_RACE_MS = 500
 const LONGEST_OPENING_MS = 5_000
 /**
  * A node that leaves a probe unanswered for this share of a call's time, and no longer than that, is given up, and with it whatever waits for it. No sooner, where there is time: one that stood
  * still for a second knows it, and drops the writes that waited for it (src/node/membership/peers.ts). Carried out later, they would replace what was written since.
  */
 const SILENT_SHARE = 0.4
-const SILENT_AT_MOST_MS = 1_100
-const SILENT_LOOKS = 4
+const MAX_SILENT_MS = 1_100
+const PROBE_CHECKS = 4
 
-export class Link implements Target {
+export class Connection implements Target {
   readonly address: string
   readonly #platform: Platform
-  readonly #events: LinkEvents
+  readonly #events: ConnectionEvents
   readonly #socket: PlatformSocket
   readonly #writer = new MsgpackWriter()
   readonly #pending = new Map<number, Pending>()
@@ -85,13 +85,13 @@ export class Link implements Target {
   /** `greeted`: it says who asks. `closing`: it answers what is under way. */
   state: 'opening' | 'greeted' | 'open' | 'closing' | 'closed' = 'opening'
   lastHeardMs: number
-  readonly #reads = new AnswerTimes()
-  readonly #writes = new AnswerTimes()
+  readonly #reads = new LatencyTracker()
+  readonly #writes = new LatencyTracker()
   /** Runs while it has been asked for a sign of life and has given none. */
-  #doubt: Timer | undefined
+  #probeTimer: Timer | undefined
 
   /** `address` is a URL of HTTP, with a path before ours where there is one; `timeoutMs` that of the client's calls. */
-  constructor(platform: Platform, address: string, timeoutMs: number, events: LinkEvents) {
+  constructor(platform: Platform, address: string, timeoutMs: number, events: ConnectionEvents) {
     this.address = address
     this.#platform = platform
     this.#events = events
@@ -99,31 +99,31 @@ export class Link implements Target {
     this.#timeoutMs = timeoutMs
     const socket = platform.openSocket(`${address.replace(/^http/, 'ws').replace(/\/$/, '')}/v1/ws`, PROTOCOL)
     this.#socket = socket
-    this.#opening = this.#openInTime()
+    this.#opening = this.#startOpenTimer()
     socket.received = (message) => this.#received(message)
     socket.closed = (code, reason) => this.#closed(code, reason)
   }
 
-  get underWay(): number {
+  get inFlight(): number {
     return this.#pending.size
   }
 
-  get isDoubted(): boolean {
-    return this.#doubt !== undefined
+  get isSuspected(): boolean {
+    return this.#probeTimer !== undefined
   }
 
   get isUsable(): boolean {
-    return this.state === 'open' && !this.isDoubted && !this.#isRetired
+    return this.state === 'open' && !this.isSuspected && !this.#isRetired
   }
 
   /** It is slow to open or to answer a probe: another connection to its address may do better. */
   get isStalled(): boolean {
     if (this.state !== 'opening') return this.#missedProbe
-    const raceMs = Math.min(this.#timeoutMs * RACE_SHARE, RACE_AT_MOST_MS)
+    const raceMs = Math.min(this.#timeoutMs * RACE_SHARE, MAX_RACE_MS)
     return this.#platform.monotonicMs() - this.lastHeardMs >= raceMs
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return (
       this.isUsable &&
       this.#pending.size < this.hello!.maxInFlight &&
@@ -131,7 +131,7 @@ export class Link implements Target {
     )
   }
 
-  timesOf(isWrite: boolean): AnswerTimes {
+  latencyOf(isWrite: boolean): LatencyTracker {
     return isWrite ? this.#writes : this.#reads
   }
 
@@ -153,9 +153,9 @@ export class Link implements Target {
   }
 
   probe(): void {
-    if (this.#doubt !== undefined) return
+    if (this.#probeTimer !== undefined) return
     this.ask({ op: 'ping' }, () => {})
-    this.#doubtFor(SILENT_LOOKS)
+    this.#awaitProbeReply(PROBE_CHECKS)
   }
 
   /** True if the keep-alive is overdue: the process was frozen, and the connection may be gone. */
@@ -165,12 +165,12 @@ export class Link implements Target {
 
   #keepAliveLater(): void {
     const dueMs = this.lastHeardMs + KEEP_ALIVE_MS - this.#platform.monotonicMs()
-    const look = (): void => {
+    const check = (): void => {
       if (this.state === 'open' && this.isStale(this.#platform.monotonicMs())) this.probe()
       this.#keepAliveLater()
     }
     this.#keepAlive?.cancel()
-    this.#keepAlive = this.#platform.later(dueMs > 0 ? dueMs : KEEP_ALIVE_MS, look, true)
+    this.#keepAlive = this.#platform.later(dueMs > 0 ? dueMs : KEEP_ALIVE_MS, check, true)
   }
 
   /** Another connection has taken its place. Writes that it carries must still be answered or given up as usual. */
@@ -180,32 +180,32 @@ export class Link implements Target {
   }
 
   /** A look for which this process itself came late counts half: what the node has said may lie unread. */
-  #doubtFor(looks: number): void {
-    const lookMs = Math.min(SILENT_AT_MOST_MS, this.#timeoutMs * SILENT_SHARE) / SILENT_LOOKS
-    const dueMs = this.#platform.monotonicMs() + lookMs
-    const look = (): void => {
-      const isLate = this.#platform.monotonicMs() - dueMs > lookMs / 4
-      const left = looks - (isLate ? 0.5 : 1)
+  #awaitProbeReply(checks: number): void {
+    const checkMs = Math.min(MAX_SILENT_MS, this.#timeoutMs * SILENT_SHARE) / PROBE_CHECKS
+    const dueMs = this.#platform.monotonicMs() + checkMs
+    const check = (): void => {
+      const isLate = this.#platform.monotonicMs() - dueMs > checkMs / 4
+      const left = checks - (isLate ? 0.5 : 1)
       if (!this.#missedProbe) {
         this.#missedProbe = true
         this.#events.stalled()
       }
-      if (left > 0) this.#doubtFor(left)
+      if (left > 0) this.#awaitProbeReply(left)
       else this.abandon('it has fallen silent')
     }
-    this.#doubt = this.#platform.later(lookMs, look, true)
+    this.#probeTimer = this.#platform.later(checkMs, check, true)
   }
 
-  #trust(): void {
-    this.#doubt?.cancel()
-    this.#doubt = undefined
+  #clearSuspicion(): void {
+    this.#probeTimer?.cancel()
+    this.#probeTimer = undefined
     this.#missedProbe = false
   }
 
   abandon(reason: string): void {
     if (this.state === 'closed') return
     this.#reason = reason
-    this.#socket.cut()
+    this.#socket.terminate()
     this.#closed(1006, reason)
   }
 
@@ -242,41 +242,41 @@ export class Link implements Target {
 
   #received(message: Uint8Array): void {
     if (this.state === 'closed') return
-    this.#trust()
+    this.#clearSuspicion()
     this.lastHeardMs = this.#platform.monotonicMs()
     const reader = new MsgpackReader(message)
     try {
-      while (!reader.done) this.#take(reader.read() as Reply)
+      while (!reader.done) this.#handleMessage(reader.read() as Reply)
     } catch (error) {
       this.abandon(`it speaks no ${PROTOCOL}: ${(error as Error).message}`)
     }
     if (this.#isRetired) this.retire()
-    this.#events.stirred()
+    this.#events.capacityChanged()
   }
 
-  #take(message: Reply): void {
+  #handleMessage(message: Reply): void {
     const request = this.#pending.get(message.id as number)
     if (request !== undefined) {
       this.#pending.delete(request.id)
-      this.#time(request, message)
+      this.#recordLatency(request, message)
       if (message.code === 'UNAUTHENTICATED' && this.state === 'open' && this.#events.token !== undefined)
         void this.#authenticate(this.#events.token)
       request.done(message)
     } else if (message.op === 'hello' && this.state === 'opening') this.#greeted(message as unknown as Hello)
     else if (typeof message.op === 'string')
-      this.#events.told(this, message as Reply & { readonly op: string })
+      this.#events.notified(this, message as Reply & { readonly op: string })
   }
 
   /** A refusal is soon said. */
-  #time({ fields: { op }, sinceMs }: Pending, { status }: Reply): void {
+  #recordLatency({ fields: { op }, sinceMs }: Pending, { status }: Reply): void {
     if (status === 'error' || (op !== 'get' && op !== 'put')) return
-    this.timesOf(op === 'put').took(this.lastHeardMs - sinceMs, this.lastHeardMs)
+    this.latencyOf(op === 'put').record(this.lastHeardMs - sinceMs, this.lastHeardMs)
   }
 
   #greeted(hello: Hello): void {
     this.hello = hello
     this.state = 'greeted'
-    const objection = this.#events.accepts(this, hello)
+    const objection = this.#events.checkHello(this, hello)
     if (objection !== undefined) {
       this.abandon(objection)
       return
@@ -289,7 +289,7 @@ export class Link implements Target {
   async #authenticate(tokenNow: () => Promise<string>): Promise<void> {
     this.state = 'greeted'
     this.#opening.cancel()
-    this.#opening = this.#openInTime()
+    this.#opening = this.#startOpenTimer()
     try {
       const token = await tokenNow()
       this.ask({ op: 'auth', token }, (reply) => {
@@ -303,7 +303,7 @@ export class Link implements Target {
     }
   }
 
-  #openInTime(): Timer {
+  #startOpenTimer(): Timer {
     const openMs = Math.min(this.#timeoutMs, LONGEST_OPENING_MS)
     return answerTimer(this.#platform, openMs, () => this.abandon(`it did not answer within ${openMs} ms`))
   }
@@ -312,7 +312,7 @@ export class Link implements Target {
     if (this.state !== 'greeted') return
     this.#opening.cancel()
     this.state = 'open'
-    if (this.wasOpen) this.#events.stirred()
+    if (this.wasOpen) this.#events.capacityChanged()
     else this.#events.opened(this)
     this.wasOpen = true
     this.#keepAliveLater()
@@ -323,7 +323,7 @@ export class Link implements Target {
     this.state = 'closed'
     this.#opening.cancel()
     this.#keepAlive?.cancel()
-    this.#trust()
+    this.#clearSuspicion()
     const reason = this.#reason || said || `the connection was closed (${code})`
     const waiting = [...this.#pending.values()]
     this.#pending.clear()
@@ -337,7 +337,7 @@ export class Link implements Target {
 }
 
 function sizeOf({ value }: Fields): number {
-  return ((value as Uint8Array | undefined)?.length ?? 0) + AROUND_VALUE_BYTES
+  return ((value as Uint8Array | undefined)?.length ?? 0) + REQUEST_OVERHEAD_BYTES
 }
 
 /** How long a node took to answer lately, reads and writes apart: at the least, so that the pauses and queues that every node has now and then do not count. */
@@ -349,34 +349,32 @@ const TRIAL_MS = 5_000
 const FAR_TIMES = 2
 const FAR_MS = 10
 
-export class AnswerTimes {
+export class LatencyTracker {
   /** Of this window and of the one before it. */
-  #leastMs = Number.POSITIVE_INFINITY
-  #beforeMs = Number.POSITIVE_INFINITY
+  #minMs = Number.POSITIVE_INFINITY
+  #previousMinMs = Number.POSITIVE_INFINITY
   #windowEndsMs = 0
   #nextTrialMs = 0
 
   /** Infinity: nothing is known. */
-  get leastMs(): number {
-    return Math.min(this.#leastMs, this.#beforeMs)
+  get minMs(): number {
+    return Math.min(this.#minMs, this.#previousMinMs)
   }
 
-  took(ms: number, nowMs: number): void {
+  record(ms: number, nowMs: number): void {
     if (nowMs < this.#windowEndsMs) {
-      this.#leastMs = Math.min(this.#leastMs, ms)
+      this.#minMs = Math.min(this.#minMs, ms)
       return
     }
     // What is older than two windows says nothing any more.
-    this.#beforeMs = nowMs < this.#windowEndsMs + WINDOW_MS ? this.#leastMs : Number.POSITIVE_INFINITY
-    this.#leastMs = ms
+    this.#previousMinMs = nowMs < this.#windowEndsMs + WINDOW_MS ? this.#minMs : Number.POSITIVE_INFINITY
+    this.#minMs = ms
     this.#windowEndsMs = nowMs + WINDOW_MS
   }
 
   isFar(nearestMs: number): boolean {
-    const { leastMs } = this
-    return (
-      leastMs !== Number.POSITIVE_INFINITY && leastMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
-    )
+    const { minMs } = this
+    return minMs !== Number.POSITIVE_INFINITY && minMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
   }
 
   /** True once in a while: the call that is under consideration may go there all the same. */

@@ -9,11 +9,11 @@ import { findingsOf, notBegun } from '../findings/checks.js'
 import { coresOf } from '../findings/cores.js'
 import type { Finding } from '../findings/finding.js'
 import { type Look, lookAt, type View } from '../findings/look.js'
-import { ask, Refusal } from './node.js'
+import { ApiError, ask } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
 /** What is known now. */
-export interface Seen {
+export interface Snapshot {
   readonly cluster: ClusterJson
   readonly ring: RingJson
   readonly look: Look | undefined
@@ -33,17 +33,17 @@ export type State =
   /** `refused`: what the node said of the token that it was shown. */
   | { readonly is: 'locked'; readonly refused: string | undefined }
   | { readonly is: 'silent'; readonly sinceMs: number; readonly reason: string }
-  | ({ readonly is: 'seen' } & Seen)
+  | ({ readonly is: 'seen' } & Snapshot)
 
-const LOOK_MS = 2_000
+const POLL_MS = 2_000
 /** Rates of shorter times would jump about. */
-const LOOKS_A_READING = 2
+const POLLS_PER_READING = 2
 /** Others that are asked at a look, after the first. */
-const OTHERS_AT_A_LOOK = 2
+const PEERS_PER_POLL = 2
 /** Without an answer the node is gone: one may be late. */
 const MISSED = 2
 
-export class Watch {
+export class Poller {
   readonly #changed: (state: State) => void
   #state: State = { is: 'asking' }
   #ring: RingJson | undefined
@@ -52,8 +52,8 @@ export class Watch {
   /** What other members said last, by id. */
   readonly #views = new Map<string, View>()
   #arrivals = new Arrivals()
-  #company = ''
-  #looks = 0
+  #livenessKey = ''
+  #polls = 0
   #missed = 0
   #wake: () => void = () => {}
 
@@ -67,14 +67,14 @@ export class Watch {
   }
 
   /** Looks at once: something was done. */
-  hurry(): void {
+  pollNow(): void {
     this.#wake()
   }
 
   async run(): Promise<never> {
     for (;;) {
       if (!document.hidden) {
-        this.#state = await this.#look().then(
+        this.#state = await this.#poll().then(
           (seen) => ({ is: 'seen', ...seen }) as const,
           (error: Error) => this.#failed(error),
         )
@@ -86,7 +86,7 @@ export class Watch {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = document.hidden ? undefined : setTimeout(resolve, LOOK_MS)
+      const timer = document.hidden ? undefined : setTimeout(resolve, POLL_MS)
       this.#wake = () => {
         clearTimeout(timer)
         resolve()
@@ -95,7 +95,7 @@ export class Watch {
   }
 
   #failed(error: Error): State {
-    if (error instanceof Refusal && error.code === 'UNAUTHENTICATED') {
+    if (error instanceof ApiError && error.code === 'UNAUTHENTICATED') {
       this.#forget()
       return { is: 'locked', refused: error.message }
     }
@@ -114,13 +114,13 @@ export class Watch {
     this.#views.clear()
   }
 
-  async #look(): Promise<Seen> {
+  async #poll(): Promise<Snapshot> {
     const own = await viewOf(undefined)
     const cluster = own.cluster as ClusterJson
     if (cluster.ringDigest !== this.#ring?.ringDigest || this.#ring === undefined)
       this.#ring = await ask<RingJson>('v1/cluster/ring')
-    if (this.#looks++ % LOOKS_A_READING === 0) await this.#read(cluster)
-    await this.#hearOthers(cluster)
+    if (this.#polls++ % POLLS_PER_READING === 0) await this.#read(cluster)
+    await this.#fetchPeerViews(cluster)
     const look = await lookAt(own, async (id) => aged(this.#views.get(id!)))
     this.#missed = 0
     return {
@@ -139,7 +139,7 @@ export class Watch {
     if (requests === null) return
     const counted = new Map([[self, requests]])
     const others = coresOf(members, self).filter(({ id, liveness }) => id !== self && liveness === 'up')
-    await Promise.all(others.map(({ id }) => this.#hear(id)))
+    await Promise.all(others.map(({ id }) => this.#fetchView(id)))
     for (const { id } of others) {
       const { requests: more } = (this.#views.get(id)?.cluster ?? {}) as Partial<ClusterJson>
       if (more != null) counted.set(id, more)
@@ -153,19 +153,19 @@ export class Watch {
   }
 
   /** All of them where somebody came, went or fell silent; else those whose word is the oldest, first of those that miss somebody. */
-  async #hearOthers({ self, members }: ClusterJson): Promise<void> {
+  async #fetchPeerViews({ self, members }: ClusterJson): Promise<void> {
     const up = members.filter(({ id, liveness }) => id !== self && liveness === 'up')
     const company = members.map(({ id, liveness }) => `${id} ${liveness}`).join()
     for (const id of this.#views.keys()) if (up.every((other) => other.id !== id)) this.#views.delete(id)
-    const isNew = company !== this.#company
-    this.#company = company
+    const isNew = company !== this.#livenessKey
+    this.#livenessKey = company
     const order = up
       .map(({ id }) => ({ id, heardMs: urgency(this.#views.get(id)) }))
       .sort((one, other) => one.heardMs - other.heardMs)
     const unheard = order.filter(({ heardMs }) => heardMs === 0).length
-    const asked = isNew ? order : order.slice(0, Math.max(unheard, OTHERS_AT_A_LOOK))
+    const asked = isNew ? order : order.slice(0, Math.max(unheard, PEERS_PER_POLL))
     for (let from = 0; from < asked.length; from += AT_ONCE)
-      await Promise.all(asked.slice(from, from + AT_ONCE).map(({ id }) => this.#hear(id)))
+      await Promise.all(asked.slice(from, from + AT_ONCE).map(({ id }) => this.#fetchView(id)))
   }
 
   /** Only a new owner knows what it has. */
@@ -176,7 +176,7 @@ export class Watch {
     return this.#arrivals.arrived
   }
 
-  async #hear(id: string): Promise<void> {
+  async #fetchView(id: string): Promise<void> {
     const view = await viewOf(id).catch(() => undefined)
     if (view === undefined) this.#views.delete(id)
     else this.#views.set(id, view)

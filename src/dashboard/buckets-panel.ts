@@ -14,10 +14,10 @@ interface SearchedBucket {
 }
 
 /** Members read the value of every key of a page. */
-const KEYS_A_PAGE = 200
+const KEYS_PER_PAGE = 200
 /** More than this is work for a program. */
-const MOST_CONFLICTS = 200
-const MOST_BUCKETS = 1_000
+const MAX_CONFLICTS = 200
+const MAX_BUCKETS = 1_000
 
 class ConflictSearch {
   readonly buckets: SearchedBucket[] = []
@@ -39,8 +39,8 @@ class ConflictSearch {
   }
 
   get canGoOn(): boolean {
-    if (this.conflicts >= MOST_CONFLICTS) return false
-    return this.#queue.length > 0 || (this.#cursor !== null && this.buckets.length < MOST_BUCKETS)
+    if (this.conflicts >= MAX_CONFLICTS) return false
+    return this.#queue.length > 0 || (this.#cursor !== null && this.buckets.length < MAX_BUCKETS)
   }
 
   /** Makes one request. After a failure the next step repeats it. */
@@ -48,7 +48,7 @@ class ConflictSearch {
     const [bucket] = this.#queue
     if (bucket === undefined) return await this.#listBuckets()
     const { name, cursor } = bucket
-    const page = await callNode({ op: 'list', bucket: name, cursor, conflicts: true, limit: KEYS_A_PAGE })
+    const page = await callNode({ op: 'list', bucket: name, cursor, conflicts: true, limit: KEYS_PER_PAGE })
     bucket.conflicts.push(...(page.keys as Key[]))
     bucket.cursor = page.cursor as string | null
     this.#queue.shift()

@@ -2,7 +2,7 @@
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/target.js'
 import type { Explained } from '../findings/replicas.js'
-import { ask, askText, Silence, token } from './node.js'
+import { ask, askText, NoAnswerError, token } from './api.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -33,7 +33,7 @@ export interface Keys {
   readonly cursor: string | undefined
 }
 
-const KEYS_A_PAGE = 60
+const KEYS_PER_PAGE = 60
 
 let client: { readonly token: string | undefined; readonly opened: Client } | undefined
 
@@ -74,7 +74,7 @@ export async function lookUp(bucket: string, key: Key): Promise<Found> {
 }
 
 export async function listKeys(bucket: string, prefix: string, cursor?: string): Promise<Keys> {
-  const fields = { op: 'list', bucket, prefix: prefix || undefined, limit: KEYS_A_PAGE, cursor }
+  const fields = { op: 'list', bucket, prefix: prefix || undefined, limit: KEYS_PER_PAGE, cursor }
   const reply = await callNode(fields)
   return { bucket, prefix, ...(reply as unknown as { keys: Key[]; cursor: string | undefined }) }
 }
@@ -94,8 +94,8 @@ export async function replace({ bucket, key, context }: Found, by: Version): Pro
   const expiry = new URLSearchParams(expiresAt === undefined ? { ttl: 'none' } : { expiresAt })
   const path = `v1/kv64/${base64url(bucket)}/${base64url(key)}?${expiry}`
   await askText(path, { method: 'PUT', headers, body }).catch((error: Error) => {
-    throw error instanceof Silence
-      ? new Silence(`${error.message}; it may have been written all the same: look again`)
+    throw error instanceof NoAnswerError
+      ? new NoAnswerError(`${error.message}; it may have been written all the same: look again`)
       : error
   })
 }

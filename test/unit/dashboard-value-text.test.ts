@@ -1,7 +1,7 @@
 /** Values as the page shows them: nothing that is written back may have changed on the way. */
 import test from 'ava'
 import fc from 'fast-check'
-import { compacted, readable, reindented } from '../../src/page/value-text.js'
+import { compacted, readable, reindented } from '../../src/dashboard/value-text.js'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 

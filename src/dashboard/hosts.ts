@@ -4,20 +4,20 @@ import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { machineName } from '../core-names.js'
 import { machinesOf } from '../findings/cores.js'
 
-export interface Machine extends MemberJson {
+export interface Host extends MemberJson {
   /** One of its further processes that is not there, or has something to do first, while the member itself is well. */
-  readonly ailing?: MemberJson | undefined
+  readonly unhealthyProcess?: MemberJson | undefined
 }
 
-export interface Machines {
-  readonly cluster: Omit<ClusterJson, 'members'> & { readonly members: readonly Machine[] }
+export interface HostView {
+  readonly cluster: Omit<ClusterJson, 'members'> & { readonly members: readonly Host[] }
   readonly ring: RingJson
 }
 
-export function asMachines(cluster: ClusterJson, ring: RingJson): Machines {
-  const machines = machinesOf(cluster.members)
-  if (machines.length === cluster.members.length) return { cluster, ring }
-  const firstOf = new Map(machines.flatMap((all) => all.map(({ id }) => [id, all[0].id] as const)))
+export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
+  const hosts = machinesOf(cluster.members)
+  if (hosts.length === cluster.members.length) return { cluster, ring }
+  const firstOf = new Map(hosts.flatMap((all) => all.map(({ id }) => [id, all[0].id] as const)))
   const idOf = (id: string) => firstOf.get(id) ?? id
   const owners = ring.members.map(({ id, name, address }) => ({
     id: idOf(id),
@@ -30,7 +30,10 @@ export function asMachines(cluster: ClusterJson, ring: RingJson): Machines {
     cluster: {
       ...cluster,
       self: idOf(cluster.self),
-      members: machines.map(([first, ...further]) => ({ ...first, ailing: further.find(isAiling) })),
+      members: hosts.map(([first, ...further]) => ({
+        ...first,
+        unhealthyProcess: further.find(isUnhealthy),
+      })),
     },
     ring: {
       ...ring,
@@ -40,6 +43,6 @@ export function asMachines(cluster: ClusterJson, ring: RingJson): Machines {
   }
 }
 
-function isAiling({ status, liveness, incomplete }: MemberJson): boolean {
+function isUnhealthy({ status, liveness, incomplete }: MemberJson): boolean {
   return !/^(self|up)$/.test(liveness) || incomplete || status !== 'member'
 }

@@ -1,5 +1,5 @@
 /**
- * Clients that read and write one byte a second, in a process of their own: crawlers.js PORT COUNT. They crawl through the head of a request, through a body, through a
+ * Clients that read and write one byte a second, in a process of their own: slow-clients.js PORT COUNT. They crawl through the head of a request, through a body, through a
  * frame of a WebSocket, or through an answer: one of megabytes, or one that fits beside many of these. Whoever is cut off comes back a second later. A line `there N` a second tells how many are connected.
  */
 import { randomBytes } from 'node:crypto'

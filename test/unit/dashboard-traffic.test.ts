@@ -1,6 +1,6 @@
 /** Rates and percentiles that the page makes of two answers of a node. */
 import test from 'ava'
-import { type Reading, readingOf, trafficBetween } from '../../src/page/traffic.js'
+import { type Reading, readingOf, trafficBetween } from '../../src/dashboard/traffic.js'
 
 /** `counts`: requests of up to 1 ms, up to 10 ms, and longer ones. */
 function reading(

@@ -2,9 +2,9 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import type { Order, Slow } from './passages.js'
+import type { ProxyCommand, SlowNode } from './proxy-process.js'
 
-export class Ways {
+export class DelayProxy {
   readonly #process: ChildProcess
 
   private constructor(process: ChildProcess) {
@@ -12,8 +12,8 @@ export class Ways {
   }
 
   /** `told` leads to `ports`, each with the clients' of all nodes first and then the other nodes'. */
-  static async open(told: readonly number[], ports: readonly number[]): Promise<Ways> {
-    const ways = new Ways(fork(fileURLToPath(new URL('passages.js', import.meta.url))))
+  static async open(told: readonly number[], ports: readonly number[]): Promise<DelayProxy> {
+    const ways = new DelayProxy(fork(fileURLToPath(new URL('proxy-process.js', import.meta.url))))
     const nodes = ports.length / 2
     await ways.#order({
       ways: told.map((port, at) => ({ node: at % nodes, port, target: ports[at]! })),
@@ -21,7 +21,7 @@ export class Ways {
     return ways
   }
 
-  async slow(slow: Slow | null): Promise<void> {
+  async slow(slow: SlowNode | null): Promise<void> {
     await this.#order({ slow })
   }
 
@@ -29,7 +29,7 @@ export class Ways {
     this.#process.disconnect()
   }
 
-  async #order(order: Order): Promise<void> {
+  async #order(order: ProxyCommand): Promise<void> {
     const done = once(this.#process, 'message')
     this.#process.send(order)
     await done

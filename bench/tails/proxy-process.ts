@@ -1,6 +1,6 @@
 /**
  * A process of its own through which every connection to a node goes, of clients and of other nodes: so one node can be made slow for all, whatever it is and whoever dials. It is told
- * what to do by `Ways`.
+ * what to do by `DelayProxy`.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -37,13 +37,13 @@ function filesOf(pid: number): string[] {
 }
 
 /** Of the node that is slow: its number, its processes, and how much longer bytes take to it and from it. */
-export interface Slow {
+export interface SlowNode {
   readonly node: number
   readonly pids: readonly number[]
   readonly delayMs: number
 }
 
-interface Way {
+interface Route {
   readonly node: number
   /** Where connections are taken, and where they go on to. */
   readonly port: number
@@ -51,18 +51,18 @@ interface Way {
 }
 
 /** `slow` null: none is. */
-export type Order = { readonly ways: readonly Way[] } | { readonly slow: Slow | null }
+export type ProxyCommand = { readonly ways: readonly Route[] } | { readonly slow: SlowNode | null }
 
-const passages = new Set<Passage>()
-let slow: Slow | null = null
+const connections = new Set<ProxiedConnection>()
+let slow: SlowNode | null = null
 
-class Passage {
+class ProxiedConnection {
   readonly #node: number
   readonly #near: Socket
   readonly #far: Socket
   delayMs = 0
 
-  constructor(near: Socket, { node, target }: Way) {
+  constructor(near: Socket, { node, target }: Route) {
     this.#node = node
     this.#near = near
     this.#far = connect({ port: target, host: '127.0.0.1', noDelay: true })
@@ -83,24 +83,24 @@ class Passage {
     from.on('data', (bytes) => pass(() => to.write(bytes)))
     from.on('error', () => {})
     from.on('close', () => {
-      passages.delete(this)
+      connections.delete(this)
       pass(() => to.destroySoon())
     })
   }
 }
 
-async function open(way: Way): Promise<void> {
-  const server = createServer({ noDelay: true }, (near) => passages.add(new Passage(near, way)))
+async function open(way: Route): Promise<void> {
+  const server = createServer({ noDelay: true }, (near) => connections.add(new ProxiedConnection(near, way)))
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
     server.listen(way.port, '127.0.0.1', resolve)
   })
 }
 
-process.on('message', (order: Order) => {
+process.on('message', (order: ProxyCommand) => {
   if ('slow' in order) {
     slow = order.slow
-    for (const passage of passages) passage.look()
+    for (const connection of connections) connection.look()
     process.send!('done')
   } else void Promise.all(order.ways.map(open)).then(() => process.send!('done'))
 })

@@ -15,7 +15,7 @@ export interface Seen {
   readonly failures: readonly string[]
 }
 
-export class Others {
+export class NormalClients {
   readonly #port: number
   readonly #agent = new Agent({ keepAlive: true, maxSockets: CLIENTS })
 

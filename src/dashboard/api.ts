@@ -1,10 +1,10 @@
 /** The node that has given this page, asked by the routes that everybody has. */
 
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
 
 /** It answered, and did not do it. */
-export class Refusal extends Error {
+export class ApiError extends Error {
   readonly code: string
   readonly status: number
 
@@ -16,9 +16,9 @@ export class Refusal extends Error {
 }
 
 /** It did not answer, or something else did. */
-export class Silence extends Error {}
+export class NoAnswerError extends Error {}
 
-interface Question {
+interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT'
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
@@ -38,17 +38,17 @@ export const token = {
 }
 
 /** Throws Refusal and Silence. */
-export async function ask<Answer>(path: string, question: Question = {}): Promise<Answer> {
+export async function ask<Answer>(path: string, question: RequestOptions = {}): Promise<Answer> {
   const text = await askText(path, question)
   try {
     return JSON.parse(text) as Answer
   } catch {
-    throw new Silence('what answers there is no node of Rotunda')
+    throw new NoAnswerError('what answers there is no node of Rotunda')
   }
 }
 
-export async function askText(path: string, question: Question = {}): Promise<string> {
-  const { method = 'GET', query = {}, body, headers: given, withinMs = PATIENCE_MS } = question
+export async function askText(path: string, question: RequestOptions = {}): Promise<string> {
+  const { method = 'GET', query = {}, body, headers: given, withinMs = TIMEOUT_MS } = question
   const url = new URL(path, document.baseURI)
   for (const [name, value] of Object.entries(query))
     if (value !== undefined) url.searchParams.set(name, `${value}`)
@@ -65,19 +65,19 @@ export async function askText(path: string, question: Question = {}): Promise<st
     })
     const text = await response.text()
     if (response.ok) return text
-    throw refusalIn(response.status, text)
+    throw parseApiError(response.status, text)
   } catch (error) {
-    if (error instanceof Refusal) throw error
-    throw new Silence((error as Error).message)
+    if (error instanceof ApiError) throw error
+    throw new NoAnswerError((error as Error).message)
   }
 }
 
-function refusalIn(status: number, text: string): Refusal {
+function parseApiError(status: number, text: string): ApiError {
   try {
     const { error } = JSON.parse(text) as { error: { code: string; message: string } }
-    return new Refusal(status, error.code, error.message)
+    return new ApiError(status, error.code, error.message)
   } catch {
     // Something that stands before the node.
-    return new Refusal(status, '', `${status} without a reason`)
+    return new ApiError(status, '', `${status} without a reason`)
   }
 }
