@@ -41,7 +41,7 @@ export class CertificateError extends Error {
 }
 
 /** A chain has a few kilobytes. A system's whole CA bundle, given by mistake, has a quarter of a megabyte. */
-export const LONGEST_PEM_BYTES = 128 * 1024
+const LONGEST_PEM_BYTES = 128 * 1024
 
 const CERTIFICATES =
   /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g

@@ -5,7 +5,7 @@ import { Output } from './output.js'
 import { plainJson } from './plain-json.js'
 import { readableLine } from './readable-line.js'
 
-export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
+const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
 export interface LogOptions {

@@ -69,7 +69,7 @@ function readEntry(reader: Reader): ClockEntry {
 }
 
 /** Moves the cursor over a clock. */
-export function skipClock(reader: Reader): void {
+function skipClock(reader: Reader): void {
   for (let entries = readClockHead(reader); entries > 0; entries--) {
     reader.skip(ACTOR_BYTES)
     reader.varint()

@@ -79,8 +79,8 @@ const KINDS: readonly ChangeKind[] = [
   'copies',
   'cores',
 ]
-export const MAX_PARTITIONS = 65_536
-export const MAX_COPIES = 16
+const MAX_PARTITIONS = 65_536
+const MAX_COPIES = 16
 const MAX_AFTER = 1024
 const MAX_CORES = 127
 export const MIN_WEIGHT = 1e-6
@@ -179,7 +179,7 @@ function idBytes(id: string): Buffer {
 }
 
 /** Throws unless it is a power of two up to 65,536. */
-export function partitionCount(partitions: number): number {
+function partitionCount(partitions: number): number {
   wholeNumber('partitions', partitions, 1, MAX_PARTITIONS)
   if ((partitions & (partitions - 1)) === 0) return partitions
   throw new KernelError('bad-argument', `The number of partitions is a power of two, unlike ${partitions}.`)

@@ -58,7 +58,7 @@ export function decodePage(bytes: Uint8Array): CopiedPage {
 }
 
 /** Bytes that these rows take. */
-export function copiedBytes(rows: readonly CopiedRow[]): number {
+function copiedBytes(rows: readonly CopiedRow[]): number {
   let bytes = 0
   for (const row of rows) bytes += rowBytes(row)
   return bytes

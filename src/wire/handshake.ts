@@ -18,10 +18,10 @@ import { limits } from '../limits.js'
 import type { Channel, Hello } from '../ports/network.js'
 import { ByteReader, ByteWriter, WireError } from './bytes.js'
 
-export const HANDSHAKE_VERSION = 1
+const HANDSHAKE_VERSION = 1
 export const NONCE_BYTES = 32
 export const LINK_BYTES = 16
-export const MAC_BYTES = 32
+const MAC_BYTES = 32
 const NODE_ID_BYTES = 16
 const INCARNATION_BYTES = 8
 /** The longest name and address, so that a Hello easily fits a handshake message. */
@@ -34,7 +34,7 @@ type MessageType = (typeof MESSAGE)[keyof typeof MESSAGE]
 const MAGIC = 0x4852
 
 /** The acceptor's answers to a valid proof. The order is the wire's: append only. */
-export const VERDICTS = [
+const VERDICTS = [
   'welcome',
   /** The secret is right, but this is another cluster. */
   'other-cluster',

@@ -42,7 +42,7 @@ export type * from './scans.js'
 export type * from './tombstone-gc.js'
 
 /** Their numbers on the wire: append, never renumber. */
-export const MESSAGE_NUMBERS = {
+const MESSAGE_NUMBERS = {
   replicaWrite: 1,
   replicaWritten: 2,
   replicaRead: 3,

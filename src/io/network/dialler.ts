@@ -186,7 +186,7 @@ export type Outcome =
  * One attempt to make a link: connect control, prove both ways, then the same for data. Ends exactly once with an outcome,
  * within the handshake's deadline; after 'linked' it has no part in the link any more.
  */
-export class DialAttempt implements OpenDial {
+class DialAttempt implements OpenDial {
   readonly #deps: LinkDeps
   readonly #address: string
   readonly #expected: NamedPeer | undefined

@@ -330,7 +330,7 @@ const KINDS = 256
  * Warnings that others can provoke as often as they like: each kind is written once, then at most every half minute, with the
  * number of those left out.
  */
-export class ThrottledLog {
+class ThrottledLog {
   readonly #clock: Clock
   readonly #log: Log
   readonly #kinds = new Map<string, { sinceMs: number; leftOut: number }>()
