@@ -2,7 +2,7 @@
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
 import type { CertificateFiles } from '../io/certificate.js'
-import type { Place } from '../node/options.js'
+import type { ReplacedMember } from '../node/options.js'
 import type { EngineName } from '../ports/engine.js'
 import { HELLO_TEXT_BYTES } from '../wire/handshake.js'
 import type { MysqlSettings } from './mysql-server.js'
@@ -38,7 +38,7 @@ export interface NodeConfig {
   readonly join: readonly HostPort[]
   readonly newCluster: boolean
   /** The place of a dead member that the node is to take. */
-  readonly place: Place | undefined
+  readonly place: ReplacedMember | undefined
   readonly zone: string
   readonly awaitMembers: number
   readonly weight: number
@@ -143,7 +143,7 @@ function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['s
 }
 
 /** A machine that is no like of the dead one says so. */
-function placeOf(settings: Invocation['settings'], given: Invocation['given']): Place | undefined {
+function placeOf(settings: Invocation['settings'], given: Invocation['given']): ReplacedMember | undefined {
   const { replace, join, newCluster } = settings
   if (replace === undefined) return undefined
   if (newCluster) throw new UsageError('--replace takes a place in a cluster, and --new-cluster begins one')

@@ -72,7 +72,7 @@ export class AuditLog implements Audit {
   readonly #counted = new Map<string, Counted>()
   #counting: NodeJS.Timeout | undefined
   /** Refusals that did not fit into `#counted`. */
-  #untold = 0
+  #overflow = 0
   #waiting: Line[] = []
   #writing: Promise<void> | undefined
   /** The last line may be half there: the disk was full. */
@@ -95,17 +95,17 @@ export class AuditLog implements Audit {
     // Anonymous callers get only half the slots, so that they cannot crowd out known ones.
     const most = act.by === null ? limits.auditKinds / 2 : limits.auditKinds
     if (act.outcome !== 'done' && this.#counted.size >= most) {
-      this.#untold++
+      this.#overflow++
       return
     }
     this.#counted.set(kind, { act, more: 0 })
-    this.#counting ??= setInterval(() => this.#tellCounted(), this.#options.countedMs ?? COUNTED_MS).unref()
+    this.#counting ??= setInterval(() => this.#flushCounted(), this.#options.countedMs ?? COUNTED_MS).unref()
     this.#add(act)
   }
 
   /** Resolves when everything is written, or after `withinMs`. */
   async close(withinMs: number): Promise<void> {
-    this.#tellCounted()
+    this.#flushCounted()
     clearInterval(this.#counting)
     let late: NodeJS.Timeout | undefined
     const patience = new Promise<void>((resolve) => {
@@ -115,13 +115,13 @@ export class AuditLog implements Audit {
     clearTimeout(late)
   }
 
-  #tellCounted(): void {
+  #flushCounted(): void {
     const counted = [...this.#counted.values()]
     this.#counted.clear()
     for (const { act, more } of counted) if (more > 0) this.#add({ ...act, more })
-    if (this.#untold > 0)
-      this.#add({ act: 'others', by: null, from: null, outcome: 'refused', more: this.#untold })
-    this.#untold = 0
+    if (this.#overflow > 0)
+      this.#add({ act: 'others', by: null, from: null, outcome: 'refused', more: this.#overflow })
+    this.#overflow = 0
     if (counted.length > 0) return
     clearInterval(this.#counting)
     this.#counting = undefined

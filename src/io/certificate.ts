@@ -181,7 +181,7 @@ function reasonOf(error: unknown): string {
 }
 
 /** Certificate and key are written one after the other, so a mismatch is logged only if it persists. */
-const LOOKS_UNTIL_TOLD = 2
+const POLLS_BEFORE_WARNING = 2
 const DAY_MS = 24 * 3_600_000
 /** The doctor warns from the same day on. */
 const WARNING_DAYS = 14
@@ -236,7 +236,7 @@ export class RenewedCertificate {
     this.#contents = contents
     this.#inForce = certificateOf(files, contents, Date.now())
     this.#warn()
-    this.#timer = setInterval(() => void this.#look(), limits.certificateLookMs).unref()
+    this.#timer = setInterval(() => void this.#poll(), limits.certificateLookMs).unref()
   }
 
   /** Throws CertificateError. */
@@ -270,7 +270,7 @@ export class RenewedCertificate {
   }
 
   /** Polls never overlap, since a disk or network drive may be slow. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     this.logEnds(Date.now())
     if (this.#isLooking) return
     this.#isLooking = true
@@ -301,7 +301,7 @@ export class RenewedCertificate {
   #object(reason: string): void {
     this.#looksWithIt = reason === this.#objection ? this.#looksWithIt + 1 : 1
     this.#objection = reason
-    if (this.#looksWithIt !== LOOKS_UNTIL_TOLD) return
+    if (this.#looksWithIt !== POLLS_BEFORE_WARNING) return
     const ends = new Date(this.endsMs).toISOString()
     this.#log.warn('certificate-not-renewed', {
       reason,

@@ -7,7 +7,7 @@ import { limits } from '../limits.js'
 import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 /** The delay before a full pipe is tried again. */
-const AGAIN_MS = 100
+const RETRY_MS = 100
 const NEWLINE = 10
 
 export interface OutputOptions {
@@ -87,9 +87,9 @@ export class Output {
       try {
         rest = rest.subarray(writeSync(this.#options.fd, rest))
       } catch (error) {
-        if (!isForNow(error as NodeJS.ErrnoException)) return
+        if (!isTransient(error as NodeJS.ErrnoException)) return
         tries -= 1
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, AGAIN_MS)
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS)
       }
     }
   }
@@ -113,7 +113,7 @@ export class Output {
     write(this.#options.fd, batch.bytes, batch.at, null, null, (error, written) => {
       this.#isBeingWritten = false
       if (error === null) batch.at += written
-      if (error !== null && isForNow(error)) setTimeout(() => this.#writeOut(batch), AGAIN_MS).unref()
+      if (error !== null && isTransient(error)) setTimeout(() => this.#writeOut(batch), RETRY_MS).unref()
       else if (error === null && batch.at < batch.bytes.length) this.#writeOut(batch)
       else {
         if (error !== null) this.#lose(batch)
@@ -129,6 +129,6 @@ export class Output {
 }
 
 /** The pipe is full until its reader continues. */
-function isForNow({ code }: NodeJS.ErrnoException): boolean {
+function isTransient({ code }: NodeJS.ErrnoException): boolean {
   return code === 'EAGAIN' || code === 'EBUSY'
 }

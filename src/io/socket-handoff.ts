@@ -14,13 +14,13 @@ export interface HandoffMessage {
 }
 
 /** Private fields of Node's Socket. */
-interface Inside {
+interface SocketInternals {
   server?: unknown
   readonly _handle?: { readStop(): void } | null
 }
 
 /** A private field of Node's ChildProcess: the handle that was sent and not yet acknowledged. */
-interface Receiving {
+interface ProcessInternals {
   readonly _pendingMessage?: { readonly handle: { close(): void } } | null
 }
 
@@ -42,14 +42,14 @@ export class HandoffChannel {
     return performance.now() - sinceMs > HANGS_MS
   }
 
-  take(socket: Socket, handed: HandoffMessage): void {
-    const inside = socket as unknown as Inside
+  take(socket: Socket, message: HandoffMessage): void {
+    const internals = socket as unknown as SocketInternals
     // What comes from now on is for the other process to read.
-    inside._handle?.readStop()
+    internals._handle?.readStop()
     // Otherwise closing this server would wait until the connection ends in the other process.
-    inside.server = undefined
+    internals.server = undefined
     this.#waiting.set(socket, performance.now())
-    this.#to.send(handed, socket, () => {
+    this.#to.send(message, socket, () => {
       this.#waiting.delete(socket)
       socket.destroy()
     })
@@ -59,7 +59,7 @@ export class HandoffChannel {
   close(): void {
     for (const socket of this.#waiting.keys()) socket.destroy()
     this.#waiting.clear()
-    ;(this.#to as Receiving)._pendingMessage?.handle.close()
+    ;(this.#to as ProcessInternals)._pendingMessage?.handle.close()
   }
 }
 

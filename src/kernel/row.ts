@@ -101,7 +101,7 @@ export interface Write {
   /** Empty for a tombstone. */
   readonly value: Uint8Array
   /** Absent: write no fingerprints, because some member does not support them. */
-  readonly settled?: Prunable | undefined
+  readonly prunable?: Prunable | undefined
 }
 
 /** What a key may hold before a client has to merge; tombstones do not count. */
@@ -129,7 +129,7 @@ export function applyWrite(
     (write.tombstone ? WRITE_TOMBSTONE : 0) |
     (write.incomplete ? WRITE_INCOMPLETE : 0) |
     (write.operationIsClients ? WRITE_CLIENT_OPERATION : 0) |
-    (write.settled === undefined ? 0 : WRITE_FINGERPRINTS)
+    (write.prunable === undefined ? 0 : WRITE_FINGERPRINTS)
   const { maxSiblings, maxBytes } = limits
   const code = binding.applyWrite(
     row,
@@ -143,8 +143,8 @@ export function applyWrite(
     write.value,
     wholeNumber('maxSiblings', maxSiblings, 0, Number.MAX_SAFE_INTEGER),
     wholeNumber('maxBytes', maxBytes, 0, Number.MAX_SAFE_INTEGER),
-    wholeNumber('beforeMs', write.settled?.beforeMs ?? 0, 0, MAX_48_BITS),
-    write.settled?.table ?? NOTHING,
+    wholeNumber('beforeMs', write.prunable?.beforeMs ?? 0, 0, MAX_48_BITS),
+    write.prunable?.table ?? NOTHING,
     out,
   )
   return outcome(code)

@@ -8,11 +8,11 @@ import type { Log } from '../ports/log.js'
 import type { Network } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import type { Scheduler } from '../ports/scheduler.js'
-import type { Place } from '../wire/messages.js'
+import type { ReplacedMember } from '../wire/messages.js'
 import type { SupportedVersions } from '../wire/versions.js'
 import type { Durability } from './storage/index.js'
 
-export type { Place }
+export type { ReplacedMember }
 
 export interface NodePorts {
   readonly clock: Clock
@@ -51,7 +51,7 @@ export interface NodeOptions {
   /** An empty directory begins a new cluster whatever `join` names, and a cluster of its own stays one although others know this node as a member of theirs. */
   readonly newCluster?: boolean
   /** The place of a dead member (name or id) that it is to take when it joins, and whether with that one's weight and zone. */
-  readonly place?: Place
+  readonly place?: ReplacedMember
   /** For how long it misses one before that; 0 = never. Default `limits.seedsAfterMs`. */
   readonly seedsAfterMs?: number
   /** Processes that this member is to be made of; undefined: as many as it is. */

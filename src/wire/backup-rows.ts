@@ -35,7 +35,7 @@ export interface CopiedPage {
 }
 
 export function encodePage({ incomplete, ring, next, digests, rows }: CopiedPage): Uint8Array {
-  const writer = new ByteWriter(64 + copiedBytes(rows))
+  const writer = new ByteWriter(64 + rowsBytes(rows))
   writer.u8(VERSION)
   writer.u8(incomplete ? INCOMPLETE : 0)
   writer.raw(Buffer.from(ring, 'hex'))
@@ -58,7 +58,7 @@ export function decodePage(bytes: Uint8Array): CopiedPage {
 }
 
 /** Bytes that these rows take. */
-function copiedBytes(rows: readonly CopiedRow[]): number {
+function rowsBytes(rows: readonly CopiedRow[]): number {
   let bytes = 0
   for (const row of rows) bytes += rowBytes(row)
   return bytes
@@ -69,7 +69,7 @@ export function rowBytes({ rowKey, object }: CopiedRow): number {
 }
 
 export function encodeRows(rows: readonly CopiedRow[]): Buffer {
-  const writer = new ByteWriter(copiedBytes(rows))
+  const writer = new ByteWriter(rowsBytes(rows))
   writeRows(writer, rows)
   return writer.take()
 }

@@ -37,10 +37,10 @@ export interface JoinRequest {
   readonly boot: number
   readonly incarnation: string
   /** Set if the node joins to replace a member. */
-  readonly place?: Place | undefined
+  readonly place?: ReplacedMember | undefined
 }
 /** The member that a joining node replaces. */
-export interface Place {
+export interface ReplacedMember {
   /** The member's name or id. */
   readonly of: string
   /** The new node takes the member's weight instead of its own. */
@@ -269,11 +269,11 @@ function decodeJoinRequest(id: number, body: ByteReader): JoinRequest {
     weight: body.f64(),
     boot: body.u53(),
     incarnation: body.text(64),
-    ...(body.left > 0 ? { place: decodePlace(body) } : {}),
+    ...(body.left > 0 ? { place: decodeReplacedMember(body) } : {}),
   }
 }
 
-function decodePlace(body: ByteReader): Place {
+function decodeReplacedMember(body: ByteReader): ReplacedMember {
   const of = body.text(TEXT_BYTES)
   const bits = body.u8()
   if (bits > 3) throw new WireError('a place has weight and zone, and nothing else')

@@ -20,7 +20,7 @@ export interface Put {
   /** Encoded. */
   readonly attributes?: Uint8Array
   /** Absent: versions carry no fingerprints. */
-  readonly settled?: Prunable
+  readonly prunable?: Prunable
 }
 
 /** An actor of 14 bytes that begins with `name`. */
@@ -39,7 +39,7 @@ export function putRow(row: Uint8Array, actor: string, put: Put): Uint8Array {
     attributes: put.attributes ?? NOTHING,
     value: Buffer.from(put.value ?? ''),
     operationIsClients: put.operation !== undefined,
-    settled: put.settled,
+    prunable: put.prunable,
   }
   const context = put.context ?? NOTHING
   const out = Buffer.alloc(applyWriteBound(row, context, write))

@@ -96,10 +96,10 @@ test('removing ended values changes nothing that readers see from then on, and n
 })
 
 test('a repeated put is one write, although each attempt has another end', (t) => {
-  const settled = { beforeMs: 0, table: NOTHING }
-  const put = { value: 'old', operation: 'w1', settled }
+  const prunable = { beforeMs: 0, table: NOTHING }
+  const put = { value: 'old', operation: 'w1', prunable }
   const first = putRow(NOTHING, 'a', { ...put, expiryMs: 1_000 })
-  const next = putRow(first, 'a', { value: 'new', context: readContext(rowObject(first)), settled })
+  const next = putRow(first, 'a', { value: 'new', context: readContext(rowObject(first)), prunable })
   t.deepEqual(valuesOf(join(rowObject(next), objectOf('b', { ...put, expiryMs: 3_000 }))), ['new'])
   t.deepEqual(
     endsOf(objectOf('a', { value: 'v', expiryMs: 1_000 }, { value: 'v', expiryMs: 3_000 })),

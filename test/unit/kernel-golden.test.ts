@@ -210,7 +210,7 @@ interface WriteCase {
   code?: number
 }
 
-function checkWrites(t: ExecutionContext, cases: readonly WriteCase[], settled?: Prunable): void {
+function checkWrites(t: ExecutionContext, cases: readonly WriteCase[], prunable?: Prunable): void {
   for (const c of cases) {
     const { operation, attributes, value } = c.write
     const write = {
@@ -218,7 +218,7 @@ function checkWrites(t: ExecutionContext, cases: readonly WriteCase[], settled?:
       operation: bytes(operation),
       attributes: bytes(attributes),
       value: bytes(value),
-      settled,
+      prunable,
     }
     const [row, context] = [bytes(c.row), bytes(c.context)]
     const out = Buffer.alloc(applyWriteBound(row, context, write))

@@ -41,10 +41,10 @@ test('and says of a later history that it does not go back to the foundation, an
 
 /** Prunes a replaced value from the version vector, then merges a backup that holds it. */
 function pruneAndMerge(operation: { readonly operation?: string }) {
-  const settled = { beforeMs: 0, table: NOTHING }
-  const old = putRow(NOTHING, 'a', { value: 'old', settled, ...operation })
+  const prunable = { beforeMs: 0, table: NOTHING }
+  const old = putRow(NOTHING, 'a', { value: 'old', prunable, ...operation })
   const backup = rowObject(old)
-  const newer = { value: 'new', operation: 'w2', settled, context: readContext(backup) }
+  const newer = { value: 'new', operation: 'w2', prunable, context: readContext(backup) }
   const full = rowObject(putRow(old, 'b', newer))
   const buffer = Buffer.alloc(full.length)
   const pruned = buffer.subarray(0, pruneObject(full, buffer))

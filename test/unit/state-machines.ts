@@ -16,7 +16,7 @@ export const FIELDS: CoordinatedWrite = {
   preferred: '',
   deadlineMs: 100,
   forwarded: false,
-  settled: undefined,
+  prunable: undefined,
   incomplete: false,
   operationIsClients: false,
   tombstone: false,

@@ -180,7 +180,7 @@ export class Coordinator {
         operationIsClients: operation.length > 0,
         attributes: request.attributes,
         value: request.value,
-        settled: undefined,
+        prunable: undefined,
         context: request.context,
         replaces: (request.replaces === true || (newest && isPut)) && request.context === undefined,
         touches,
@@ -250,7 +250,7 @@ export class Coordinator {
       operationIsClients: message.operation.length > 0,
       attributes: message.attributes,
       value: message.value,
-      settled: undefined,
+      prunable: undefined,
       context: message.blind ? undefined : message.context,
       replaces: message.replaces && message.blind,
       touches: message.touches === true,
@@ -503,7 +503,7 @@ export class Coordinator {
 
   #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
     const { conversations, membership, clock } = this.#deps
-    write.settled = this.#deps.node.prunable.at(write.wallMs)
+    write.prunable = this.#deps.node.prunable.at(write.wallMs)
     const id = conversations.nextId()
     const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
     const readsFirst = write.tombstone || write.replaces || write.touches

@@ -48,7 +48,7 @@ export class Tombstones {
   /** Set at every tick. */
   nowMs = 0
   readonly #guard: StorageGuard
-  readonly #spareEntries: number
+  readonly #unusedEntries: number
   readonly #maxBytes: number
   readonly #found = new Map<string, Tombstone>()
   /** Approximate memory of the entries. */
@@ -70,7 +70,7 @@ export class Tombstones {
     this.#guard = guard
     this.#unseen = unseen
     this.#maxBytes = maxBytes
-    this.#spareEntries = unusedEntries
+    this.#unusedEntries = unusedEntries
   }
 
   /** Rows known to hold nothing but tombstones. */
@@ -90,7 +90,7 @@ export class Tombstones {
   /** Why this object is a candidate for GC; undefined if it is not. */
   kindOf(object: Uint8Array): 'tombstone' | 'prunable' | undefined {
     if (liveCount(object) === 0) return 'tombstone'
-    return unusedEntries(object) > this.#spareEntries ? 'prunable' : undefined
+    return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined
   }
 
   /** True once every range that may hold a candidate has been scanned. */
@@ -225,7 +225,7 @@ export class Tombstones {
 
   /** Called for every committed row. One byte nearly always decides it. */
   #needsPruning(row: Uint8Array): boolean {
-    return clockActors(row) > this.#spareEntries && this.kindOf(rowObject(row)) === 'prunable'
+    return clockActors(row) > this.#unusedEntries && this.kindOf(rowObject(row)) === 'prunable'
   }
 
   #forget(text: string): void {

@@ -80,7 +80,7 @@ export interface CoordinatedWrite extends WriteFields {
   /** Another node forwarded it, so it is not forwarded again. */
   readonly forwarded: boolean
   /** Set when the write begins, since it may wait in a queue first. */
-  settled: WriteFields['settled']
+  prunable: WriteFields['prunable']
 }
 
 /** The coordinator's decisions when a write begins. */

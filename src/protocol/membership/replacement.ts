@@ -7,7 +7,7 @@
  * Names are normally unique. But both sides of a network partition may admit the same name: two hosts, or one that
  * lost its disk in between. Two members then share the name until one leaves or is dropped (`staleReservation`).
  */
-import type { JoinRequest, Place } from '../../wire/messages.js'
+import type { JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import type { Membership } from './membership.js'
 import type { Ring } from './ring.js'
 import {
@@ -68,7 +68,7 @@ function refused(reason: string): ReplaceRefusal {
 }
 
 /** True if `member` already holds the requested place: the request is a retry, or the place was reserved for it. */
-export function isInPlace(state: ClusterState, member: MemberFacts, { of }: Place): boolean {
+export function isInPlace(state: ClusterState, member: MemberFacts, { of }: ReplacedMember): boolean {
   return state.changes.some((change) => {
     if (change.member !== member.id || change.replaced === undefined) return false
     return change.replaced === of || factsOf(state, change.replaced)?.name === of

@@ -15,7 +15,7 @@
  */
 import { isCoreName } from '../../core-names.js'
 import { objectDigest } from '../../kernel/index.js'
-import type { JoinAnswer, JoinPrepared, JoinRequest, Place } from '../../wire/messages.js'
+import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import { type SupportedVersions, WIRE_OF_CORES } from '../../wire/versions.js'
 import type { Membership, MembershipEffect } from './membership.js'
 import { noMajorityText, turnoutOf } from './removal-vote.js'
@@ -262,7 +262,7 @@ export class Sponsor {
   }
 
   /** A majority must be up (removal-vote.ts), and none of them may hear the old one. */
-  #replace(attempt: JoinAttempt, place: Place, out: MembershipEffect[]): void {
+  #replace(attempt: JoinAttempt, place: ReplacedMember, out: MembershipEffect[]): void {
     const { from, request, present, view } = attempt
     const old = findReplaceable(this.#membership, place.of, view.isUp)
     if ('verdict' in old) return decline(out, from, request, old.verdict, old.reason)

@@ -172,7 +172,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/tombstone-gc/tombstones.js',
-        find: "return unusedEntries(object) > this.#spareEntries ? 'prunable' : undefined;",
+        find: "return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined;",
         replace: 'return undefined;',
       },
     ],
