@@ -151,7 +151,7 @@ test('what does not exist is a 404, whatever the method; known paths say what th
   for (const method of ['POST', 'PATCH', 'OPTIONS', 'PROPFIND', 'PURGE', 'SEARCH', 'TRACE']) {
     const answer = await server.send(method, '/v1/kv/b/k', {})
     t.is(answer.status, 405, method)
-    t.is(answer.headers.allow, 'GET, HEAD, PUT, DELETE')
+    t.is(answer.headers.allow, 'GET, HEAD, PUT, DELETE, PATCH')
     t.is(answer.json.error.code, 'METHOD_NOT_ALLOWED')
   }
   t.is((await server.send('PUT', '/v1/cluster', { body: '{}' })).headers.allow, 'GET, HEAD')
