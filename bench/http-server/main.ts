@@ -1,5 +1,5 @@
 /**
- * What the HTTP edge alone costs: µs of processor time for a put or a get (of a key that is not there), over a database that does nothing.
+ * What the HTTP server alone costs: µs of processor time for a put or a get (of a key that is not there), over a database that does nothing.
  *
  *   node dist/bench/http-server/main.js [put|get] [ROOT …]     of this build, or of the builds in these checkouts, in turns
  */

@@ -1,5 +1,5 @@
 /**
- * The HTTP edge of one build over a database that does nothing: `node server.js ROOT` takes the api from `ROOT/dist` and prints its port.
+ * The HTTP server of one build over a database that does nothing: `node server.js ROOT` takes the api from `ROOT/dist` and prints its port.
  * Writes are answered together at the end of the turn of the event loop, as a node answers what came back in one frame.
  */
 import { pathToFileURL } from 'node:url'
