@@ -148,7 +148,7 @@ test('what does not exist is a 404, whatever the method; known paths say what th
       t.is(answer.headers['content-type'], 'application/json')
     }
   }
-  for (const method of ['POST', 'PATCH', 'OPTIONS', 'PROPFIND', 'PURGE', 'SEARCH', 'TRACE']) {
+  for (const method of ['POST', 'OPTIONS', 'PROPFIND', 'PURGE', 'SEARCH', 'TRACE']) {
     const answer = await server.send(method, '/v1/kv/b/k', {})
     t.is(answer.status, 405, method)
     t.is(answer.headers.allow, 'GET, HEAD, PUT, DELETE, PATCH')
