@@ -471,7 +471,7 @@ export class RotundaNode implements Database {
         else this.#running?.peerDown(peer)
       },
       frame: (peer, channel, bytes) => this.#frame(peer, channel, bytes),
-      drained: (peer) => this.#running?.room(peer),
+      drained: (peer) => this.#running?.drained(peer),
       peerDialFailed: (peer) => void this.#unreachable.add(peer),
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),

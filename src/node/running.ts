@@ -341,8 +341,8 @@ export class RunningNode implements NodeServices {
   }
 
   /** There is room on the way to this peer again. */
-  room(peer: string): void {
-    if (!this.#stopped) this.requests.outbox.room(peer)
+  drained(peer: string): void {
+    if (!this.#stopped) this.requests.outbox.drained(peer)
   }
 
   fenced(): void {

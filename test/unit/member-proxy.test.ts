@@ -31,7 +31,7 @@ function pair() {
     grants: true,
     spent: 0,
     /** Bytes that n2 can send before its window is full. */
-    room: Number.POSITIVE_INFINITY,
+    windowBytes: Number.POSITIVE_INFINITY,
   }
   const timers: (() => void)[] = []
   const sent: { to: 'n1' | 'n2'; message: ProxyMessage }[] = []
@@ -60,7 +60,7 @@ function pair() {
       post: (_: string, message: ProxyMessage, id: number) => {
         const bytes =
           message.type === 'proxyAnswer' && message.outcome.status === 'ok' ? message.outcome.body.length : 0
-        if (bytes > state.room) setImmediate(() => memberProxy.step(id, { kind: 'unsent', to: peer }))
+        if (bytes > state.windowBytes) setImmediate(() => memberProxy.step(id, { kind: 'unsent', to: peer }))
         else sent.push({ to: peer, message })
       },
       answer: (request: MemberRequest, deadlineMs: number, done: Done) =>
@@ -211,12 +211,12 @@ test('a window that clients fill: the answer is sent again, until it is too late
   const turn = () => new Promise((resolve) => setImmediate(resolve))
   const [first, second] = [ask(PAGE), ask(PAGE, 2_000)]
   deliver()
-  state.room = 1_000
+  state.windowBytes = 1_000
   for (const { done } of asked) done(ok(5_000))
   await turn()
   state.nowMs = 1_500
   n2.tick(state.nowMs)
-  state.room = 10_000
+  state.windowBytes = 10_000
   turnTimers()
   deliver()
   t.deepEqual([codes(first), codes(second)], [[], [5_000]])

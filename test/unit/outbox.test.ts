@@ -52,11 +52,11 @@ function scene() {
     post(written(0))
     left()
   }
-  const room = () => {
+  const drained = () => {
     world.isCongested = false
-    outbox.room('peer')
+    outbox.drained('peer')
   }
-  return { ...{ world, outbox, post, left, crowd, room } }
+  return { ...{ world, outbox, post, left, crowd, drained } }
 }
 
 const write = (id: number, bytes: number): Message => {
@@ -75,7 +75,7 @@ const row = (id: number, bytes: number): Message => {
 }
 
 test('while a connection is crowded values wait and words pass; then all leave, in order', (t) => {
-  const { post, left, crowd, room, outbox } = scene()
+  const { post, left, crowd, drained, outbox } = scene()
   post(write(1, 1_000), 1)
   t.deepEqual(left(), ['replicaWrite:1'])
   crowd()
@@ -86,7 +86,7 @@ test('while a connection is crowded values wait and words pass; then all leave, 
   post(written(7))
   t.deepEqual(left(), ['replicaWritten:7'])
   t.is(outbox.messagesWaiting, 2)
-  room()
+  drained()
   t.deepEqual(left(), ['replicaWrite:2', 'replicaWrite:3'])
   t.false(outbox.isCongested('peer'))
   post(write(4, 1_000), 4)
@@ -102,7 +102,7 @@ test('a connection that becomes crowded again takes no more than it has room for
   const taken: string[] = []
   for (let round = 0; round < 5; round++) {
     world.isCongested = false
-    outbox.room('peer')
+    outbox.drained('peer')
     taken.push(left().join())
   }
   t.deepEqual(taken, [
@@ -115,12 +115,12 @@ test('a connection that becomes crowded again takes no more than it has room for
 })
 
 test('small values do not wait for large ones, nor large ones for ever', (t) => {
-  const { post, left, crowd, room } = scene()
+  const { post, left, crowd, drained } = scene()
   crowd()
   post(write(1, 1_000 * KiB), 1)
   post(write(2, 1_000 * KiB), 2)
   for (let id = 10; id < 22; id++) post(write(id, 50 * KiB), id)
-  room()
+  drained()
   const order = left()
   t.deepEqual(order.slice(0, 7), [
     'replicaWrite:10',
@@ -136,7 +136,7 @@ test('small values do not wait for large ones, nor large ones for ever', (t) => 
 })
 
 test('a flush, and the answer to the ping of a node that stood still, pass nothing', (t) => {
-  const { post, left, crowd, room, world } = scene()
+  const { post, left, crowd, drained, world } = scene()
   crowd()
   post(write(1, 200 * KiB), 1)
   post({ type: 'gcFlush', id: 5 })
@@ -144,7 +144,7 @@ test('a flush, and the answer to the ping of a node that stood still, pass nothi
   post({ type: 'pong', id: 1 })
   post({ type: 'pong', id: 2 })
   t.deepEqual(left(), ['pong:2'])
-  room()
+  drained()
   const order = left()
   t.true(order.indexOf('replicaWrite:1') < order.indexOf('gcFlush:5'))
   t.true(order.indexOf('replicaWrite:2') < order.indexOf('pong:1'))
@@ -155,7 +155,7 @@ test('a flush, and the answer to the ping of a node that stood still, pass nothi
 })
 
 test('who waits for nothing any more is not sent; who waits for a peer that is away hears that nothing was', (t) => {
-  const { post, left, crowd, room, outbox, world } = scene()
+  const { post, left, crowd, drained, outbox, world } = scene()
   crowd()
   for (const id of [1, 2, 3]) post(write(id, 1_000), id)
   post(row(9, 1_000))
@@ -164,7 +164,7 @@ test('who waits for nothing any more is not sent; who waits for a peer that is a
   t.is(outbox.messagesWaiting, 3)
   outbox.away('peer', false)
   t.deepEqual(world.unsent, [1, 3])
-  room()
+  drained()
   t.deepEqual(left(), ['replicaRow:9'], 'a peer that is merely suspected may still wait for its answer')
   crowd()
   post(row(10, 1_000))
@@ -224,7 +224,7 @@ test('an object that no frame can hold is answered for all the same', (t) => {
 })
 
 test('answers that would be large are made one at a time, when there is room', (t) => {
-  const { post, left, crowd, room, outbox } = scene()
+  const { post, left, crowd, drained, outbox } = scene()
   const made: number[] = []
   const dones: (() => void)[] = []
   const later = (id: number) =>
@@ -237,7 +237,7 @@ test('answers that would be large are made one at a time, when there is room', (
   crowd()
   for (const id of [1, 2, 3]) later(id)
   t.deepEqual(made, [0])
-  room()
+  drained()
   t.deepEqual(made, [0, 1])
   post(row(1, 500 * KiB))
   dones[1]!()
@@ -250,7 +250,7 @@ test('answers that would be large are made one at a time, when there is room', (
 })
 
 test('a thousand answers that are made at once end no stack', (t) => {
-  const { crowd, room, outbox } = scene()
+  const { crowd, drained, outbox } = scene()
   let made = 0
   crowd()
   for (let id = 0; id < 50_000; id++)
@@ -258,7 +258,7 @@ test('a thousand answers that are made at once end no stack', (t) => {
       made++
       done()
     })
-  room()
+  drained()
   t.is(made, 50_000)
 })
 

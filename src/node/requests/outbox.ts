@@ -111,7 +111,7 @@ export class Outbox {
   }
 
   /** There is room on this peer's connection. */
-  room(peer: string): void {
+  drained(peer: string): void {
     const queue = this.#queues.get(peer)
     if (queue !== undefined) this.#advance(peer, queue)
   }
