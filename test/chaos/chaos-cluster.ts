@@ -1,4 +1,4 @@
-/** The nodes of a run, the wires between them, and what they have in common. */
+/** The nodes of a run, with their network and shared settings. */
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { Wires } from './wires.js'
 export const BUCKET = 'chaos'
 /** The default of a cluster with at least three nodes. */
 const COPIES = 3
-/** Room below which nodes refuse rows; small, so that the disks can be. */
+/** Nodes refuse rows below this much free space. It is low so that the disks can be small. */
 const FLOOR = '16MiB'
 const START_MS = 120_000
 
@@ -38,9 +38,9 @@ interface ClusterView {
 export class ChaosCluster {
   readonly nodes: readonly ChaosNode[]
   readonly wires: Wires
-  /** Of the nodes with the engine mysql, all in one; nothing strikes it. */
+  /** The one server of all nodes with the mysql engine. It gets no faults. */
   readonly mysql: MysqlServer | undefined
-  /** Copies of a key. */
+  /** The replication factor. */
   readonly n: number
 
   private constructor(nodes: readonly ChaosNode[], wires: Wires, mysql: MysqlServer | undefined) {
@@ -63,7 +63,7 @@ export class ChaosCluster {
     const common = [
       '--secret-file',
       secretFile,
-      // The proxies read who dials.
+      // The proxies must read the handshake to know which node dials.
       '--peer-links',
       'clear',
       '--free-space-floor',
@@ -112,7 +112,7 @@ export class ChaosCluster {
     return cluster
   }
 
-  /** Every node is ready, complete, and sees every node up. Throws with what is missing. */
+  /** Waits until every node is ready, complete, and sees all others up. Throws with the reason otherwise. */
   async untilWhole(timeoutMs: number): Promise<void> {
     for (const { name, process } of this.nodes) {
       await process.untilReady(timeoutMs)
@@ -120,13 +120,13 @@ export class ChaosCluster {
     }
   }
 
-  /** What a node says of the cluster; undefined when it does not answer. */
+  /** Undefined if the node does not answer. */
   async view(name: string): Promise<ClusterView | undefined> {
     const node = this.nodes.find((candidate) => candidate.name === name)
     return node?.process.json<ClusterView>('/v1/cluster').catch(() => undefined)
   }
 
-  /** All that was started is killed, all that was mounted left. */
+  /** Kills all processes and unmounts all disks. */
   async end(): Promise<void> {
     this.wires.close()
     for (const node of this.nodes) {

@@ -17,13 +17,13 @@ export interface ChaosNodeSetup {
   readonly flags: readonly string[]
   readonly runDirectory: string
   readonly host: HostCapabilities
-  /** A known bug of the simulator's that the node is to have. */
+  /** One of the simulator's canary bugs, to plant in the node. */
   readonly canary: string | undefined
 }
 
-/** A stop may have to wait for requests in flight and for a slow machine. */
+/** A stop may have to wait for requests in flight and for a slow host. */
 const STOP_MS = 60_000
-/** Among the last lines of a node that could not open its database. */
+/** How many final log lines are searched for a failure to open the database. */
 const LAST_LINES = 5
 const REFUSED_DISK = 'The disk failed while the database was being opened'
 const PLANTER = new URL('./plant-canary.js', import.meta.url).href
@@ -33,11 +33,11 @@ export class ChaosNode {
   readonly engine: ChaosEngine
   readonly process: TestNode
   readonly disk: NodeDisk
-  /** Ends that nobody asked for, in words. */
+  /** Descriptions of unexpected exits. */
   readonly crashes: string[] = []
   readonly #clockFile: string
   #life = { endAsked: false }
-  /** Somebody tampered with the system calls of the process that runs. */
+  /** True if faults were injected into the system calls of the running process. */
   #tampered = false
   #tracer: ChildProcess | undefined
 
@@ -57,7 +57,7 @@ export class ChaosNode {
 
   launch(): void {
     if (this.process.isRunning) return
-    // Of this launch: the next may begin before the end of this one is heard of.
+    // Kept per launch, because the next launch may come before this one's exit event.
     const life = { endAsked: false }
     this.#life = life
     this.#tampered = this.#tracer !== undefined
@@ -68,7 +68,7 @@ export class ChaosNode {
     })
   }
 
-  /** A node whose disk fails while it is opened says so and ends; whoever looks after it starts it again. */
+  /** A node exits with a message if its disk fails during startup. That is no crash: a supervisor would restart it. */
   #refusedItsDisk(code: number | null): boolean {
     const isTold = this.process.lines.slice(-LAST_LINES).some((line) => line.includes(REFUSED_DISK))
     return code === 1 && this.#tampered && isTold
@@ -79,7 +79,7 @@ export class ChaosNode {
     await this.process.kill()
   }
 
-  /** Asks it to stop cleanly; an end that is no clean one counts as a crash. */
+  /** Stops the node. An unclean exit counts as a crash. */
   async stop(): Promise<void> {
     if (!this.process.isRunning) return
     this.#life.endAsked = true
@@ -89,13 +89,13 @@ export class ChaosNode {
     }, STOP_MS)
     const { code, signal } = await this.process.stop()
     clearTimeout(patience)
-    // Before its own code has begun, the signal meets nobody who could stop it cleanly.
+    // A process cannot stop cleanly before it has installed its signal handler.
     const hadBegun = signal === null || this.process.hasSpoken
     if (code !== 0 && hadBegun)
       this.crashes.push(`${this.name} was asked to stop and ended with ${signal ?? `exit code ${code}`}`)
   }
 
-  /** The process stands still (SIGSTOP) or goes on. */
+  /** Sends SIGSTOP. */
   pause(): void {
     this.process.signal('SIGSTOP')
   }
@@ -104,7 +104,7 @@ export class ChaosNode {
     this.process.signal('SIGCONT')
   }
 
-  /** From now on its system calls are tampered with, as `strace -e inject=` takes it. */
+  /** Injects faults into its system calls, in the syntax of `strace -e inject=`. */
   async tamper(injection: string): Promise<void> {
     if (!this.process.isRunning) return
     const args = [
@@ -133,7 +133,7 @@ export class ChaosNode {
     await gone
   }
 
-  /** Its wall clock is off by so much from now on. */
+  /** Sets the offset of its wall clock. */
   setClock(offSeconds: number): void {
     writeFileSync(this.#clockFile, `${offSeconds < 0 ? '' : '+'}${offSeconds}\n`)
   }

@@ -1,4 +1,4 @@
-/** One client: works on the keys of all workloads through any node, one request after the other, and believes only what it is told. */
+/** One client. It runs all workloads through any node, one request at a time, and knows only the answers it gets. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Prng } from '../sim/prng.js'
 import type { ChaosCluster } from './chaos-cluster.js'
@@ -9,7 +9,7 @@ import { type Held, RecordingClient, type Write, type Writes } from './recording
 
 const THINK_MS = 40
 const TIMEOUTS_MS = [400, 1_500, 4_000]
-/** A key with more siblings than this is merged by whoever reads it next. */
+/** The next reader merges a key with more siblings than this. */
 const MANY_SIBLINGS = 12
 const ATTEMPTS = 3
 const HELD_CONTEXTS = 4
@@ -77,14 +77,14 @@ export class Client {
     return versions
   }
 
-  /** Read, then write with what the read gave. */
+  /** Reads, then writes with the context of the read. */
   async #change(slot: Slot, key: string, stop: AbortSignal, attempts = 1): Promise<void> {
     const answer = await this.#asker.read(this.#node(), key, quorum(this.#around.cluster.n), this.#timeout())
     if (answer.type === 'ok') await this.#put(slot, key, answer.held, stop, attempts)
   }
 
   async #recreate(slot: Slot, key: string, stop: AbortSignal): Promise<void> {
-    // A delete without a context weakens what can be asked of its key, so those keep to one slot.
+    // A delete without a context weakens the checks on its key, so only one slot gets them.
     const replacesAll = slot.number === 0 && this.#prng.chance(0.2)
     if (replacesAll) return this.#write(slot, this.#make('delete', key, undefined, 0), stop, 1)
     await this.#read(key)
@@ -114,7 +114,7 @@ export class Client {
     return { kind, key, valueBytes, context, w }
   }
 
-  /** Retried, with the same operation name, while nobody knows whether it happened. */
+  /** Retries with the same operation name while the outcome is unknown. */
   async #write(slot: Slot, asked: Omit<Write, 'id'>, stop: AbortSignal, attempts: number): Promise<void> {
     const { keys, writes } = this.#around
     keys.writing(slot, asked.key)
@@ -131,7 +131,7 @@ export class Client {
     await this.#asker.list(this.#node(), '', this.#prng.whole(20, 1_000), this.#timeout())
   }
 
-  /** Its own, or any; one that just refused a connection only where all did. */
+  /** The client's own node, or any. One that has just refused a connection is the last resort. */
   #node(): ChaosNode {
     const node = this.#prng.chance(0.6) ? this.#home : this.#prng.pick(this.#around.cluster.nodes)
     if (!this.#asker.isAvoided(node)) return node

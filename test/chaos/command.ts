@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 
-/** Runs a program of the machine to its end without holding up the proxies. Throws with what it said where it fails. */
+/** Runs a program without blocking the proxies. Throws with its output if it fails. */
 export function command(program: string, ...args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'] })

@@ -1,4 +1,4 @@
-/** What the nodes' databases hold when they have stopped, through the simulator's own reader of the formats. */
+/** Checks the databases of stopped nodes, with the simulator's independent reader of the formats. */
 import { join } from 'node:path'
 import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
@@ -14,20 +14,20 @@ import type { Judge } from './judge.js'
 
 const PAGE_ROWS = 500
 const PAGE_BYTES = 16 * 1024 * 1024
-/** Keys of rows, and of what is kept for others: fallback records and hints. */
+/** The key ranges of rows, and of fallback records and hints. */
 const ROWS = { from: 'd', to: 'e' }
 const KEPT = [
   { from: 'f', to: 'g' },
   { from: 'h', to: 'i' },
 ]
 
-/** Who owns which partition, as a node says it. */
+/** The owners of each partition, as a node reports them. */
 export interface Ring {
   readonly partitions: readonly (readonly number[])[]
   readonly members: readonly { readonly name: string }[]
 }
 
-/** Holds every row on every disk against the judge's ledger. Returns the number of keys looked at. */
+/** Checks every row on every disk against the judge's ledger. Returns the number of keys checked. */
 export async function judgeRows(cluster: ChaosCluster, ring: Ring, judge: Judge): Promise<number> {
   const { violations, ledger } = judge
   const book = new RowBook(ledger, violations)

@@ -1,4 +1,4 @@
-/** The end of a run: all faults end, the cluster must come back, serve and become alike; then every key is read at every node. */
+/** The end of a run: faults stop, the cluster must recover, serve and converge, and every key is read at every node. */
 import { until } from '../cluster/until.js'
 import type { Invariant } from '../sim/check/violation.js'
 import type { ChaosCluster } from './chaos-cluster.js'
@@ -9,13 +9,13 @@ import type { History } from './history.js'
 import type { Keys } from './keys.js'
 import { RecordingClient, type Writes } from './recording-client.js'
 
-/** Deadlines in time that this process was awake; an hour would be as right, only less convenient. */
+/** These deadlines count only time in which this process ran. They are no requirement: an hour would be as correct. */
 const WHOLE_MS = 180_000
 const SERVE_MS = 120_000
 const ALIKE_MS = 240_000
 const READ_MS = 120_000
 const TIMEOUT_MS = 10_000
-/** Keys that take a write each in the end, spread over all. */
+/** The number of keys, spread over all, that get a final write. */
 const SERVED_KEYS = 60
 const LIST_LIMIT = 500
 
@@ -26,7 +26,7 @@ export interface EndingDeps {
   readonly keys: Keys
 }
 
-/** What did not come about, by the promise that it breaks. */
+/** A failed step, with the invariant that it breaks. */
 export interface Failing {
   readonly invariant: Invariant
   readonly sentence: string
@@ -42,12 +42,11 @@ interface Explained {
 }
 
 export class Ending {
-  /** Promises that were put to the test. */
   readonly checked = new Set<Invariant>()
   failing: Failing | undefined
-  /** From the moment at which every node was back until all replicas of every key were alike, without a read; 0 while unknown. */
+  /** The time from all nodes being back until all replicas agreed, without read repair. 0 if unknown. */
   convergedMs = 0
-  /** Of the cluster as it was before it stopped. */
+  /** The ring just before the cluster stopped. */
   ring: Ring | undefined
   readonly #deps: EndingDeps
   readonly #asker: RecordingClient
@@ -77,7 +76,7 @@ export class Ending {
     for (const node of cluster.nodes) if (this.failing === undefined) await node.stop()
   }
 
-  /** Everything is put right that a nemesis may have left. */
+  /** Undoes all faults. */
   async heal(): Promise<void> {
     const { cluster, history } = this.#deps
     history.note('all faults end')
@@ -91,7 +90,7 @@ export class Ending {
     }
   }
 
-  /** Does not begin where an earlier one failed. */
+  /** Skipped if an earlier step has failed. */
   async #step(invariant: Invariant, run: () => Promise<void>): Promise<void> {
     if (this.failing !== undefined) return
     try {
@@ -125,7 +124,7 @@ export class Ending {
             w,
           } as const
           const { type, code } = await this.#asker.write(node, write, 1, TIMEOUT_MS)
-          // A key with as many siblings as it may have serves as it should by saying so.
+          // A key at its sibling limit is right to refuse the write.
           return type === 'ok' || code === 'TOO_MANY_SIBLINGS'
         },
         SERVE_MS,
@@ -133,7 +132,7 @@ export class Ending {
     }
   }
 
-  /** Every node has looked at all its tables, has taken out what was damaged, and has what it lost again. */
+  /** Waits until every node has checked its tables, removed damaged ones and fetched the lost rows. */
   async #repairTables(): Promise<void> {
     const { cluster } = this.#deps
     for (const { name, process } of cluster.nodes)
@@ -159,7 +158,7 @@ export class Ending {
       )
   }
 
-  /** Nobody reads: each replica of each key says what it holds until all say the same. Once alike, a key stays so. */
+  /** Polls the replicas of each key, without read repair, until they agree. A converged key stays converged. */
   async #converge(): Promise<void> {
     const { cluster, keys } = this.#deps
     const waiting = new Set(keys.all)

@@ -20,7 +20,7 @@ export interface Invocation {
   readonly client: string
   readonly node: string
   readonly f: Verb
-  /** Of a listing: its prefix. */
+  /** For a listing: its prefix. */
   readonly key: string
   readonly write?: number
   readonly attempt?: number
@@ -28,26 +28,26 @@ export interface Invocation {
   readonly w?: number
   readonly r?: number
   readonly context?: number
-  /** A read after everything was healed and had become alike. */
+  /** A read after the cluster has healed and converged. */
   readonly final?: true
 }
 
 export interface Completion {
-  /** ok: done; fail: certainly not done; info: nobody knows. */
+  /** ok: done; fail: certainly not done; info: unknown. */
   readonly type: 'ok' | 'fail' | 'info'
   readonly at: number
   readonly op: number
   /** Writes that a read showed. */
   readonly seen?: readonly number[]
-  /** Versions that a read showed and that nobody wrote, described. */
+  /** Descriptions of versions that a read returned and no client wrote. */
   readonly foreign?: readonly string[]
   readonly etag?: string
-  /** What a listing showed, or why a request failed. */
+  /** The keys of a listing, or why a request failed. */
   readonly keys?: readonly string[]
   readonly code?: string
 }
 
-/** Something that is no request: a fault begins or ends, a node starts. */
+/** An event other than a request: a fault begins or ends, or a node starts. */
 export interface Happening {
   readonly type: 'nemesis' | 'note'
   readonly at: number

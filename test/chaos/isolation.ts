@@ -1,6 +1,6 @@
 /**
- * The suite runs once more within namespaces of its own for mounts and processes, where the machine lets it: what it mounts and starts
- * is gone when it is, however it ends, and it can signal nothing that it did not start.
+ * Runs the suite in its own mount and process namespaces, if the host allows. Its mounts and processes then end with
+ * it, however it exits, and it can signal only processes that it started.
  */
 import { spawn, spawnSync } from 'node:child_process'
 

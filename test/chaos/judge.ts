@@ -1,9 +1,9 @@
 /**
- * Judges a history: replays it into the ledger of the simulator and holds every answer against the rules that the simulator's
- * checkers hold it against (`test/sim/check/history-check.ts`). It looks at no clock and no dot.
+ * Judges a history: replays it into the simulator's ledger and checks every answer by the simulator's rules
+ * (`test/sim/check/history-check.ts`). It uses no version vectors or dots.
  *
- * What a client cannot see, it does not claim: the context of a put's answer covers also what had been replaced where the put was
- * coordinated. Here that is everything that had been superseded by then, which is at least as much.
+ * The judge assumes only what a client can see. The context returned by a put also covers the versions that its
+ * coordinator had already replaced. The judge takes all versions superseded by then, which is a superset.
  */
 import { ERRORS, type ErrorCode } from '../../src/errors.js'
 import { coverReplaced, HistoryCheck } from '../sim/check/history-check.js'
@@ -13,7 +13,7 @@ import type { Completion, HistoryEvent, Invocation } from './history.js'
 
 export interface JudgedCluster {
   readonly nodes: number
-  /** Copies of a key. */
+  /** The replication factor. */
   readonly n: number
 }
 
@@ -32,7 +32,6 @@ interface Open {
 export class Judge {
   readonly ledger = new Ledger()
   readonly violations: Violations
-  /** How much was looked at. */
   readonly judged = { acknowledged: 0, reads: 0, listings: 0, finalReads: 0 }
   readonly #cluster: JudgedCluster
   readonly #check: HistoryCheck
@@ -60,7 +59,7 @@ export class Judge {
     for (const [key, reads] of this.#finals) this.#compare(key, reads)
   }
 
-  /** Nodes that stand in for owners exist: what a read must show at once is then known to nobody outside. */
+  /** True if the cluster has fallbacks. A client cannot know then what a read must return at once. */
   get #sloppy(): boolean {
     return this.#cluster.nodes > this.#cluster.n
   }
@@ -74,7 +73,7 @@ export class Judge {
     const { key, write, attempt, w = 0, valueBytes = 0 } = asked
     const known = this.ledger.find(write ?? 0)
     if (attempt !== 1 && known !== undefined) {
-      // The same node may have another one coordinate it this time: nobody outside knows who remembers the operation.
+      // A retry may get another coordinator, so a client cannot know whether the operation is remembered.
       return this.ledger.again(known, true)
     }
     const kind = asked.f === 'put' ? 'put' : 'delete'
@@ -163,7 +162,7 @@ export class Judge {
     return [...seen.values()]
   }
 
-  /** A page holds keys in byte order, without repetition, and only such as somebody has written. */
+  /** A page must hold only keys that were written, in byte order and without repeats. */
   #listed(asked: Invocation, { type, keys = [] }: Completion): void {
     if (type !== 'ok') return
     this.judged.listings += 1
@@ -191,7 +190,7 @@ export class Judge {
     }
   }
 
-  /** Every node shows the same of a key, and what it shows is what must be left (A1, A2, A3, A4). */
+  /** All nodes must return the same versions of a key, and exactly the expected ones (A1, A2, A3, A4). */
   #compare(key: string, reads: readonly FinalRead[]): void {
     const [first] = reads
     if (first === undefined) return

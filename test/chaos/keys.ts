@@ -1,9 +1,9 @@
 /**
- * The keys that clients work on. Each workload has a few slots; a slot's key is retired after so many writes and a new one takes its
- * place, so that what a write has seen stays short enough to be judged, and old keys stay as they are while the cluster suffers on.
+ * The keys that clients work on. Each workload has a few slots, and a slot gets a new key after a number of writes.
+ * That keeps histories short enough to judge, and leaves old keys untouched while faults go on.
  */
 
-/** What is done with the keys of a slot. */
+/** The workloads, each with its number of slots. */
 export const WORKLOADS = {
   /** Read, and write with the context of that read. */
   register: 3,
@@ -17,7 +17,7 @@ export const WORKLOADS = {
   stale: 2,
   /** Up to a megabyte. */
   large: 1,
-  /** Each written once: what listings and trees are full of. */
+  /** Keys written once, to fill listings and hash trees. */
   many: 1,
 } as const satisfies Record<string, number>
 export type Workload = keyof typeof WORKLOADS

@@ -1,4 +1,4 @@
-/** Looks at every node's metrics now and then: the most memory, and counters that go on over restarts. */
+/** Samples every node's metrics: peak memory, and counters summed across restarts. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChaosCluster } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
@@ -54,7 +54,7 @@ export class Meter {
     for (const counter of SUMMED) this.#count(name, counter, values.get(counter) ?? 0)
   }
 
-  /** A counter that fell began anew with another process. */
+  /** A counter that has fallen belongs to a new process. */
   #count(name: string, counter: Counter, value: number): void {
     const last = this.#last.get(`${name} ${counter}`) ?? 0
     this.#last.set(`${name} ${counter}`, value)

@@ -7,7 +7,7 @@ import type { History } from './history.js'
 import type { Episode, Fault, NetworkFault, NodeFault } from './schedule.js'
 
 const MiB = 1024 * 1024
-/** Below the nodes' floor, above nothing: rows are refused before a write fails. */
+/** Below the nodes' free-space floor but above zero, so rows are refused before a write fails. */
 const TIGHT_BYTES = 8 * MiB
 const READY_MS = 60_000
 const HANDED_OVER_MS = 20_000
@@ -19,7 +19,7 @@ export class Nemeses {
   readonly #history: History
   readonly #stop: AbortSignal
 
-  /** A lane ends early when `stop` fires; what it has begun is put right. */
+  /** A schedule ends early when `stop` fires, and undoes its active fault. */
   constructor(cluster: ChaosCluster, history: History, stop: AbortSignal) {
     this.#cluster = cluster
     this.#history = history
@@ -104,7 +104,7 @@ export class Nemeses {
     return `${namesOf(victims)} killed and started again`
   }
 
-  /** What each disk holds is taken while all stand still, so that nobody hears of what another one then has lost. */
+  /** All victims are paused while their disks are captured, so that none learns of data that another then loses. */
   async #cutPower(victims: readonly ChaosNode[], lastsMs: number): Promise<string> {
     for (const node of victims) node.pause()
     for (const node of victims) await node.disk.cutPower(() => node.kill())
@@ -121,7 +121,7 @@ export class Nemeses {
     return `the disk of ${victim.name} had ${leaveBytes} bytes left`
   }
 
-  /** Always the same node, and only where it has nothing that another owner lacks: what is damaged on one disk must be whole on the others. */
+  /** Always hits the same node, and only if it has no row that another owner lacks: a good copy must remain. */
   async #damage({ force, lastsMs }: Episode): Promise<string> {
     const [victim] = this.#cluster.nodes as [ChaosNode]
     const isBare = async () =>

@@ -1,4 +1,4 @@
-/** The file system that one node's directory is on: an ext4 image of its own where the machine can mount one. */
+/** The file system of one node's directory: its own ext4 image, if the host can mount one. */
 import {
   closeSync,
   existsSync,
@@ -17,14 +17,14 @@ import { command } from './command.js'
 import type { DiskKind } from './probe.js'
 
 const MiB = 1024 * 1024
-/** Sparse: only what is written takes room. */
+/** The image is sparse. */
 const IMAGE_BYTES = 4096 * MiB
 const TMPFS = 'size=1g'
-/** Rows take more than this in a table that is worth damaging. */
+/** A table with fewer bytes of rows is not worth damaging. */
 const LEAST_DAMAGED_BYTES = 512
 /** More than a block holds. */
 const BLOCK_BYTES = 5 * 1024
-/** What is left for the last, small pieces of ballast. */
+/** This much space is left to be filled in small pieces. */
 const CRUMBS_BYTES = 2 * MiB
 const CRUMB = Buffer.alloc(64 * 1024)
 
@@ -58,11 +58,11 @@ export class NodeDisk {
     await this.#mount()
   }
 
-  /** Leaves so many bytes free. With 0 the next write fails with ENOSPC. */
+  /** Fills the disk up to `leaveBytes`. With 0 the next write fails with ENOSPC. */
   async fill(leaveBytes: number): Promise<void> {
     const { bavail, bsize } = statfsSync(this.#mountPoint)
     const bytes = bavail * bsize - Math.max(leaveBytes, CRUMBS_BYTES)
-    // The node writes meanwhile: what was free is not always free any more.
+    // The node keeps writing, so less may be free than was measured.
     for (const share of bytes > 0 ? [1, 0.9, 0.5] : []) {
       const ballast = join(this.#mountPoint, 'ballast')
       const isThere = await command('fallocate', '-l', `${Math.floor(bytes * share)}`, ballast).then(
@@ -74,7 +74,10 @@ export class NodeDisk {
     if (leaveBytes < CRUMBS_BYTES) this.#fillCrumbs()
   }
 
-  /** Changes a bit of the largest table, well before what the node knows of itself: without that it would not start, and say so. Says what was done. */
+  /**
+   * Flips a bit in the largest table, well before the node's own records, without which it would refuse to start.
+   * Returns a description.
+   */
   damageTable(force: number): string {
     const rows = join(this.directory, 'rows')
     const tables = existsSync(rows) ? readdirSync(rows).filter((name) => TABLE.test(name)) : []
@@ -97,8 +100,8 @@ export class NodeDisk {
   }
 
   /**
-   * The power goes: what the file system had not handed to its image is gone. To be called while the node stands still; `killed` must
-   * end it before the old file system can be left.
+   * Simulates a power cut: all that the file system has not flushed to its image is lost. Call it while the node is
+   * paused. `killed` must end the node, so that the old file system can be unmounted.
    */
   async cutPower(killed: () => Promise<void>): Promise<void> {
     const before = this.#image
@@ -134,7 +137,7 @@ export class NodeDisk {
   }
 }
 
-/** How far the rows of a table reach at least, in bytes. Its end, with the index of its blocks, does not count. */
+/** A lower bound on the bytes of rows in a table, without the block index at its end. */
 function beforeItself(table: Buffer): number {
   const found = ['identity', 'membership'].map((name) => table.indexOf(name)).filter((at) => at >= 0)
   return Math.min(0.7 * table.length, ...found.map((at) => at - BLOCK_BYTES))

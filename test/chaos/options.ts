@@ -1,9 +1,9 @@
-/** What the command line asks for. */
+/** The command-line options of the chaos suite. */
 import { parseArgs } from 'node:util'
 import { CANARIES } from '../sim/canaries/index.js'
 import { FAULTS, type Fault } from './schedule.js'
 
-/** Those that keep what they have over a kill. */
+/** The engines whose data survives a kill. */
 const ENGINES = ['rocksdb', 'lmdb', 'log', 'mysql'] as const
 export type ChaosEngine = (typeof ENGINES)[number]
 

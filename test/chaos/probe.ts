@@ -1,11 +1,11 @@
-/** What this machine lets the suite do. What it does not is "not run", with the reason; it never counts as passed. */
+/** Finds the faults that this host supports. The others are reported as "not run", with the reason, never as passed. */
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isIsolated } from './isolation.js'
 import { FAULTS, type Fault } from './schedule.js'
 
-/** What the nodes' directories are on. */
+/** The kind of file system under the nodes' directories. */
 export type DiskKind = 'loop' | 'tmpfs' | 'plain'
 
 export interface HostCapabilities {
@@ -59,7 +59,7 @@ function diskKind(scratch: string): DiskKind {
   return loop ? 'loop' : tmpfs ? 'tmpfs' : 'plain'
 }
 
-/** Attaches to a child for a moment: that it is there says nothing about whether it may. */
+/** Attaches to a child briefly, because strace may be installed but not permitted. */
 function canTrace(): boolean {
   if (process.platform !== 'linux' || spawnSync('strace', ['-V']).status !== 0) return false
   const child = spawn('sleep', ['5'], { stdio: 'ignore' })
@@ -80,7 +80,7 @@ function canTrace(): boolean {
     { timeout: 700, killSignal: 'SIGINT' },
   )
   child.kill('SIGKILL')
-  // It went on until it was stopped: it was attached.
+  // strace runs into the timeout only if it has attached.
   return (error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT'
 }
 

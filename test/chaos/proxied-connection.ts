@@ -13,9 +13,9 @@ export interface PassageSurroundings {
   closed(): void
 }
 
-/** So much is read ahead of a way that takes nothing; the rest stays in the sockets. */
+/** The most bytes buffered for a blocked direction. The rest stays in the sockets. */
 const HELD_BYTES = 256 * 1024
-/** The dialler has told its address within so many bytes, or never will. */
+/** A dialler's address comes within this many bytes, if at all. */
 const INTRODUCTION_BYTES = 4096
 
 export class ProxiedConnection {
@@ -49,7 +49,7 @@ export class ProxiedConnection {
     return ends.includes(one) && ends.includes(other)
   }
 
-  /** Lets go on what the ways now allow. */
+  /** Forwards the bytes that the links now allow. */
   flow(): void {
     this.#there.flow()
     this.#back.flow()
@@ -78,7 +78,7 @@ export class ProxiedConnection {
   }
 }
 
-/** One direction: bytes in order, each no sooner than its way allows, and the closing behind them. */
+/** One direction of a connection. It forwards bytes in order, as its link allows, and then the close. */
 class Flow {
   readonly #from: Socket
   readonly #to: Socket
@@ -143,7 +143,7 @@ class Flow {
 
   #end(how: 'end' | 'close'): void {
     this.#ended = how
-    // Nobody is told of what became silent, but what nobody holds any more may go.
+    // A silenced connection does not forward the close, but the ended socket can be freed.
     if (this.#silent && how === 'end') this.#from.destroy()
     this.flow()
   }

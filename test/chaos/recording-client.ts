@@ -1,4 +1,4 @@
-/** Requests over HTTP whose beginning and end go into the history: what was asked, what was told, and what it means for a write. */
+/** An HTTP client that records each request and its outcome in the history. */
 import { Agent } from 'node:http'
 import { ERRORS, type ErrorCode } from '../../src/errors.js'
 import { http, kv, type Reply } from '../cluster/http.js'
@@ -7,9 +7,9 @@ import { BUCKET } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
 import type { Completion, History, Verb } from './history.js'
 
-/** A node that stands still answers nobody: a request is given up this long after its own deadline. */
+/** A paused node never answers, so a request is abandoned this long after its deadline. */
 const GRACE_MS = 1_000
-/** A node that refused a connection is left alone for so long. */
+/** How long a node is avoided after it has refused a connection. */
 const AVOIDED_MS = 500
 
 /** A context as its client holds it: the token, and the request whose answer it came with. */
@@ -38,7 +38,7 @@ export interface ReadAnswer extends Answer {
   readonly versions: number
 }
 
-/** All writes of a run by number; clients and checkers draw from one count. */
+/** All writes of a run, by number. Clients and checkers share one counter. */
 export class Writes {
   readonly #bytes: number[] = []
 
@@ -46,7 +46,7 @@ export class Writes {
     return this.#bytes.push(valueBytes)
   }
 
-  /** The write that a value is, or in words what it is instead. */
+  /** The number of the write that made this value, or a description if none did. */
   identify(value: Buffer): number | string {
     const name = nameInValue(value)
     const valueBytes = name && this.#bytes[name.id - 1]
@@ -69,7 +69,7 @@ export class RecordingClient {
     this.#writes = writes
   }
 
-  /** It refused a connection just now. */
+  /** True if the node has just refused a connection. */
   isAvoided({ name }: ChaosNode): boolean {
     return performance.now() - (this.#refusedMs.get(name) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS
   }
@@ -142,7 +142,7 @@ export class RecordingClient {
     return this.#history.invoke({ client: this.#client, node: node.name, f, key, ...more })
   }
 
-  /** The answer, or the word for why there is none. */
+  /** The answer, or an error code. */
   async #ask(
     node: ChaosNode,
     method: string,
@@ -165,7 +165,7 @@ export class RecordingClient {
   #failed(op: number, reply: Reply | string): Answer {
     const code = typeof reply === 'string' ? reply : codeOf(reply)
     const kind = ERRORS[code as ErrorCode] as (typeof ERRORS)[ErrorCode] | undefined
-    // Never connected, or the table says that it changed nothing: certainly not done. All else is anybody's guess.
+    // A request has certainly failed if it never connected or the error table says so. Otherwise it is unknown.
     const type = code === 'ECONNREFUSED' || kind?.mayBeWritten === false ? 'fail' : 'info'
     this.#history.complete(op, type, { code })
     return { type, held: undefined, code }

@@ -1,4 +1,4 @@
-/** What a run comes to, in lines for a person; lines that begin with ✔ or ✘ are counted by the script that runs all checks. */
+/** The report of a run. The script that runs all checks counts the lines that begin with ✔ or ✘. */
 
 import type { Invariant, Violation } from '../sim/check/violation.js'
 import { gitCommit } from '../sim/git-commit.js'
@@ -8,7 +8,7 @@ import type { Options } from './options.js'
 import type { HostCapabilities } from './probe.js'
 import type { Fault } from './schedule.js'
 
-/** What every run puts to the test, as it should be. */
+/** The invariants that every run checks. */
 export const PROMISES = {
   A1: 'no acknowledged write is lost',
   A2: 'siblings are exactly the concurrent writes',
@@ -24,12 +24,12 @@ export const PROMISES = {
 export type Promised = keyof typeof PROMISES
 
 export interface Verdict {
-  /** Promises that were put to the test to the end. */
+  /** The invariants whose checks ran to the end. */
   readonly checked: ReadonlySet<Invariant>
   readonly violations: readonly Violation[]
 }
 
-/** One line for each promise, and the sentences of what broke it. */
+/** One line for each invariant, and its violations. */
 export function verdictLines({ checked, violations }: Verdict): string[] {
   const promised = Object.entries(PROMISES) as [Promised, string][]
   const lines = promised.flatMap(([invariant, sentence]) => {
@@ -58,7 +58,7 @@ export function faultLines(
   return [`faults run: ${ran.join(', ') || 'none'}`, `faults not run: ${why.join(', ') || 'none'}`]
 }
 
-/** Requests of clients while faults struck: how many were done. No verdict: on a loaded machine it says little. */
+/** How many requests succeeded during faults. It is no verdict, because it says little on a busy host. */
 export function availabilityLines(events: readonly HistoryEvent[]): string[] {
   const asked = new Map<number, 'read' | 'write'>()
   const counts = { read: { ok: 0, fail: 0, info: 0 }, write: { ok: 0, fail: 0, info: 0 } }

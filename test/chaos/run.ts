@@ -28,7 +28,7 @@ export async function run(options: Options): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'rotunda-chaos-'))
   const host = probe(directory)
   const cluster = await ChaosCluster.start(directory, host, options)
-  // What was started must not outlive whoever asked for it.
+  // The nodes must not outlive this process.
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     process.once(signal, () => cluster.end().then(() => process.exit(130)))
   let isSound = false
@@ -92,7 +92,7 @@ async function trouble(
   return !judge.violations.any
 }
 
-/** Clients work while both lanes of faults strike; resolves with what struck when all of them have ended. */
+/** Runs the clients and both fault schedules to their end. Resolves with the faults that ran. */
 async function strike(
   parts: { cluster: ChaosCluster; history: History; writes: Writes; keys: Keys },
   host: HostCapabilities,

@@ -1,7 +1,7 @@
 /**
- * What is done to the cluster, in which order, to whom and for how long: all of it follows from the seed. Two lanes run beside each
- * other, one for nodes and their disks, one for the network, so that faults meet in pairs. Each lane deals its faults from a shuffled
- * deck: every kind comes up before one comes up again.
+ * The fault schedule: kind, order, victims and duration all follow from the seed. Two schedules run in parallel, one
+ * for nodes and disks and one for the network, so that faults overlap in pairs. Each draws from a shuffled deck, so
+ * every kind comes up before any repeats.
  */
 import { Prng } from '../sim/prng.js'
 
@@ -39,7 +39,7 @@ export interface Episode<F extends Fault = Fault> {
   readonly lastsMs: number
   /** All nodes by number, the victims first. */
   readonly order: readonly number[]
-  /** Uniform in [0, 1): how hard, what each kind of fault makes of it. */
+  /** The severity, uniform in [0, 1). Each kind of fault interprets it. */
   readonly force: number
 }
 
@@ -48,7 +48,7 @@ interface Course {
   readonly durationMs: number
 }
 
-/** The episodes of one lane; a few more than fit into the time. */
+/** The episodes of one schedule, a few more than fit into the time. */
 export function schedule<F extends Fault>(
   seed: string,
   lane: string,

@@ -1,14 +1,14 @@
 /**
- * The state of every way from one node to another, and the proxies that obey it. Each node listens on a port that nobody is told and
- * advertises its proxy's, so every connection between two nodes passes through one of these:
+ * The state of the network between nodes, and the proxies that apply it. Each node listens on a private port and
+ * advertises its proxy's, so every peer connection passes through a proxy:
  *
- *     n1 ── dials ──► [proxy of n2] ──► n2        ways n1→n2 and n2→n1 of this connection
+ *     n1 ── dials ──► [proxy of n2] ──► n2        directions n1→n2 and n2→n1 of this connection
  *
- * The two nodes of a pair keep one link, dialled by either, so a way is looked up for each direction of each connection, whoever
- * dialled. A proxy learns who dials from the address that a node tells in its handshake; the bytes before that pass freely.
+ * Either node of a pair may dial, so a `Way` is looked up for each direction of each connection. A proxy identifies
+ * the dialler by the address in its handshake, and passes earlier bytes freely.
  *
- * A cut way holds bytes and closings back, as lost packets do that are sent again and again: they arrive when it heals, if both ends
- * are still there.
+ * A cut direction holds back bytes and closes, as TCP retransmission does. They arrive when it heals, if both ends are
+ * still there.
  */
 
 import { PeerProxy } from './peer-proxy.js'
@@ -18,7 +18,7 @@ export interface Way {
   cut: boolean
   /** Added to every chunk, in order. */
   delayMs: number
-  /** So many chunks still to come get one wrong bit each. */
+  /** The number of coming chunks that get one flipped bit. */
   corrupt: number
 }
 
@@ -62,7 +62,7 @@ export class Wires {
     return way
   }
 
-  /** Changes a way and lets go on what may. */
+  /** Changes one direction, and forwards the bytes that it now allows. */
   set(from: string, to: string, change: Partial<Way>): void {
     Object.assign(this.way(from, to), change)
     for (const passage of this.#passages) passage.flow()

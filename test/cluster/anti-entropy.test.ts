@@ -1,5 +1,5 @@
 /**
- * Three real nodes on RocksDB. One is killed, misses writes and deletes, and returns. Without any reads, all three
+ * Three real nodes on RocksDB. One is killed, misses writes and deletes, and returns. Without any read, all three
  * databases must end up with the same bytes.
  */
 import { join } from 'node:path'
@@ -21,7 +21,7 @@ async function put(node: TestNode, key: string, body: string, context?: string):
   return reply.headers['rotunda-context'] as string
 }
 
-/** Each node's own report of a key. Asking triggers no repair. */
+/** The versions of a key on each replica. Asking does not trigger read repair. */
 async function held(node: TestNode, key: string): Promise<string[]> {
   const { replicas } = await node.json<{ replicas: Record<string, unknown>[] }>(
     `/v1/explain/${BUCKET}/${key}`,
@@ -72,7 +72,7 @@ test.serial('a node that was away holds the same bytes as the others again, and 
   n3.launch()
   await cluster.untilWhole()
   await until('all three hold the same of every key', () => isAlike(n1, keys), 60_000)
-  // The killed node had to rebuild its trees by a scan.
+  // The killed node rebuilds its trees by a scan.
   t.true(n3.lines.some((line) => line.includes('trees-building')))
   await until('each pair has found itself alike', async () => {
     const same = await Promise.all(

@@ -1,4 +1,7 @@
-/** Backups of real nodes under load, and back into clusters of another size: nothing acknowledged is missing, nothing newer is lost, nothing deleted comes back unasked. */
+/**
+ * Backups of real nodes under load, restored into clusters of another size. No acknowledged write is missing, no newer
+ * one is lost, and no deleted key returns unasked.
+ */
 import { spawn } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,7 +38,7 @@ async function remove(node: TestNode, key: string): Promise<void> {
 
 const read = (node: TestNode, key: string) => http('GET', kv(node.url, BUCKET, key))
 
-/** Status and values; with several of them contexts stand between, and those belong to a cluster. */
+/** Status and values, without the siblings' contexts, which differ between clusters. */
 async function shown(node: TestNode, key: string): Promise<unknown> {
   const { status, body } = await read(node, key)
   if (status !== 300) return { status, body: body.toString() }
@@ -117,7 +120,7 @@ test.serial(
     const [had, has] = [await contentOf(before), await contentOf(copy)]
     for (const [key, object] of had) {
       const there = has.get(key)
-      // Nothing but a deletion: it may have been let go of already, on either side.
+      // A lone tombstone may already be collected on either side.
       if (there === undefined) t.is(liveCount(object), 0)
       else t.deepEqual(there, object)
     }
@@ -126,7 +129,7 @@ test.serial(
     for (let index = 0; index < 200; index++) {
       t.deepEqual(await shown(target, `k${index}`), await shown(first.nodes[0]!, `k${index}`), `k${index}`)
     }
-    // A context of the old cluster is none here.
+    // The old cluster's contexts are invalid here.
     const foreign = { headers: { 'Rotunda-Context': await contextOf(first.nodes[0]!, 'k5') }, body: 'x' }
     t.is((await http('PUT', kv(target.url, BUCKET, 'k5'), foreign)).status, 400)
     await put(target, 'k5', 'goes on here', await contextOf(target, 'k5'))
@@ -200,7 +203,7 @@ test.serial(
     succeeds(t, await command('restore', copy, n2))
     await isAsItShouldBe(404, 'tombstones are there')
 
-    // Also a restart on the way forgets nothing of what went.
+    // The record of collected tombstones survives a restart.
     await n3.kill()
     n3.launch()
     await n3.untilReady()
@@ -218,7 +221,7 @@ test.serial(
     t.like(succeeds(t, await command('restore', copy, n1, '--allow-reaped')), { held: 0 })
     await isAsItShouldBe(200, 'allowed')
 
-    // A new cluster has let go of nothing: there is nothing to be asked.
+    // A new cluster has collected no tombstones, so the restore has nothing to ask.
     const other = await TestCluster.start(t, { nodes: 1 })
     t.like(succeeds(t, await command('restore', copy, other.nodes[0]!)), {
       held: 0,

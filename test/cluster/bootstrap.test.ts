@@ -1,4 +1,4 @@
-/** How a cluster begins, and what becomes of a node that lost its disk, with real processes and the commands that people use. */
+/** Bootstrap, and nodes that lose their disks, with real processes and the usual commands. */
 import { rmSync } from 'node:fs'
 import { createServer, connect as dial } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
@@ -34,7 +34,7 @@ function again(t: ExecutionContext, { setup }: TestNode, ...flags: string[]): Te
   return node
 }
 
-/** Whoever lost its rows has them again: until then it does not answer for them. */
+/** Waits until the node is rebuilt. Until then it does not answer for its rows. */
 async function untilFilled(node: TestNode): Promise<void> {
   await until('all are complete', async () => (await view(node)).members.every((one) => !one.incomplete))
 }
@@ -93,7 +93,7 @@ test.serial(
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const before = await view(n2)
     t.is(await put(n1, 'k', 'v'), 204)
-    // Two of three: the last copy is where nobody else is.
+    // Two of three lose their disks, so one copy is left.
     for (const node of [n1, n2]) {
       await node.kill()
       rmSync(node.setup.directory, { recursive: true })
@@ -152,7 +152,7 @@ test.serial(
   async (t) => {
     const cluster = await TestCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-    // While nobody can call it, it takes a write that the others never see.
+    // While the others are down, it takes a write that they never see.
     for (const node of cluster.nodes) await node.kill()
     rmSync(n1.setup.directory, { recursive: true })
     n1.launch()

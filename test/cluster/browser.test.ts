@@ -1,4 +1,4 @@
-/** The client library in a real browser, upon three real nodes of which one is killed meanwhile. Without Chromium it says so and does not run. */
+/** The client library in a real browser, against three real nodes of which one is killed. Skipped without Chromium. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -15,7 +15,7 @@ const CHROMIUM = (process.env.PATH ?? '')
   .flatMap((folder) => NAMES.map((name) => join(folder, name)))
   .find((file) => existsSync(file))
 
-/** What the page does; it says how it went by a request to where it came from. */
+/** The page's script. It sends its result to the server that it came from. */
 const SCRIPT = `
 const { connect, union } = await import('/client.js')
 const urls = await (await fetch('/nodes')).json()
@@ -96,7 +96,7 @@ inChromium(
       },
     })
     const port = await page.listen(t)
-    // Browsers take any name below localhost for this machine, and nodes do not.
+    // Browsers resolve any name under localhost to this host, but nodes do not.
     const cluster: TestCluster = await TestCluster.start(t, {
       flags: ['--allow-origin', `http://shop.localhost:${port}`],
     })

@@ -78,6 +78,6 @@ test.serial('a strict bucket counts owners only; nodes that stand in count for t
     t.is(JSON.parse(put.body.toString()).error.code, 'QUORUM_UNMET')
   }
   t.is((await http('PUT', kv(left[0]!.url, 'strict', 'k', '?w=1'), { body: 'v' })).status, 204)
-  // The same key in a bucket of the default kind has other owners; whoever they are, enough nodes stand in.
+  // In a default bucket the same key has other owners, and there are enough fallbacks for any of them.
   for (const node of left) t.is((await http('PUT', kv(node.url, 'sloppy', 'k'), { body: 'v' })).status, 204)
 })

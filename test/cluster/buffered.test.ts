@@ -1,4 +1,4 @@
-/** Rows are acknowledged from memory. With `buffered` one copy of each is on a disk by then; with `memory` nobody waits for that. */
+/** Writes acknowledged from memory. With `buffered` one copy is on a disk by then; with `memory` none need be. */
 import { Agent } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
 import { TestCluster } from './cluster.js'
@@ -9,7 +9,7 @@ import { until } from './until.js'
 
 const BUFFERED = ['--durability', 'buffered']
 const MEMORY = ['--durability', 'memory']
-/** So much longer each sync takes on a slow disk. A disk that takes more than two seconds counts as one that stands still. */
+/** The delay of each sync on a slow disk. Above two seconds a disk counts as hung. */
 const SLOW_MS = 1_000
 
 interface Cluster {
@@ -17,7 +17,7 @@ interface Cluster {
 }
 
 interface Load {
-  /** That were acknowledged. */
+  /** The acknowledged keys. */
   readonly keys: readonly string[]
   end(): Promise<void>
   /** Which of the keys some node does not show as they were written. */

@@ -19,7 +19,7 @@ const BEFORE_REPLACING = {
   replace: 'if (flags > 15)',
 }
 
-/** Before wire version 5: contexts are clocks, and a token with more holds the name of a node that nobody knows. */
+/** Before wire version 5: contexts are version vectors, and a longer token seems to name an unknown node. */
 const BEFORE_FINGERPRINTS = [
   {
     file: 'src/server/sealed-token.js',
@@ -34,14 +34,14 @@ const BEFORE_FINGERPRINTS = [
   },
 ]
 
-/** Before links were encrypted: it dials in the clear, says nothing of TLS, and takes it for HTTP that is none. */
+/** Before links were encrypted: it dials in the clear, offers no TLS, and takes TLS for malformed HTTP. */
 const BEFORE_ENCRYPTION = [
   { file: 'src/io/network/ws-network.js', find: "this.#options.links !== 'clear'", replace: 'false' },
   { file: 'src/io/network/peer-server.js', find: 'begun[0] === TLS_HANDSHAKE', replace: 'false' },
 ]
 
 export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
-  /** Before wire version 2: it does not know its messages, nor the flags of later ones, and drops whoever sends one. */
+  /** Before wire version 2: it drops a peer that sends later messages or flags. */
   old: [
     speaking('min: 1, max: 1', 'min: 1, max: 1'),
     {
@@ -76,12 +76,12 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
     },
     { file: 'src/server/http/route.js', find: "['Rotunda-Member', member]", replace: '[]' },
   ],
-  /** Before members said how they are. */
+  /** Before members reported their health. */
   unconditioned: [{ file: 'src/node/views.js', find: 'return condition();', replace: 'return undefined;' }],
-  /** On a machine whose clock is a minute ahead. */
+  /** On a host whose clock is a minute ahead. */
   hurried: [{ file: 'src/io/clock.js', find: 'Date.now()', replace: 'Date.now() + 60_000' }],
   /** With a storage version of its own beside the present one. */
   next: [speaking('min: 1, max: 9', 'min: 1, max: 2')],
-  /** Of a time when nothing of today is left. */
+  /** A future build with no wire version in common. */
   alien: [speaking('min: 10, max: 11', 'min: 1, max: 1')],
 }

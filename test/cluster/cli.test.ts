@@ -219,7 +219,7 @@ onPosix('a data directory that is a link or a file: one line, exit code 1', asyn
   t.deepEqual(readdirSync(join(directory, 'real')), [])
 })
 
-/** Names, sizes and times of everything below but RocksDB's lock: what a look without a touch leaves as it was. */
+/** Names, sizes and times of all files except RocksDB's lock. Read-only access leaves them unchanged. */
 function listing(directory: string): string[] {
   return below(directory)
     .filter((path) => statSync(path).isFile() && basename(path) !== 'LOCK')

@@ -1,6 +1,6 @@
 /**
- * A program that uses the client library, as a process of its own: whom it trusts is up to its environment (NODE_EXTRA_CA_CERTS). It reads and writes until its standard input ends,
- * then prints what came of it. Arguments: the URLs.
+ * A program that uses the client library. It is a separate process, because NODE_EXTRA_CA_CERTS decides which
+ * certificates it trusts. It reads and writes until standard input ends, then prints the results. Arguments: the URLs.
  */
 import { connect } from '../../src/client/node.js'
 

@@ -1,4 +1,7 @@
-/** The client library upon real processes of which one at a time is killed or stands still: no call fails that quorums can carry, and no acknowledged value is replaced by an older one. */
+/**
+ * The client library against real nodes that are killed or paused, one at a time. No call fails while it has a quorum,
+ * and no acknowledged value is replaced by an older one.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import {
@@ -82,7 +85,7 @@ test.serial('each node is paused and killed in turn under load: no call fails', 
   ]
   await sleep(FAULT_MS)
   for (const node of cluster.nodes) {
-    // First what needs an open connection to be noticed at all.
+    // The pause comes first, because it shows only on an open connection.
     node.signal('SIGSTOP')
     await sleep(FAULT_MS)
     node.signal('SIGCONT')

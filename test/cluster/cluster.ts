@@ -13,13 +13,13 @@ export interface ClusterWish {
   readonly nodes?: number
   /** Flags of every node, such as ['--engine', 'memory']. */
   readonly flags?: readonly string[]
-  /** Whose certificates tests trust, where nodes speak TLS. */
+  /** The CA that tests trust if nodes use TLS. */
   readonly ca?: string
   /** How many files each process may have open. Not on Windows. */
   readonly openFiles?: number
   /** Environment variables of every node. */
   readonly env?: Readonly<Record<string, string>>
-  /** Every node is given the same list of all. Else the first begins a cluster, and the others are given its address. */
+  /** Gives every node the same list of all nodes. Otherwise the first founds the cluster and the others join it. */
   readonly byList?: boolean
 }
 

@@ -21,7 +21,7 @@ interface Explained {
 const Q = 32
 const ALL = ['n1', 'n2', 'n3', 'n4', 'n5']
 
-/** Announced, made, and arrived everywhere: then each key has this number of copies. */
+/** Plans and makes the change, waits for rebalancing, and checks each key's number of copies. */
 async function change(
   t: ExecutionContext,
   nodes: readonly TestNode[],

@@ -17,7 +17,7 @@ interface Ring {
   readonly partitions: readonly (readonly number[])[]
 }
 
-/** Of the process of this name that came up last. */
+/** The pid of the latest process with this name. */
 function pidOf(node: TestNode, name: string): number {
   const ready = node.lines.findLast((line) => line.includes(`"node":"${name}","event":"ready"`))
   return (JSON.parse(ready ?? '{}') as { pid: number }).pid
@@ -82,7 +82,7 @@ test.serial('a member comes to use three cores, then two, and leaves with both',
   await readsBack(t, [n2, n3], load)
 })
 
-/** Of its processes, those that have answered such requests. */
+/** The node's processes that have served such requests. */
 async function served(node: TestNode, series: string): Promise<readonly string[]> {
   const { body } = await node.request('GET', '/metrics')
   const lines = body
@@ -179,7 +179,7 @@ onPosix('a member drains once, also where all of its processes are told to stop'
   await untilRebalanced([n1], ['n1', 'n1/2'])
   process.kill(pidOf(n1, 'n1/2'), 'SIGTERM')
   t.is((await n1.stop()).code, 0)
-  // What two processes write arrives in no certain order: their clocks tell.
+  // Log lines of two processes arrive in any order, so go by their timestamps.
   const said = n1.lines
     .flatMap((line) => /"time":.*"event":"(draining|stopping)"/.exec(line)?.[0] ?? [])
     .sort()

@@ -13,7 +13,7 @@ import { until } from './until.js'
 interface Dev {
   readonly urls: readonly string[]
   readonly output: () => string
-  /** Ctrl-C; its end on Windows, where nobody can press that for another. Resolves with the exit code. */
+  /** Sends Ctrl-C, or ends the process on Windows, where that cannot be sent. Resolves with the exit code. */
   readonly stop: () => Promise<number | null>
   /** The pids of the nodes, as printed last. */
   readonly pids: () => number[]
@@ -27,7 +27,7 @@ function scratch(t: ExecutionContext): string {
   return directory
 }
 
-/** Room for `count` ports in a row and the same 100 above. */
+/** The first of a run of free ports that are also free 100 higher. */
 async function firstPort(): Promise<number> {
   return (await freePorts(1))[0]!
 }

@@ -1,4 +1,4 @@
-/** What `rotunda doctor` says of real nodes: one that is gone, one of an older build, one without room, one whose clock is wrong. */
+/** `rotunda doctor` against real nodes: one is down, one has an older build, one a full disk, one a wrong clock. */
 import test, { type ExecutionContext } from 'ava'
 import { BUILD_VARIABLE } from './builds.js'
 import { TestCluster } from './cluster.js'
@@ -27,7 +27,7 @@ async function doctor({ url }: TestNode, ...flags: readonly string[]) {
   return { code, said: stdout.toString() }
 }
 
-/** Asks until it says just this: others notice after a moment what has become of a member. */
+/** Polls until the doctor prints exactly these lines, since members notice a change only after a moment. */
 async function says(t: ExecutionContext, node: TestNode, lines: readonly RegExp[]): Promise<void> {
   let last = { code: null as number | null, said: '' }
   const isSaid = async () => {
@@ -60,7 +60,7 @@ test('one member is gone, one of an older build; then one has no room, and one a
     /^later {2}n2 runs an older build: how disk, clock and memory are is not known$/,
     /^ {7}Upgrade/,
   ])
-  // An older build that is asked itself shows who is there all the same.
+  // An older build still reports the members when it is asked directly.
   await says(t, older, [
     /^now {4}n3 has been away /,
     gone[1]!,

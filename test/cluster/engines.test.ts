@@ -1,7 +1,4 @@
-/**
- * Nodes with different engines: a directory belongs to one engine, a missing package gives a clear error, and a node
- * can change its engine.
- */
+/** Nodes with different engines: directories of another engine, missing packages, and switching engines. */
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'

@@ -1,4 +1,4 @@
-/** `rotunda import` and `export` against a real node: what went in comes out, and what was not stored is said. */
+/** `rotunda import` and `export` against a real node: entries survive the round trip, and failures are reported. */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ test.serial('lines go in, and come out in the order of their keys', async (t) =>
     '{"key64":"_w","value64":"AP8="}',
   ]
   const text = `${lines.join('\n')}\n`
-  // The second time it replaces what is there, concurrent versions too.
+  // The second import replaces the stored values, including siblings.
   for (let times = 0; times < 2; times++) {
     const stored = await run('import b -', lines.toReversed().join('\r\n'))
     t.deepEqual([stored.code, stored.stderr], [0, ''])

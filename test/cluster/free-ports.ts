@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { isPortFree } from '../../src/cli/ports.js'
 
-/** Below those that systems give to outgoing connections: a node that is killed must find its port free again. */
+/** Below the ephemeral range, so that a killed node finds its port free again. */
 const FIRST_PORT = 12_000
 const BLOCK_PORTS = 1_000
 const BLOCKS = 20
@@ -13,8 +13,8 @@ const given = new Set<number>()
 let ownFirst: Promise<number> | undefined
 
 /**
- * Ports that nobody listens on, none twice, and from a block that no other test process has: while a node of theirs is down its port is
- * free for a moment, and must not be taken.
+ * Distinct free ports from a block that only this test process uses. Another test's port is free while its node is
+ * down, and must not be taken.
  */
 export async function freePorts(count: number): Promise<number[]> {
   ownFirst ??= ownBlock()
@@ -25,14 +25,14 @@ export async function freePorts(count: number): Promise<number[]> {
     const isNear = [...given].some((other) => Math.abs(other - port) < APART)
     const isTaken = given.has(port) || (isNear && given.size < BLOCK_PORTS / APART / 4)
     if (isTaken) continue
-    // Before anything is waited for: another test of this process is looking too.
+    // Reserve it before awaiting, because other tests in this process are searching too.
     given.add(port)
     if (await isPortFree('127.0.0.1', port)) found.push(port)
   }
   return found
 }
 
-/** The first port of a block that is this process's as long as it lives: it listens on the block's last port. */
+/** Claims a block for the life of this process by listening on its last port. Returns its first port. */
 async function ownBlock(): Promise<number> {
   for (let block = 0; block < BLOCKS; block++) {
     const first = FIRST_PORT + block * BLOCK_PORTS

@@ -1,4 +1,4 @@
-/** Hinted handoff with real processes: most of a cluster dies, writes go on, and all of them reach their owners later. */
+/** Hinted handoff with real processes: most of a cluster dies, writes go on, and all hints are replayed. */
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -47,14 +47,14 @@ test.serial(
       t.is((await http('GET', kv(n2.url, 'b', key))).body.toString(), `v${i}`)
     }
     t.true((await pendingHints(n1)) > 0)
-    // Of some key n1 and n2 own only one copy: explain shows who keeps another, and for whom it cannot be asked.
+    // For some key, n1 and n2 own only one copy. Explain shows the fallback and the unreachable owner.
     const explained = await Promise.all(
       Array.from({ length: KEYS }, (_, i) => n1.json<Explained>(`/v1/explain/b/k${i}`)),
     )
     t.true(explained.every(({ replicas }) => replicas.filter(({ answer }) => answer === 'down').length >= 1))
     const kept = explained.flatMap(({ replicas }) => replicas.filter(({ hint }) => hint))
     t.true(kept.length > 0 && kept.every(({ answer, versions }) => answer === 'ok' && versions.length === 1))
-    // Writes acknowledged through hints survive a crash of the fallbacks.
+    // Writes acknowledged as hints survive a kill of the fallbacks.
     await Promise.all([n1.kill(), n2.kill()])
     for (const node of cluster.nodes) node.launch()
     await cluster.untilWhole()

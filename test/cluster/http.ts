@@ -15,7 +15,7 @@ export interface Ask {
   readonly timeoutMs?: number
   /** Keep connections open between requests. Without it each request has its own. */
   readonly agent?: Agent
-  /** Whose certificates are trusted, for https. */
+  /** The CA to trust for https. */
   readonly ca?: string | undefined
 }
 

@@ -1,4 +1,4 @@
-/** A disk that stands still under one of three real nodes: it says so, and nobody waits for it. */
+/** The disk of one of three real nodes hangs. The node reports it, and no request waits for it. */
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -82,7 +82,7 @@ underTracer(
     await until('n3 is fenced', () => n3.lines.some((line) => line.includes('storage-fenced')))
     const lastLine = () => n3.lines.findLast((line) => line.startsWith('rotunda:'))
     await until('it gives up', () => lastLine() !== undefined, 2 * limits.storageCloseMs)
-    // What strace holds back does not die before it is let go of.
+    // A process held by strace does not die until strace detaches.
     await tracer.abandon()
     t.deepEqual(await n3.ended(), { code: 1, signal: null })
     t.regex(lastLine()!, /rocksdb does not come to the end of its close.*start the node again/)
@@ -97,10 +97,10 @@ underTracer(
   },
 )
 
-/** More than a node has for calls to its disk. */
+/** More than a node's I/O threads. */
 const ALL_THREADS = 64
 
-/** A node whose calls to the disk do not come back from the signal SIGUSR2 on: they wait behind threads that nothing wakes. */
+/** A node whose disk calls hang after SIGUSR2, because they queue behind blocked threads. */
 async function withThreadsThatHang(t: ExecutionContext, threads: number): Promise<TestNode> {
   const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
   const [hang, pipe] = [join(directory, 'hang.cjs'), join(directory, 'pipe')]

@@ -25,7 +25,7 @@ test.serial(
     const cluster = await TestCluster.start(t, { nodes: 4 })
     const ports = await freePorts(4)
     for (const node of cluster.nodes) await node.stop()
-    // Without --join, at addresses that nobody else knows: n1 and n2 are told of each other by n2's seed, and n3 and n4 by n4's.
+    // All nodes move to new addresses. Seeds connect only n1 with n2, and n3 with n4.
     const moved = cluster.nodes.map((node, at) => {
       const { flags } = node.setup
       const secret = flags.slice(flags.indexOf('--secret-file'), flags.indexOf('--secret-file') + 2)
@@ -59,7 +59,7 @@ test.serial('two clusters stay two, and both say why', async (t) => {
   t.teardown(() => other.kill())
   await other.untilReady()
   await other.stop()
-  // A member that misses nobody dials nobody: m1 is given a second member, which then goes.
+  // A node dials seeds only while a member is missing, so m1 gets a second member, which then stops.
   const [port2, peerPort2] = (await freePorts(2)) as [number, number]
   const second = new TestNode({
     ...{

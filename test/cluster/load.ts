@@ -13,7 +13,7 @@ interface Cluster {
 export const KEYS = 150
 const MOVED_MS = 60_000
 
-/** Writes and reads one key after the other through these nodes until it is stopped; what failed, and what was acknowledged last of each key. */
+/** Writes and reads keys through these nodes until stopped. Records failures and each key's last acknowledged value. */
 export class Load {
   readonly failures: string[] = []
   readonly acknowledged = new Map<string, string>()
@@ -65,7 +65,7 @@ export async function putMany(node: TestNode): Promise<void> {
   }
 }
 
-/** Everybody sees these members, and no partition on its way. */
+/** Waits until every node sees these members and no moving partition. */
 export async function untilRebalanced(nodes: readonly TestNode[], names: readonly string[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.untilReady(MOVED_MS)))
   for (const node of nodes)

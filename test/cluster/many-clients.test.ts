@@ -1,4 +1,4 @@
-/** More clients than a process may have files: those beyond are refused and told of, and the database keeps the files that it needs. */
+/** More clients than the open-file limit allows. The excess is refused and reported, and the database keeps its files. */
 import { connect, type Socket } from 'node:net'
 import test from 'ava'
 import { shareFiles } from '../../src/findings/file-shares.js'
@@ -39,7 +39,7 @@ onPosix('with 256 files and 400 idle clients, writes go on and the storage stays
     for (const socket of sockets) socket.destroy()
   })
   t.true(sockets.filter(({ destroyed }) => !destroyed).length <= clients)
-  // An idle one gives way to each.
+  // Each new connection evicts an idle one.
   for (let number = 0; number < 20; number++) {
     const isWritten = async () => {
       const reply = await http('PUT', kv(node.url, 'b', `${number}`), { body: 'v' }).catch(() => undefined)

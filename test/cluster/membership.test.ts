@@ -1,4 +1,4 @@
-/** Ways into a cluster, and ways not in, with real processes. */
+/** Accepted and refused joins, with real processes. */
 import { cpSync, rmSync } from 'node:fs'
 import test from 'ava'
 import { TestCluster } from './cluster.js'

@@ -1,4 +1,4 @@
-/** The memory engine in processes that have little: filled by clients until it refuses, and never more than the process can hold. */
+/** The memory engine under a low memory limit: it refuses writes before the process runs out. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,7 @@
-/** Real nodes at addresses that mislead: backups, restores and waiting for moves reach the member that is meant all the same, or say that they did not. */
+/**
+ * Nodes that advertise wrong client addresses. Backups, restores and waits for rebalancing still reach the right
+ * member, or report that they did not.
+ */
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { balancer } from '../model/balancer.js'
@@ -8,7 +11,7 @@ import { type Ended, rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
 
 const KEYS = 60
-/** Every key has one owner: whoever is not asked takes its keys along. */
+/** With one copy per key, a skipped member shows as missing keys. */
 const ONE_COPY = ['--n', '1']
 
 async function fill(url: string): Promise<void> {
@@ -62,7 +65,7 @@ test.serial(
 test.serial(
   'members whose addresses cannot be reached from here: one address is enough, also a balancer’s',
   async (t) => {
-    // Port 1 of this machine: nothing listens there.
+    // Nothing listens on port 1.
     const cluster = await misled(t, () => '127.0.0.1:1')
     const urls = cluster.nodes.map((node) => node.url)
     await isWhole(t, cluster, urls[0]!)

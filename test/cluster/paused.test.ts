@@ -1,4 +1,4 @@
-/** A process that stands still (SIGSTOP): its connections stay open, and only its silence tells. */
+/** A paused process (SIGSTOP). Its connections stay open, so only its silence shows the fault. */
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -27,7 +27,7 @@ test.serial(
       })
     }
     for (let i = 0; i < 20; i++) {
-      // Everybody is wanted, one is away: that is said at once, long before the deadline.
+      // w=all with one node paused fails at once, long before the deadline.
       const all = await http('PUT', `${kv(n1.url, 'b', `all${i}`)}?w=all&timeout=60000`, { body: 'v' })
       t.is(all.status, 503)
       t.is((await http('PUT', kv(n2.url, 'b', `k${i}`), { body: `v${i}` })).status, 204)

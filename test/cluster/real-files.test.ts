@@ -35,7 +35,7 @@ interface RealFile {
   readonly bytes: Buffer
 }
 
-/** Every so-manieth file of the tree, so that all packages and sizes are among them. */
+/** Every n-th file of the tree, to cover all packages and sizes. */
 function chooseFiles(): RealFile[] {
   const paths = readdirSync(PACKAGES, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

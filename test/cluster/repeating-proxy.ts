@@ -1,13 +1,13 @@
 /**
- * What stands before many a cluster: software that loses an answer and, unasked, sends the request again to the next node (RFC 9110, section 9.2.2 lets it). This one
- * loses the first answer to every write, once the node has sent all of it.
+ * A proxy that loses an answer and retries the request on the next node, as many real ones do (RFC 9110, section 9.2.2
+ * allows it). It drops the first answer to every write, once the node has sent all of it.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import { http } from './http.js'
 
-/** What belongs to one connection, or is made anew for the next. */
+/** Headers that are hop-by-hop or set again for the next connection. */
 const OF_THE_CONNECTION = ['connection', 'keep-alive', 'transfer-encoding', 'content-length', 'date', 'host']
 
 function passedOn(headers: IncomingMessage['headers']): Record<string, string> {

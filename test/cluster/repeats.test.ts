@@ -1,4 +1,4 @@
-/** Puts that come again unasked, and puts that replace what is there, on real nodes. */
+/** Puts that a proxy repeats, and puts that replace all versions, on real nodes. */
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv, type Reply } from './http.js'
@@ -98,7 +98,7 @@ test.serial(
       )
     t.deepEqual(new Set(await write(second, '1')), new Set([204]))
 
-    // The first node writes while the others stand still, and dies with what it has written; they never read what it sent them.
+    // The first node writes while the others are paused, then dies. They never read what it sent.
     for (const node of [second, third]) node.signal('SIGSTOP')
     t.deepEqual(new Set(await write(first, '2', 600)), new Set([504]))
     await Promise.all(cluster.nodes.map((node) => node.kill()))

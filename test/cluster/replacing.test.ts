@@ -1,4 +1,4 @@
-/** A dead member of a cluster of real processes is replaced by a new machine, and comes back. */
+/** A dead member of a real cluster is replaced by a new host, and then comes back. */
 import { rmSync } from 'node:fs'
 import test from 'ava'
 import { TestCluster } from './cluster.js'

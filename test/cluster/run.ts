@@ -14,13 +14,13 @@ export interface Ended {
 export interface RunWish {
   readonly env?: Readonly<Record<string, string>>
   readonly input?: string | Uint8Array
-  /** Looked at with all standard output so far; gives the signal to send then, once. */
+  /** Called with all standard output so far. Returns a signal to send, once. */
   readonly signalWhen?: (stdout: string) => NodeJS.Signals | false
   /** Killed after this. Default 60 s. */
   readonly timeoutMs?: number
 }
 
-/** Settings of whoever runs the tests must not reach the processes under test. */
+/** The developer's own settings must not reach the processes under test. */
 export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('ROTUNDA_'))
   return { ...Object.fromEntries(own), ...extra }

@@ -1,7 +1,7 @@
 /**
- * Work in the background over a real RocksDB with many rows: trees built by a scan, rows listed and read for exchanges, tombstones looked for. No slice of it keeps the
- * node busy for long. What counts is the time of the processor that the thread has used, since other processes take theirs while a slice runs; the kernel
- * says it to the nanosecond, on Linux.
+ * Background work on a real RocksDB with many rows: building trees, listing and reading rows for exchanges, finding
+ * tombstones. No slice may block the node for long. The test measures the thread's CPU time, which Linux reports in
+ * nanoseconds, because wall time includes other processes.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,15 +26,15 @@ const BOUND_MS = 5
 const PARTITIONS = 256
 const quiet = () => {}
 const log = { debug: quiet, info: quiet, warn: quiet, error: quiet }
-/** Grants everything. */
+/** No rate limit. */
 const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
 
-/** Of the thread that runs this, in ms. */
+/** The CPU time of this thread. */
 function cpuMs(): number {
   return Number(readFileSync(CPU_TIME, 'latin1').split(' ')[0]) / 1e6
 }
 
-/** From now on: how much processor time each slice took, by kind. Those within others are part of them. */
+/** Records each slice's CPU time, by kind. Nested slices count towards the outer one. */
 function watch(guard: StorageGuard): Map<string, number[]> {
   const used = new Map<string, number[]>()
   const run = guard.slices.run.bind(guard.slices)

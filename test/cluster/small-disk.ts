@@ -1,4 +1,4 @@
-/** A small disk of a test's own, where the machine lets it mount one. */
+/** A small disk for one test, if the host allows mounting. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,7 +24,7 @@ export function smallDisk(t: ExecutionContext, mebibytes: number): string {
   return directory
 }
 
-/** Fills the disk with a file, `ballast`, up to so many free bytes. */
+/** Fills the disk with the file `ballast` until `leaveBytes` are free. */
 export function fill(disk: string, leaveBytes: number): void {
   const { bavail, bsize } = statfsSync(disk)
   try {

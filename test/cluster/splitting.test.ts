@@ -15,7 +15,7 @@ interface Ring {
 
 const Q = 64
 const MORE = 1024
-/** What says that a tree is not right, or that something broke. */
+/** The metrics that show a wrong tree or a bug. */
 const TROUBLE = ['tree_faults_total', 'trees_stale', 'bugs_total'] as const
 const REPAIRED = [
   'exchange_keys_repaired_total{direction="pulled"}',
@@ -29,7 +29,7 @@ async function sumOf(nodes: readonly TestNode[], series: readonly string[]): Pro
 
 const COMPARED = ['exchanges_total{result="same"}', 'exchanges_total{result="repaired"}'] as const
 
-/** Every node compares trees with another one, from now on. Under load a write is always on its way somewhere: then they are seldom the same at once. */
+/** Waits until every node has run another exchange. Under load, writes in flight mean that trees are rarely equal. */
 async function compared(nodes: readonly TestNode[]): Promise<void> {
   const ended = () => sumOf(nodes, COMPARED)
   const before = await ended()

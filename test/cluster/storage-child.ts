@@ -1,6 +1,6 @@
 /**
- * Runs a storage guard in a child process, so that tests can kill it and see engine crashes. This file is both the
- * child's main program and the parent's handle on it.
+ * A storage guard in its own process, so that tests can kill it and see engine crashes. Run as a process, this file
+ * carries out orders. Imported, it controls such a process.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -119,11 +119,11 @@ export class StorageChild {
     return this.process.signalCode ?? this.process.exitCode
   }
 
-  /** Rejects if the process exits first. */
+  /** Rejects if the process exits before the condition holds. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       const { exitCode, signalCode, connected } = this.process
-      // The last message may arrive after the exit.
+      // Its last message may arrive after its exit.
       if ((exitCode !== null || signalCode !== null) && !connected)
         throw new Error(`the storage process ended (${signalCode ?? exitCode})`)
       await new Promise<void>((resolve) => this.#watchers.push(resolve))

@@ -48,7 +48,7 @@ for (const engine of ['rocksdb', 'lmdb', 'log'])
       t.true((await n3.metric('storage_refused_total{reason="full"}')) > 0)
       t.is(await n3.metric('storage_open'), 1)
 
-      // With no byte left, the node's own records fail and it is fenced.
+      // With no byte left, the node's own records fail to write, and it is fenced.
       fill(directory, 0, 'crumbs')
       await putAll(n3, keysOf('through', 20))
       t.deepEqual(
@@ -99,8 +99,7 @@ test.serial(
     })
     t.is(await n3.metric('rebuilding'), 1)
     await until('n1 and n3 see each other', async () => (await n1.metric('peers_connected')) === 1)
-    // n1 has every row, but an incomplete replica does not count for the quorum. No node reports n3's lost rows as
-    // missing.
+    // n1 has every row, but incomplete n3 does not count for a quorum. No lost row may be reported as missing.
     for (const node of [n1, n3]) {
       const statuses = new Set<number>()
       for (const key of keys)
@@ -119,14 +118,14 @@ test.serial(
   },
 )
 
-/** The incarnations that peers confirmed, oldest first. */
+/** The incarnations that peers have confirmed, oldest first. */
 function incarnations(node: TestNode): string[] {
   return node.lines.flatMap((line) =>
     line.includes('identity-confirmed') ? [(JSON.parse(line) as { incarnation: string }).incarnation] : [],
   )
 }
 
-/** Grows a file until `leaveBytes` are free. */
+/** Grows a file until only `leaveBytes` are free. */
 function fill(disk: string, leaveBytes: number, name = 'ballast'): void {
   const { bavail, bsize } = statfsSync(disk)
   const kib = Math.max(0, Math.ceil((bavail * bsize - leaveBytes) / 1024))

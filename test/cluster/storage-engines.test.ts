@@ -110,7 +110,7 @@ for (const settings of ENGINES) {
       await child.putAll(keys('during', 500), VALUE_BYTES)
       t.regex(child.fences[0]!, /^No space left/)
       makeRoom(disk)
-      // After the reopen, rows may still be refused until free space is measured.
+      // Even after reopening, rows may be refused until the free space has been measured.
       for (const key of keys('after', 50))
         while (!child.acked.has(key)) {
           child.refused.delete(key)
@@ -140,7 +140,7 @@ for (const settings of ENGINES) {
       for (const [index, key] of acked.entries()) t.true(rows[index] === writtenValue(key, VALUE_BYTES), key)
       await child.kill()
       const full = /^There is no room on the disk to open the database; it was left as it is \(.*\)\.$/
-      // Free pages inside the file may be enough.
+      // Free pages within its file may be enough.
       const again = await StorageChild.start(disk, settings)
       if (again.report === undefined) t.regex(again.failure!, full)
       else await again.kill()

@@ -85,7 +85,7 @@ onSmallDisk('the reserve lets a full disk be reopened, and a node be started on 
   const first = keys('first', 30)
   await child.putAll(first, VALUE_BYTES)
   await until(() => existsSync(join(disk, 'reserve')) && statSync(join(disk, 'reserve')).size === 8 * MiB)
-  // Another program fills the disk between two measurements.
+  // Another program takes all free space between two measurements.
   fill(disk, 0)
   await child.putAll(keys('more', 200), VALUE_BYTES)
   await child.until(() => child.reopens.length > 0)
@@ -166,8 +166,8 @@ function keys(name: string, count: number): string[] {
 }
 
 /**
- * Checks that acknowledged rows are readable and that storage reopens once there is space. About once in a few hundred
- * runs RocksDB hangs in its close, waiting for its own recovery. The child then exits, and a new one is started.
+ * Checks that acknowledged rows are readable and that the storage reopens once there is free space. Once in a few
+ * hundred runs, RocksDB's close hangs on its own recovery. The process then exits, and a new one takes over.
  */
 async function recovered(t: ExecutionContext, child: StorageChild, disk: string): Promise<StorageChild> {
   const acked = [...child.acked]

@@ -1,4 +1,4 @@
-/** Faults of the node, the server and their connection, with a real MySQL or MariaDB under the real guard. */
+/** Faults of a node, its server and their connection, on a real MySQL or MariaDB under the real guard. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
@@ -192,7 +192,7 @@ onServer(
   },
 )
 
-/** A proxy for the server's socket that can hold back answers and cut connections. */
+/** A proxy for the server's socket that can hold answers back or be cut. */
 class SocketProxy {
   readonly path: string
   readonly #server: Server

@@ -1,4 +1,4 @@
-/** A storage guard over a real engine and directory, with a promise interface. */
+/** The persistent engines. */
 
 import { basename, join } from 'node:path'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
@@ -129,7 +129,7 @@ export class StorageNode {
     return { rows, damaged }
   }
 
-  /** Resolves when the current or next fence is lifted. */
+  /** Resolves when the present or next fence is lifted. */
   reopened(): Promise<void> {
     return new Promise((resolve) => this.#onReopen.push(resolve))
   }
@@ -164,7 +164,7 @@ export function rowKeyOf(key: string): Uint8Array {
   return makeRowKey(BUCKET, Buffer.from(key))
 }
 
-/** The row's value, `missing` or `unreadable`. */
+/** A row's value, or `missing` or `unreadable`. */
 export function rowText(row: RowRead): string {
   if (row === undefined) return 'missing'
   if (row === 'unreadable') return 'unreadable'

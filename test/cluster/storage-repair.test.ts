@@ -1,4 +1,4 @@
-/** Real nodes lose data in their files, and get it back from their peers automatically. */
+/** Real nodes whose files lose data, and the automatic repair from other replicas. */
 import {
   closeSync,
   openSync,
@@ -82,7 +82,7 @@ async function withTable(cluster: TestCluster, keys: readonly string[]): Promise
   return n3
 }
 
-/** Flips bits throughout the middle of a file, in place, so that open handles see them. */
+/** Flips bits across the middle of a file, in place, so that open handles see them. */
 function damage(path: string): void {
   const bytes = readFileSync(path)
   const file = openSync(path, 'r+')
@@ -106,7 +106,7 @@ test.serial(
       const mended = await n3.metric('storage_tables_mended_total')
       return left === 0 && filling === 0 && recovered + mended > 0
     })
-    // The rewritten rows are complete, so the node serves them without asking a peer.
+    // The rewritten rows are intact: the node serves them without asking another.
     for (const key of keys) t.is((await http('GET', kv(n3.url, BUCKET, key, '?r=1'))).status, 200, key)
   },
 )

@@ -1,4 +1,4 @@
-/** What tests of storage put into a cluster, look for again, and find on a node's disk. */
+/** Helpers for storage tests: write keys, read them back, and find files on a node's disk. */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { http, kv } from './http.js'
@@ -19,7 +19,7 @@ export async function putAll(node: TestNode, keys: readonly string[]): Promise<v
   }
 }
 
-/** What does not read as it was written, through this node. */
+/** The keys that this node does not return as written. */
 export async function wrong(node: TestNode, keys: readonly string[]): Promise<string[]> {
   const found: string[] = []
   for (const key of keys) {
@@ -41,7 +41,7 @@ export function fileOf(node: TestNode, name: RegExp): string {
 /** Longer than a node waits before it writes down how far its commits go. */
 const RECORDED_MS = 600
 
-/** Until the node has written down how far its commits go: what its log loses before that, nobody can notice. */
+/** Waits until the node has recorded how far its commits go. It cannot detect log loss before that. */
 export async function recorded(node: TestNode): Promise<void> {
   const since = Date.now()
   await until('it has recorded its last commit', async () => {

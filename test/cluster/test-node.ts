@@ -6,7 +6,7 @@ import { type Ask, http, type Reply } from './http.js'
 import { cleanEnvironment, LAUNCHER } from './run.js'
 import { until } from './until.js'
 
-/** What a node said is kept for the report of a failed test. */
+/** The output lines kept for the report of a failed test. */
 const KEPT_LINES = 200
 
 export interface NodeSetup {
@@ -18,7 +18,7 @@ export interface NodeSetup {
   readonly env?: Readonly<Record<string, string>>
   /** How many files the process may have open, where that is not what this one may. Not on Windows. */
   readonly openFiles?: number
-  /** Whose certificates are trusted, where the flags make it speak TLS. */
+  /** The CA to trust if the node uses TLS. */
   readonly ca?: string | undefined
   /** All lines go here as well. */
   readonly logFile?: string
@@ -62,7 +62,7 @@ export class TestNode {
     return this.#child !== undefined
   }
 
-  /** The process that runs, or ran last, has said something: its own code has begun. */
+  /** True once the latest process has printed something, which shows that its own code runs. */
   get hasSpoken(): boolean {
     return this.#spoken
   }

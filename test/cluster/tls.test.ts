@@ -1,4 +1,4 @@
-/** Clusters whose clients speak TLS: with certificates that are renewed, and on the way there from one in the clear. */
+/** Clusters with TLS for clients: renewing certificates, and migrating from plain HTTP. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -28,7 +28,7 @@ function tlsFlags({ certificate, key }: Pair): string[] {
   return ['--tls-cert', certificate, '--tls-key', key]
 }
 
-/** Begins to use the cluster by the client library; the function that comes back ends it, and tells what came of it. */
+/** Starts a client against the cluster. The returned function stops it and gives its results. */
 async function using(t: ExecutionContext, urls: readonly string[], ca: string): Promise<() => Promise<Told>> {
   const child = spawn(process.execPath, [CHILD, ...urls], {
     env: { ...process.env, NODE_EXTRA_CA_CERTS: ca },

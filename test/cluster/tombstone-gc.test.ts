@@ -1,4 +1,4 @@
-/** Three real nodes on RocksDB: tombstones are collected, unless a member that may hold the value is down. */
+/** Tombstone GC on three real nodes with RocksDB. Tombstones go, unless a node that may hold the value is down. */
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -74,7 +74,7 @@ test.serial(
     await cluster.untilWhole()
     await until('all tombstones are gone', () => isCollected(cluster.nodes), COLLECTED_MS)
 
-    // A recreated key survives.
+    // A key that is written again stays.
     const url = kv(n3.url, BUCKET, KEYS[0]!)
     t.is((await http('PUT', url, { body: 'again' })).status, 204)
     t.is((await http('GET', kv(n1.url, BUCKET, KEYS[0]!))).body.toString(), 'again')

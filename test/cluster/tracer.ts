@@ -1,4 +1,4 @@
-/** System calls of a running process made slow or made to fail, where the machine lets strace do it. */
+/** Delays or fails the system calls of a running process, if the host allows strace. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 
@@ -17,7 +17,7 @@ export class Tracer {
     this.#strace = strace
   }
 
-  /** Every sync of the process takes so much longer, until `detach`. */
+  /** Delays every sync of the process by `byMs`, until `detach`. */
   static slowSyncs(pid: number, byMs: number): Promise<Tracer> {
     return Tracer.#attach(pid, `inject=fdatasync:delay_enter=${byMs * 1000}`)
   }
@@ -27,7 +27,7 @@ export class Tracer {
     return Tracer.#attach(pid, 'inject=fdatasync:error=EIO')
   }
 
-  /** Every sync fails, and RocksDB does not come to the end of a close: giving back the lock of its directory takes longer than anybody waits. */
+  /** Every sync fails, and RocksDB's close hangs while it unlocks its directory. */
   static failingSyncsAndCloses(pid: number): Promise<Tracer> {
     return Tracer.#attach(pid, 'inject=fdatasync:error=EIO', `inject=fcntl:delay_enter=${FOR_EVER_MS * 1000}`)
   }
@@ -42,12 +42,12 @@ export class Tracer {
     return new Tracer(strace)
   }
 
-  /** Lets go of the process, when a delay that is under way is over. */
+  /** Detaches once a running delay is over. */
   detach(): Promise<void> {
     return this.#end('SIGINT')
   }
 
-  /** Lets go of the process at once. */
+  /** Detaches at once. */
   abandon(): Promise<void> {
     return this.#end('SIGKILL')
   }

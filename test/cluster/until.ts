@@ -1,4 +1,4 @@
-/** What one look and one pause may count at most: a machine that stood still meanwhile must not use up the patience. */
+/** The most that one check and one sleep count towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
 const PAUSE_MS = 200
 

@@ -27,7 +27,7 @@ function as(node: TestNode, build?: string): TestNode {
 /** The nodes of a cluster, each with a build that can be exchanged. */
 class MixedCluster {
   readonly nodes: TestNode[]
-  /** Not to be asked: it is being exchanged. */
+  /** The index of the node being upgraded, which gets no requests. */
   busy = -1
   /** Requests under way by node. */
   readonly asked = new Map<number, number>()
@@ -52,7 +52,7 @@ class MixedCluster {
     this.busy = -1
   }
 
-  /** What was asked of a node before it was marked as busy is answered: as a load balancer takes one out. */
+  /** Drains a node's requests, as a load balancer does. */
   async untilUnasked(index: number): Promise<void> {
     await until(`nobody asks ${this.nodes[index]!.setup.name}`, () => (this.asked.get(index) ?? 0) === 0)
   }
@@ -276,7 +276,7 @@ test.serial(
 test.serial(
   'a backup while one member cannot be asked by name: at its own address, and not where that is another one’s',
   async (t) => {
-    // One copy of each key: whoever is not asked takes its keys along.
+    // With one copy per key, a skipped member shows as missing keys.
     const prepared = await TestCluster.prepare(t, { flags: ['--n', '1'] })
     const mixed = new MixedCluster(prepared)
     mixed.nodes[2] = as(mixed.nodes[2]!, 'unnamed')

@@ -1,4 +1,4 @@
-/** Machines of different sizes in three zones, as real processes: who gets how much, and what is left when a whole zone goes. */
+/** Real nodes of different weights in three zones: their shares, and the loss of a whole zone. */
 import { Agent } from 'node:http'
 import test from 'ava'
 import { TestCluster } from './cluster.js'
@@ -12,7 +12,10 @@ const CLIENTS = 24
 const BUCKET = 'zones'
 const REPEATED = 300
 
-/** Sixteen parts in all, but nobody holds a partition twice: the two largest hold all of them, the others share the third copy by their weights. */
+/**
+ * The weights add up to 16, but no host holds a partition twice. So the two largest hold all partitions, and the
+ * others share the third copy by weight.
+ */
 const HOSTS = [
   { weight: 1, zone: 'c', due: Q / 4 },
   { weight: 1, zone: 'c', due: Q / 4 },
@@ -40,7 +43,7 @@ function written(nodes: readonly TestNode[]): Promise<number[]> {
   return Promise.all(nodes.map((node) => node.metric('storage_rows_written_total')))
 }
 
-/** The same for each of `count` keys through these nodes in turn; what did not answer as it should. */
+/** Makes one request for each of `count` keys, through these nodes in turn. Returns the failures. */
 async function forEach(
   nodes: readonly TestNode[],
   count: number,

@@ -1,6 +1,6 @@
 /**
- * Machines whose nodes are to begin a cluster together, in a world where everything happens one step at a time and in any order: dials, frames, breaks that each side notices in
- * its own time, crashes, disks that are lost or not, and ways that are cut.
+ * A model of hosts that bootstrap a cluster. Events happen one at a time, in any order: dials, frames, broken links
+ * that each side notices separately, crashes, lost disks and network partitions.
  */
 import { Bootstrap, type BootstrapEffect } from '../../src/protocol/membership/bootstrap.js'
 import type { BootstrapMessage } from '../../src/wire/messages.js'
@@ -29,7 +29,7 @@ interface Process {
 
 interface End {
   readonly peer: Process
-  /** What the other side had when the link was made. */
+  /** Whether the peer had a cluster when the link was made. */
   readonly peerHasCluster: boolean
   readonly inbox: BootstrapMessage[]
   other: End | undefined
@@ -37,7 +37,7 @@ interface End {
 }
 
 export interface BirthWish {
-  /** The list of each machine, in addresses `m0`, `m1` …; `any` leads to one of them, whichever, and `alias0` to the first. */
+  /** Each host's list, of addresses `m0`, `m1` …. `any` leads to a random host, and `alias0` to the first. */
   readonly lists: readonly (readonly string[])[]
   /** Nothing outlives its process. */
   readonly inMemory: boolean
@@ -166,7 +166,7 @@ export class BootstrapModel {
     }
   }
 
-  /** That a link is broken. */
+  /** The process notices a broken link. */
   #notice(process: Process): void {
     const broken = [...process.links.values()].filter(({ isBroken }) => isBroken)
     if (broken.length === 0) return
@@ -175,7 +175,7 @@ export class BootstrapModel {
     process.birth.peerDown(peer.id)
   }
 
-  /** What it has decided, or found, comes about. */
+  /** The process founds or joins the cluster, as it has decided. */
   #goOn(process: Process): void {
     if (process.isBeginning) return this.#enter(process, this.#newCluster())
     if (process.cluster !== undefined) return

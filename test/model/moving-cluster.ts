@@ -1,9 +1,11 @@
 /**
- * Nodes that do nothing but agree on who owns what, of ever more partitions: a model of rebalancing (docs/correctness.md) small enough to play thousands of histories a second. The states, lists and duties are the real
- * ones; rows are numbers of writes, messages are single steps in any order, and every node may be at another state.
+ * A model of rebalancing and splits (docs/correctness.md), small enough to play thousands of histories a second.
+ * States, owner lists and transfer steps are the real code. Rows are write numbers, messages are single steps in any
+ * order, and each node may have a different state.
  *
- * A write is taken by one node after the other, each only while it counts as the coordinator does; it is acknowledged when every list in force at the coordinator then has
- * its quorum. A read likewise. What a read must show: every write acknowledged before it began.
+ * Nodes accept a write one by one, each only while its lists match the coordinator's. The write is acknowledged when
+ * each of the coordinator's lists has a quorum. Reads work alike, and must return every write acknowledged before they
+ * began.
  */
 
 import { quorum } from '../../src/protocol/coordinator/quorum.js'
@@ -82,7 +84,7 @@ export class MovingCluster {
     for (let number = 1; number <= members; number++) this.#add(idOf(number), state)
   }
 
-  /** One thing happens; a sentence where a promise was broken. */
+  /** Runs one random event. Returns a description if it breaks an invariant. */
   step(): string | undefined {
     const what = this.#chance(20)
     if (what < 5) this.#gossip()
@@ -94,7 +96,7 @@ export class MovingCluster {
     return undefined
   }
 
-  /** Everybody hears everything and does what is left to do. False: it does not come to an end. */
+  /** Gossips and transfers until nothing is left to do. False if that never ends. */
   converge(): boolean {
     for (let round = 0; round < 60; round++) {
       const alive = this.nodes.filter((node) => node !== this.#dead)
@@ -107,7 +109,7 @@ export class MovingCluster {
     return false
   }
 
-  /** After it has settled: every owner of a partition has every acknowledged write of it, but what only removed members held. */
+  /** After `converge`: every owner must have each acknowledged write, except those that only removed members held. */
   lost(): string | undefined {
     const ring = this.nodes.find((node) => node !== this.#dead)!.ring
     for (let key = 0; key < KEYS; key++)
@@ -140,7 +142,7 @@ export class MovingCluster {
 
   #gossip(): void {
     const [from, to] = [this.#someone(), this.#someone()]
-    // The dead one may have told somebody what it knew while it lived; it hears nothing any more.
+    // The dead node may have gossiped earlier, but takes no part now.
     if (from !== to && to !== this.#dead && from !== this.#dead) this.#adopt(to, from.state)
   }
 

@@ -1,6 +1,6 @@
 /**
- * Merging what is recorded of moves, and the lists in force, as they are defined and with no regard for time: nothing is kept from one time to the next, and nothing is shared. What src/protocol/membership
- * does with less work must come to the same.
+ * A reference implementation of merging moves and computing owner lists, without caches or sharing. The optimised code
+ * in src/protocol/membership must give the same results.
  */
 import {
   type CurrentOwners,
@@ -30,7 +30,7 @@ export function plainMerge(one: Moves, other: Moves): Moves {
   return promote({ current, transfers: merged, left })
 }
 
-/** Of equal level there is one list only, unless a directory is an old copy: then any fixed choice will do. */
+/** Lists of one level differ only if a directory is an old copy, so any fixed tie-break will do. */
 function later(a: CurrentOwners, b: CurrentOwners): CurrentOwners {
   if (a.level !== b.level) return a.level > b.level ? a : b
   return listText(a.list) >= listText(b.list) ? a : b
@@ -41,7 +41,7 @@ function union(a: TransferRecord, b: TransferRecord): TransferRecord {
   return { ...a, transferred, cutoverAcked: new Set([...a.cutoverAcked, ...b.cutoverAcked]) }
 }
 
-/** Versions that everybody concerned has released become the settled ones, and what was recorded up to them is forgotten. */
+/** Makes pending lists current once all older owners have acknowledged the cutover, and drops their records. */
 function promote({ current: before, transfers, left }: Moves): Moves {
   if (transfers.length === 0) return { current: before, transfers, left }
   const current = [...before]
@@ -79,7 +79,7 @@ function withoutPromoted(record: TransferRecord, current: readonly CurrentOwners
   return { ...record, transferred, cutoverAcked: new Set([...record.cutoverAcked].filter(isOpen)) }
 }
 
-/** Those of which anything was recorded, above this level. */
+/** The partition's pending lists that have a record and a level higher than `above`. */
 function pendingOf(partition: number, above: number, transfers: readonly TransferRecord[]): PendingOwners[] {
   const pending: PendingOwners[] = []
   for (const { level, table, gone, transferred } of transfers) {
@@ -97,7 +97,7 @@ function olderOwners(current: readonly string[], pending: readonly PendingOwners
   return [...nodes]
 }
 
-/** Have all of these, but those removed under the version's table, recorded this of the partition? */
+/** True if all `older` owners, except those removed under the candidate's table, have recorded this step. */
 function allRecorded(
   what: 'transferred' | 'cutoverAcked',
   partition: number,

@@ -1,4 +1,4 @@
-/** Whatever breaks, crashes and is lost while nodes that were given one list begin a cluster: there is never a second one, and in the end all are in it. */
+/** Under any faults during a bootstrap, there is never a second cluster, and all nodes join in the end. */
 import test from 'ava'
 import { BootstrapModel } from '../model/bootstrap.js'
 import { Prng } from '../sim/prng.js'
@@ -9,13 +9,13 @@ const CALM_STEPS = 4000
 
 interface Kind {
   readonly inMemory?: boolean
-  /** The lists are such that some never begin. */
+  /** With these lists, some runs never found a cluster. */
   readonly mayStall?: boolean
-  /** The lists are such that nobody begins. */
+  /** With these lists, no run founds a cluster. */
   readonly neverBegins?: boolean
 }
 
-/** Plays histories of births; what is wrong, with the number of the history. */
+/** Plays random bootstraps. Returns the violations, each with the number of its history. */
 function play(kind: string, listsOf: (prng: Prng) => string[][], how: Kind = {}): string | undefined {
   const { inMemory = false, mayStall = false, neverBegins = false } = how
   let begun = 0

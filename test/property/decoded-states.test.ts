@@ -1,4 +1,4 @@
-/** What a node makes of a state does not depend on how often it has heard it: the same news, and the same answer. */
+/** The cache of decoded states changes neither what a node learns nor what it answers. */
 import test from 'ava'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import { type ClusterState, factsOf, mergeStates } from '../../src/protocol/membership/state.js'
@@ -15,7 +15,7 @@ function same(a: ClusterState, b: ClusterState): boolean {
   return Buffer.compare(encodeState(a), encodeState(b)) === 0
 }
 
-/** What a node should know, by merging only. */
+/** The expected state, from plain merges. */
 class Expected {
   adopted: ClusterState
   #writing: ClusterState | undefined

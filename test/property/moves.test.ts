@@ -1,4 +1,7 @@
-/** Partitions on their way to other owners: no history of changes, gossip and requests loses a write or makes a read go back; and states merge alike in any order. */
+/**
+ * Rebalancing: no history of changes, gossip and requests loses a write or makes a read go back, and states merge
+ * alike in any order.
+ */
 import test from 'ava'
 import {
   listsOf,
@@ -88,7 +91,7 @@ test('states merge alike in any order, any number of times, and go through bytes
   t.pass()
 })
 
-/** The same in objects of its own: nothing that was found out about the one is known of the other. */
+/** A deep copy, which shares no cached results with the original. */
 function anew(state: ClusterState): ClusterState {
   return structuredClone(state)
 }
@@ -97,7 +100,7 @@ function partsOf({ digest, holdersDigest, table, n, members, owners, holders, mo
   return { digest, holdersDigest, table: table.name, n, members, owners, holders, moving: [...moving] }
 }
 
-/** Somebody has recorded some of what it has to record. */
+/** The state after a node has recorded some of its due steps. */
 function goneOn(state: ClusterState, ring: Ring, chance: Chance): ClusterState {
   const by = ring.members[chance(ring.members.length)]!
   const transferred = new Map<number, readonly string[]>()

@@ -1,4 +1,4 @@
-/** Who begins a cluster, and for whom the others wait: the cases that an operator meets. That there is never a second one: test/property/bootstrap.test.ts. */
+/** The bootstrap cases that an operator meets. test/property/bootstrap.test.ts checks that two clusters never form. */
 import test from 'ava'
 import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../src/protocol/membership/bootstrap.js'
 import type { BootstrapMessage } from '../../src/wire/messages.js'

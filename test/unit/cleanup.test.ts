@@ -1,4 +1,4 @@
-/** Rows of partitions that this node owns no more are passed on and dropped, also those that appear only after the node has looked for such rows. */
+/** Cleanup transfers and drops unowned rows, including those that appear after its scan. */
 import test from 'ava'
 import { Cleanup, type CleanupDeps } from '../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../src/node/replica/replica.js'
@@ -14,7 +14,7 @@ const PARTITIONS = 4
 const KEY = 'k'
 const OTHERS = ['a', 'b', 'c']
 
-/** A node with its storage; who owns its partitions is for the test to say. */
+/** A node with storage. The test sets the owners of its partitions. */
 class Node {
   readonly world: World
   readonly trees = new Trees(PARTITIONS, true)
@@ -71,7 +71,7 @@ class Node {
     } as unknown as CleanupDeps)
   }
 
-  /** Fetched from an owner, or sent by somebody who coordinated a write. */
+  /** A row arrives from an owner or a coordinator. */
   merge(): void {
     const object = objectOf('x', { value: 'of k' })
     const merge = { kind: 'merge', conversation: 0, peer: '', messageId: 0, object, completes: true } as const
@@ -83,7 +83,7 @@ class Node {
     this.world.timeline.run()
   }
 
-  /** Ticks for some seconds; the tree that a row was written into over one that could not be read is built on the way. */
+  /** Ticks for some seconds, and rebuilds a tree in which an unreadable row was overwritten. */
   ticks(): void {
     for (let second = 0; second < 5; second++) {
       this.world.timeline.advance(1_000)
@@ -95,7 +95,7 @@ class Node {
   }
 }
 
-/** It has looked, and found nothing. */
+/** A node whose first scan has found nothing. */
 function looked(disk?: Disk): Node {
   const node = new Node(disk)
   node.cleanup.tick(() => true)

@@ -1,4 +1,4 @@
-/** Gossip of what differs: nodes that talk in summaries and news end alike, and know what whole states would have told them. */
+/** Nodes that exchange summaries and deltas converge to the same state as a merge of whole states. */
 import test from 'ava'
 import fc from 'fast-check'
 import {
@@ -35,7 +35,7 @@ function factsOf(number: number, boot: number): MemberFacts {
   }
 }
 
-/** As many members, settled. */
+/** A cluster with no moving partitions. */
 function clusterOf(members: number): ClusterState {
   const changes = Array.from({ length: members }, (_, at) => ({
     ...{ stamp: at + 1, author: idOf(1), kind: 'join', member: idOf(at + 1), weight: 1, zone: '', atMs: 1 },
@@ -45,7 +45,7 @@ function clusterOf(members: number): ClusterState {
   return { birth: { clusterId: 'c'.repeat(32), n: 3, partitions: 8, bornMs: 1 }, changes, facts, buckets: [] }
 }
 
-/** `again`: recorded by one who lost its directory, and with that what it had recorded before: two accounts of one change. */
+/** `again`: a member lost its directory and records the same change a second time. */
 type Act = readonly ['boot' | 'weight' | 'bucket' | 'join' | 'split' | 'again', number, number]
 const act: fc.Arbitrary<Act> = fc.tuple(
   fc.constantFrom('boot', 'weight', 'bucket', 'join', 'split', 'again'),
@@ -54,7 +54,7 @@ const act: fc.Arbitrary<Act> = fc.tuple(
 )
 
 function afterAct(state: ClusterState, author: number, [kind, member, number]: Act): ClusterState {
-  // Not of the two that talk: their own later lives are another matter.
+  // Never one of the two gossiping nodes, which would find itself superseded.
   if (kind === 'boot') return withFacts(state, factsOf(3 + (member % 4), number))
   if (kind === 'bucket') {
     const properties = { r: number, w: undefined, sloppy: undefined }
@@ -101,7 +101,7 @@ class GossipPair {
     this.types.push(message.type)
   }
 
-  /** Delivers until nobody says anything any more. */
+  /** Passes messages until none is left. */
   converge(): void {
     for (let count = 0; this.said.length > 0; count++) {
       if (count > 100) throw new Error('they do not come to an end')

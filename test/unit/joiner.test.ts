@@ -1,4 +1,4 @@
-/** Whom a node without a cluster dials, and what it says of that. */
+/** The addresses that a joining node dials, and the status that it reports. */
 import test from 'ava'
 import { Joiner } from '../../src/node/membership/joiner.js'
 import type { Hello, Network } from '../../src/ports/network.js'

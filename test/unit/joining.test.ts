@@ -1,4 +1,4 @@
-/** Machines that come in while somebody has not heard, or cannot write down, what was said of them. */
+/** Hosts that join while a member has not yet learned, or cannot save, an earlier change about them. */
 import test from 'ava'
 import { MembershipChanges } from '../../src/node/membership/changes.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
@@ -93,7 +93,7 @@ test('what one start was given twice it gives up once, and another host of that 
   t.is(inVain({ ...factsOf(PLACE, 'n4'), peerAddress: 'other:2' }), undefined)
 })
 
-/** Asked of `self`, which hears `there`. */
+/** The change service of a node that is connected to `there`. */
 function changesAt(membership: Membership, there: readonly string[], told: unknown[] = []) {
   return new MembershipChanges({
     membership,

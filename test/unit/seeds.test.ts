@@ -1,4 +1,4 @@
-/** When a member dials the addresses that it was started with, and whom a rumour is told. */
+/** When a member dials its seeds, and how it picks the peers for a rumour. */
 import test from 'ava'
 import { randomSample, SeedDialer } from '../../src/node/membership/membership-service.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

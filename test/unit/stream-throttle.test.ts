@@ -1,4 +1,4 @@
-/** Rows that leave to fill others: what is counted, and what waits for what. */
+/** How streamed rows are counted and throttled. */
 import test from 'ava'
 import { ExchangeThrottle, type Sender } from '../../src/node/anti-entropy/anti-entropy.js'
 import { type OutgoingRow, StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'

@@ -1,4 +1,4 @@
-/** Rows that a node cannot read, and that nobody else has, hold no move up for ever; those that somebody may have, do. */
+/** An unreadable row blocks a move only while another replica may have it. */
 import test from 'ava'
 import { UnreadableRows } from '../../src/node/rebalance/unreadable-rows.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
@@ -119,7 +119,7 @@ test('a mark from a later scan is not cleared by earlier answers', (t) => {
   t.is(node.unreadableRows.leftBehind, 0)
 })
 
-/** What comes of a row that is asked for, with these answers. */
+/** The outcome of recovering a row, given these answers. */
 function recovered(
   asked: 'majority' | 'everybody',
   answers: Readonly<Record<string, ReplicaStatus>>,
