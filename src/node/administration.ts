@@ -1,4 +1,7 @@
-/** What operators ask of a node, and what they get: properties of buckets, changes of the cluster, plans, backups, health. As in requests.ts outcomes are values, and `done` is called once. */
+/**
+ * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
+ * requests.ts, failures are values and `done` is called once.
+ */
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
@@ -7,7 +10,7 @@ import type { CopiedRow } from '../wire/backup-rows.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
-/** What requests for keys of a bucket take where they do not say themselves. */
+/** A bucket's defaults for requests. */
 export interface BucketView {
   readonly r: QuorumChoice
   readonly w: QuorumChoice
@@ -20,7 +23,7 @@ export interface BucketView {
 
 export interface BucketRequest {
   readonly bucket: Uint8Array
-  /** What is undefined stays at the cluster's default; undefined as a whole: the bucket's properties are dropped. */
+  /** Omitted properties keep the cluster's default. Undefined removes all of the bucket's properties. */
   readonly properties: Partial<BucketView> | undefined
   readonly deadlineMs: number
 }
@@ -39,28 +42,28 @@ export interface TokenChanged {
   readonly status: 'ok'
 }
 
-/** What an operator wants to be done with a member. */
+/** A change to one member. */
 export interface ChangeRequest {
   readonly kind: 'leave' | 'remove' | 'replace' | 'weight' | 'zone'
   /** Its name or its id. */
   readonly member: string
   readonly weight?: number | undefined
   readonly zone?: string | undefined
-  /** Of a replacement: the name under which the new machine will come. */
+  /** For `replace`: the name of the new node. */
   readonly by?: string | undefined
-  /** Of a removal or replacement: record it without asking the other members. */
+  /** For `remove` and `replace`: do not ask the other members. */
   readonly force?: boolean | undefined
   readonly deadlineMs: number
 }
 
-/** What an operator wants to be done with the whole cluster. */
+/** A change to the whole cluster. */
 export type ClusterChangeRequest =
-  /** So many partitions, a power of two; absent: twice as many as there are. */
+  /** The new number of partitions, a power of two. Default: double the present one. */
   | { readonly kind: 'split'; readonly partitions?: number | undefined; readonly deadlineMs: number }
-  /** N. */
+  /** The new replication factor, N. */
   | { readonly kind: 'copies'; readonly copies: number; readonly deadlineMs: number }
 
-/** A change whose consequences somebody wants to see before it is made. Members by name or id, but for one that is to come: by name. */
+/** A dry run of a change. Members are given by name or id; a future member by name. */
 export type PlanRequest =
   | { readonly kind: 'join'; readonly member: string; readonly weight?: number; readonly zone?: string }
   | { readonly kind: 'leave' | 'remove'; readonly member: string }
@@ -78,16 +81,16 @@ export type PlanRequest =
 
 /** Partitions of which one member would become an owner in place of another. */
 export interface PlannedMove {
-  /** By name; undefined: there are more copies than before. */
+  /** A member's name; undefined if a replica is added. */
   readonly from: string | undefined
-  /** Undefined: there are fewer. */
+  /** Undefined if a replica is removed. */
   readonly to: string | undefined
   readonly partitions: number
-  /** About so many bytes of objects; undefined: this node cannot tell. */
+  /** Estimated size of the objects; undefined if this node cannot tell. */
   readonly bytes: number | undefined
 }
 
-/** What a member owns: copies of partitions, and how many it should own by weight. */
+/** How many partition replicas a member owns, and how many it should own by weight. */
 export interface Share {
   readonly partitions: number
   readonly due: number
@@ -104,12 +107,12 @@ export interface Planned {
   readonly status: 'ok'
   readonly partitions: { readonly before: number; readonly after: number }
   readonly copies: { readonly before: number; readonly after: number }
-  /** Partitions that are on their way already; the plan begins where they arrive. */
+  /** Partitions that are moving already. The plan assumes that they have arrived. */
   readonly moving: number
   readonly moves: readonly PlannedMove[]
   /** By name. */
   readonly members: readonly PlannedShare[]
-  /** Partitions whose bytes this node knows since it holds them; of the others it takes the mean of these. */
+  /** Partitions that this node holds and knows the size of. Their mean is used for the others. */
   readonly known: number
 }
 
@@ -117,12 +120,12 @@ export interface Changed {
   readonly status: 'ok'
   /** Partitions that are on their way to other owners. */
   readonly moving: number
-  /** Q and N from now on; there may be fewer members than copies are wanted. */
+  /** The new Q and N. N may exceed the number of members. */
   readonly partitions: number
   readonly copies: number
 }
 
-/** Asked by id of the member that is meant. */
+/** `member` is an id. */
 export interface ViewRequest {
   readonly member: string
   readonly deadlineMs: number
@@ -134,9 +137,9 @@ export interface Viewed {
 }
 
 export interface CopyRequest {
-  /** Id of the member that is meant; undefined: whoever is asked. */
+  /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
-  /** `rows`: this node's own, whole; `digests`: the same, each with the digest of its object; `kept`: what it keeps for owners that are away. */
+  /** `rows`: the node's own rows. `digests`: the digests of their objects. `kept`: its hints. */
   readonly of: 'rows' | 'digests' | 'kept'
   /** First row key, included. */
   readonly from: Uint8Array
@@ -152,13 +155,13 @@ export interface CopiedRange {
 }
 
 export interface RestoreRequest {
-  /** As of a copy. */
+  /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
-  /** With objects that the kernel has found to be such, under their own keys. */
+  /** The kernel has validated their objects and keys. */
   readonly rows: readonly CopiedRow[]
-  /** How far this member's history of reaping had come when the backup was begun, if it knows. */
+  /** The position in this member's tombstone GC history when the backup began, if known. */
   readonly mark: HistoryMark | undefined
-  /** Also values that may have been deleted since. */
+  /** Also restore values that may have been deleted since. */
   readonly allowReaped: boolean
   readonly deadlineMs: number
 }
@@ -167,7 +170,7 @@ export interface Restored {
   readonly status: 'ok'
   /** A quorum of the owners has them on their disks. */
   readonly written: number
-  /** The owners had all of it. */
+  /** The owners had these rows already. */
   readonly known: number
   /** Left out: they would add a value that may have been deleted since. */
   readonly held: number
@@ -186,7 +189,7 @@ export interface ReplicaExplanation {
   readonly name: string
   readonly answer: 'ok' | 'missing' | 'unknown' | 'timeout' | 'down' | 'refused'
   readonly tookMs: number | undefined
-  /** Why not, in words, where answer is none of ok and missing. */
+  /** An explanation, unless `answer` is `ok` or `missing`. */
   readonly reason: string | undefined
   readonly object: Uint8Array | undefined
   /** This replica may lack rows and does not count towards R. */
@@ -211,7 +214,6 @@ export interface Explained {
 /** Monotonic counters and gauges by Prometheus-style name without prefix. */
 export type Measurements = ReadonlyMap<Series, number>
 
-/** What operators, and whoever watches, hold of a node. */
 export interface Administration {
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void
   /** Undefined for a node that has no cluster yet. */
@@ -223,13 +225,13 @@ export interface Administration {
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void
   /** The cluster as another member sees it. */
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void
-  /** Shows rows of a member to a backup. */
+  /** Reads a page of a member's rows for a backup. */
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void
-  /** Takes rows of a backup into the cluster. */
+  /** Writes rows from a backup into the cluster. */
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void
-  /** Records an act of an operator. */
+  /** Records an operator's change. */
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void
-  /** What a change would move; nothing is recorded. */
+  /** Computes what a change would move, without recording it. */
   plan(request: PlanRequest): Planned | Failure
   cluster(): ClusterView
   ring(): RingView

@@ -1,4 +1,4 @@
-/** What a node says of itself, its cluster and its health, to whoever asks. */
+/** Types for a node's view of itself, its cluster and its health. */
 
 import type { ClusterJson, ConditionJson, GcHistoryJson, MemberJson, MoveJson } from '../cluster-json.js'
 import type { SupportedVersions } from '../wire/versions.js'
@@ -39,8 +39,8 @@ export interface Health {
   readonly live: boolean
   /** The node can coordinate a request now. */
   readonly ready: boolean
-  /** Why not, in words; empty when ready. */
+  /** Why the node is not ready; empty if it is. */
   readonly reasons: readonly string[]
-  /** What is wrong all the same, and does not keep it from serving. */
+  /** Problems that do not keep the node from serving. */
   readonly warnings: readonly string[]
 }

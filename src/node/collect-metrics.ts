@@ -1,4 +1,4 @@
-/** Counters and gauges of a node under Prometheus names. */
+/** Collects the current values of the metrics that metrics.ts declares. */
 import { limits } from '../limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'

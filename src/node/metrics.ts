@@ -1,6 +1,6 @@
 /**
- * What a node measures of itself: names without their prefix, and help texts in the words that people of the field search for. Names were
- * released, and stay; one that ends in _total is a counter, any other a gauge.
+ * The node's metrics: names without their prefix, and help texts. Released names must not change. A name that ends in
+ * _total is a counter, any other a gauge.
  */
 export const METRICS = {
   storage_commits_total: 'Batches of rows written to the database (group commits)',
@@ -109,7 +109,7 @@ export type MetricName = keyof typeof METRICS
 /** A metric, or one of its series: `name{a="b"}`. */
 export type Series = MetricName | `${MetricName}{${string}}`
 
-/** What a running node counts of itself. */
+/** The counters that the parts of a running node share. */
 export function newCounts() {
   return {
     framesIn: 0,

@@ -1,4 +1,4 @@
-/** A node, from its start to its end: what the edges and the composition root hold in their hands. */
+/** A node's life cycle (start, join, stop) and its entry points for the server. */
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
@@ -80,14 +80,14 @@ const WAS_PAUSED: Failure = {
 export class RotundaNode implements Database {
   /** Called when the node must not go on; it refuses everything from then on and waits to be stopped. */
   onFatal: (failure: StartFailure) => void = () => {}
-  /** Called with the names of this member's further processes whenever they change: they are to run. */
+  /** Called with the names of the extra processes that this member should run, whenever they change. */
   onCores: (names: readonly string[]) => void = () => {}
   readonly #ports: NodePorts
   readonly #options: NodeOptions
   readonly #guard: StorageGuard
   #running: RunningNode | undefined
   #joiner: Joiner | undefined
-  /** What a node without a cluster says of itself in handshakes. */
+  /** This node's handshake; used as it is until the node has a cluster. */
   #hello: Hello
   #ended = false
   #stopping = false
@@ -96,9 +96,9 @@ export class RotundaNode implements Database {
   /** Members that could not be reached since the start. */
   readonly #unreachable = new Set<string>()
   #started: Started | undefined
-  /** Why this node's cluster is given up, in words: from then on nobody is served by it. */
+  /** Why this node is abandoning its cluster. It serves no requests while this is set. */
   #mistake: string | undefined
-  /** The cluster that this node goes over to. */
+  /** The id of the cluster that this node is switching to. */
   #knownIn: string | undefined
   readonly #foreignCluster: ForeignClusterCheck
   #startDone: (failure?: StartFailure) => void = () => {}
@@ -130,10 +130,13 @@ export class RotundaNode implements Database {
     }
   }
 
-  /** Opens the storage, then resumes, begins a cluster, or joins one (retried until accepted). `done` once: a member, or failed. */
+  /**
+   * Opens the storage, then resumes, founds or joins a cluster (retrying until accepted). Calls `done` once, as a
+   * member or with a failure.
+   */
   start(done: (failure?: StartFailure) => void): void {
     this.#startDone = (failure) => {
-      // What goes wrong with a second start in the same process is told as the end of the first.
+      // `done` has been called, so a failure of a second startup in this process is reported as fatal.
       this.#startDone = (later) => {
         if (failure === undefined && later !== undefined) this.#fatal(later)
       }
@@ -190,7 +193,8 @@ export class RotundaNode implements Database {
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
-    // Clients name their writes to give them to another node where one says nothing. Carried out here so late, one would replace what was written since.
+    // Clients retry a write with an operation id on another node. Applied here after a pause, it could replace newer
+    // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     running.requests.coordinator.write(request, this.#timed(running, done))
   }
@@ -339,7 +343,7 @@ export class RotundaNode implements Database {
     return reasonsNotReady(this.#running, this.#guard)
   }
 
-  /** How long those took that were served says how fast background work may go. */
+  /** Reports the latency of successful requests to the governor, which paces background work by it. */
   #timed<Outcome extends { readonly status: string }>(
     running: RunningNode,
     done: (outcome: Outcome) => void,
@@ -356,15 +360,16 @@ export class RotundaNode implements Database {
     return this.#running?.lacksMembership || this.#awaitsPeers ? undefined : this.#running
   }
 
-  /** While it is no member it says what it waits for. */
+  /** While the node is joining, the error says what it waits for. */
   get #notReady(): Failure {
     if (this.#joiner === undefined || this.#running !== undefined || this.#stopping) return NOT_READY
     return { ...NOT_READY, message: `Nothing was done: ${this.#joiner.waitsFor}.` }
   }
 
   /**
-   * It may have been removed while it was away: it serves nobody before it has heard a member, or has waited long enough. And before it has tried to reach each member: who is
-   * not connected yet would count as away, and this node, which stands in, would say that there is nothing.
+   * After a start the node may have been removed, so it serves no requests until it has heard from a member or has
+   * waited long enough. It must also have tried each member: unconnected owners would count as down, and this node as
+   * their fallback would report keys as missing.
    */
   get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
@@ -374,7 +379,7 @@ export class RotundaNode implements Database {
     const isUntried = (id: string) =>
       id !== membership.self && !peers.isConnected(id) && !this.#unreachable.has(id)
     if (!membership.confirmed || membership.ring.members.some(isUntried)) return true
-    // What becomes of connections from now on is the failure detector's affair.
+    // From here on the failure detector judges connections.
     this.#awaitPeersUntilMs = Number.NEGATIVE_INFINITY
     this.#unreachable.clear()
     return false
@@ -427,7 +432,10 @@ export class RotundaNode implements Database {
     })
   }
 
-  /** A joiner listens already, and its connections were made under another name: they end, and new ones are made under this one. */
+  /**
+   * A node that has just joined is listening already. Its connections use the old identity, so they are closed and
+   * made again.
+   */
   #listen(done: () => void): void {
     const { network } = this.#ports
     if (this.#networkUp) {
@@ -486,7 +494,7 @@ export class RotundaNode implements Database {
     else this.#joiner?.frame(peer, bytes)
   }
 
-  /** Another node was expected at this address, one of this name: it may be this one, as it was before it lost its disk. */
+  /** A peer expected a node called `name` at this address. That may be this node before it lost its disk. */
   #sought(caller: Hello, name: string): void {
     const { clusterId } = this.#hello
     if (name !== this.#options.name || caller.clusterId === '' || caller.clusterId === clusterId) return
@@ -496,7 +504,10 @@ export class RotundaNode implements Database {
     if (mistake !== undefined) this.#abandonCluster(mistake, caller, this.#running)
   }
 
-  /** This node's cluster is a mistake. What is under way ends, and then it goes over to the caller's, unless it holds rows: what they are worth only people know. */
+  /**
+   * This node founded its cluster by mistake. It drains its requests and joins the caller's cluster. If it holds rows
+   * it stops instead, because only an operator can judge their worth.
+   */
   #abandonCluster(mistake: string, caller: Hello, running: RunningNode): void {
     this.#mistake = mistake
     const { log, clock, scheduler } = this.#ports
@@ -524,7 +535,7 @@ export class RotundaNode implements Database {
     this.#newStartup([...new Set([...this.#options.join, peerAddress])]).rejoin(report)
   }
 
-  /** The next start says the same at once, before anybody is served. */
+  /** Saves the reason, so that the next start fails at once, before serving requests. */
   #failPermanently(message: string): void {
     const record = { type: 'system', name: RECORDS.standalone, value: encodeStandalone(message) } as const
     this.#guard.write([record], () => this.#fatal({ kind: 'fault', message }))
@@ -546,7 +557,7 @@ export class RotundaNode implements Database {
       if (this.#running === undefined) close()
       else this.#running.antiEntropy.treeStore.save(close)
     }
-    // First: what arrives from now on is lost, and storage may take its time.
+    // Stop the network first: messages that arrive now would be lost, and closing the storage can be slow.
     if (this.#networkUp) this.#ports.network.stop(save)
     else save()
   }

@@ -1,4 +1,4 @@
-/** What a node is made of, and how it is told to be. */
+/** The ports and options that a node is constructed with. */
 import type { Audit } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import type { SideFile, Space } from '../ports/disk.js'
@@ -19,15 +19,15 @@ export interface NodePorts {
   readonly random: Random
   readonly scheduler: Scheduler
   readonly log: Log
-  /** Absent: nobody wants to know. */
+  /** Absent: there is no audit log. */
   readonly audit?: Audit
   readonly engine: Engine
   readonly sideFile: SideFile
   readonly space: Space
   readonly network: Network
-  /** Absent: the node says nothing of it. */
+  /** Absent: the node reports nothing about its host. */
   readonly machine?: Host
-  /** Of the edge, for whoever asks how the node is; it may be renewed. Absent: clients are served in the clear. */
+  /** The server's TLS certificate, for diagnostics. It may be renewed. Absent: clients are served without TLS. */
   readonly certificate?:
     | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }
     | undefined
@@ -36,79 +36,89 @@ export interface NodePorts {
 export interface NodeOptions {
   /** Unique in the cluster. */
   readonly name: string
-  /** host:port told to clients. */
+  /** The host:port advertised to clients. */
   readonly address: string
-  /** host:port told to other nodes. */
+  /** The host:port advertised to other nodes. */
   readonly peerAddress: string
   readonly zone: string
   /** Share of the data relative to others; 1 is usual. */
   readonly weight: number
   /**
-   * Peer addresses to join through; with an empty directory and none, a new cluster begins. Where this node's own is among them, a cluster begins when all the others are there
-   * and have none (protocol/membership/bootstrap.ts). A member dials them when it misses another one.
+   * Seed addresses. With none and an empty directory, the node founds a cluster. If its own address is listed, a
+   * cluster is founded once all other seeds are up and have none (see protocol/membership). A member also dials the
+   * seeds when another member is missing.
    */
   readonly join: readonly string[]
-  /** An empty directory begins a new cluster whatever `join` names, and a cluster of its own stays one although others know this node as a member of theirs. */
+  /**
+   * With an empty directory, founds a cluster regardless of `join`. The node stays in it even if another cluster knows
+   * it as a member.
+   */
   readonly newCluster?: boolean
-  /** The place of a dead member (name or id) that it is to take when it joins, and whether with that one's weight and zone. */
+  /** The dead member (name or id) to replace on joining, and whether to inherit its weight and zone. */
   readonly place?: ReplacedMember
-  /** For how long it misses one before that; 0 = never. Default `limits.seedsAfterMs`. */
+  /** How long a member must be missing before the seeds are dialled; 0 = never. Default `limits.seedsAfterMs`. */
   readonly seedsAfterMs?: number
-  /** Processes that this member is to be made of; undefined: as many as it is. */
+  /** The number of processes for this member. Default: unchanged. */
   readonly cores?: number
   /** Clients' writes are held back while the cluster has fewer members. */
   readonly awaitMembers?: number
-  /** So long after its start a member serves no client unless it has heard another one, which would know if it was removed meanwhile; default 0. */
+  /** How long a starting node waits for another member before serving, to learn whether it was removed. Default 0. */
   readonly hearMembersMs?: number
-  /** How long two replicas go without comparing their trees, about; 0 = this node begins no exchange. */
+  /** Approximate interval of anti-entropy between two replicas; 0 = this node starts no exchange. */
   readonly exchangeEveryMs?: number
-  /** Exchanges of trees that this node conducts at a time, each with another peer: how many it hands over to at once. Default `limits.exchanges`. */
+  /**
+   * Concurrent tree exchanges, each with a different peer. This also limits partition transfers. Default
+   * `limits.exchanges`.
+   */
   readonly transfers?: number
-  /** Bytes of rows a second that this node sends at most to new owners and to replicas that are filled or repaired; default: no limit but the governor. */
+  /** Stream throttle in bytes a second for transfers, rebuilds and repair. By default only the governor limits them. */
   readonly transferRate?: number
-  /** How often this node conducts a round of reaping while it has tombstones to let go of, about; 0 = never. Default `limits.gcEveryMs`. */
+  /** Approximate interval of tombstone GC rounds while there are tombstones; 0 = never. Default `limits.gcEveryMs`. */
   readonly gcEveryMs?: number
-  /** A tombstone is left alone for so long; default `limits.gcAfterMs`. */
+  /** Minimum age of a tombstone before GC. Default `limits.gcAfterMs`. */
   readonly gcAfterMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
-  /** Entries of a clock that are left alone, although nothing is left of their actors; default `limits.unusedEntries`. */
+  /** How many version vector entries without a surviving version are tolerated. Default `limits.spareEntries`. */
   readonly unusedEntries?: number
-  /** A key whose clock has more of them is left alone for so long; default `limits.pruneAfterMs`. */
+  /** Delay before a version vector with more of them is pruned. Default `limits.pruneAfterMs`. */
   readonly pruneAfterMs?: number
-  /** How long all members have to be there before versions carry less of what their writers had seen; default `limits.prunableAfterMs`. */
+  /** How long all members must be up before fingerprints are pruned. Default `limits.prunableAfterMs`. */
   readonly prunableAfterMs?: number
-  /** The rounds of reaping are remembered, so that an old backup can be told from one that brings back what was deleted. Default: false. */
+  /** Keeps a history of tombstone GC, to tell whether a backup would bring back deleted values. Default: false. */
   readonly reapHistory?: boolean
-  /** It keeps API tokens, and tells other members of them. Default: false. */
+  /** Stores API tokens and shares them with other members. Default: false. */
   readonly tokens?: boolean
-  /** What others on the network can do, in sentences for people: shown with its condition. */
+  /** Warnings about what others on the network can do. Reported in the node's condition. */
   readonly exposure?: readonly string[]
-  /** Only at a cluster's birth: copies of each key, and partitions (a power of two). */
+  /** The replication factor and number of partitions (a power of two). Used only to found a cluster. */
   readonly n?: number
   readonly partitions?: number
   readonly durability: Durability
   readonly freeSpaceFloorBytes: number
   readonly cacheBytes: number
-  /** Objects above this are shown to coordinators without their values first; default `limits.inlineObjectBytes`. */
+  /** For larger objects a replica sends the metadata first. Default `limits.inlineObjectBytes`. */
   readonly inlineObjectBytes?: number
-  /** Owners that have been there for so long are no more likely to be behind than others; default `limits.steadyMs`. */
+  /** An owner that has been up this long is no more likely to be behind than others. Default `limits.steadyMs`. */
   readonly steadyMs?: number
-  /** Bytes that may be kept for owners that are away; default `limits.hintBytes`. */
+  /** Capacity for hints. Default `limits.hintBytes`. */
   readonly hintBytes?: number
   /** Memory for the keys of tombstones that are known; default `limits.tombstoneBytes`. */
   readonly tombstoneBytes?: number
   /** The version of the package, told to other nodes for their logs; default ''. */
   readonly build?: string
-  /** The versions of wire and storage that this node speaks; default: what this build does. Another range makes it an earlier build among others. */
+  /** The supported wire and storage versions. Default: this build's. Another range imitates an earlier build. */
   readonly speaks?: SupportedVersions
 }
 
 export interface StartFailure {
   /**
-   * `config`: what was asked for cannot be (exit 2). `fault`: it should have worked (exit 1). `superseded`: this directory is an old
-   * copy; set it aside and start on an empty one with `join`. `left`: it was asked to leave, and everything is with others (exit 0). `removed`: somebody removed or replaced it (exit 1). `stuck`: its storage
-   * never closes, and neither does the node: only the end of the process helps (exit 1).
+   * - `config`: the settings are invalid (exit 2).
+   * - `fault`: an operating error (exit 1).
+   * - `superseded`: the directory is an old copy. Set it aside and start on an empty one with `join`.
+   * - `left`: the node was asked to leave and has transferred everything (exit 0).
+   * - `removed`: an operator removed or replaced it (exit 1).
+   * - `stuck`: the storage and thus the node cannot close, so the process must end (exit 1).
    */
   readonly kind: 'config' | 'fault' | 'superseded' | 'left' | 'removed' | 'stuck'
   /** One sentence or two for the operator. */
@@ -116,7 +126,7 @@ export interface StartFailure {
   readonly join?: readonly string[]
 }
 
-/** What a node at work asks of its options. */
+/** The options that `RunningNode` uses. */
 export type RunningOptions = Pick<
   NodeOptions,
   | 'durability'

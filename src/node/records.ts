@@ -1,4 +1,4 @@
-/** The node's own small records in its database: who it is, what it has adopted, how far a rebuild has come. */
+/** The node's system records in its database, such as identity, membership and rebuild progress. */
 import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
 
 export const RECORDS = {
@@ -7,16 +7,16 @@ export const RECORDS = {
   rebuild: 'rebuild',
   hints: 'hints',
   trees: 'trees',
-  /** Where tombstones are, for the next start; written with the mark of the trees. Earlier builds pass it over. */
+  /** Where tombstones are, for the next start. Written with the trees' record. Earlier builds ignore it. */
   tombstones: 'tombstones',
   gcHistory: 'reaped',
-  /** The history of tombstone GC by bucket. Earlier builds pass it over. */
+  /** The history of tombstone GC by bucket. Earlier builds ignore it. */
   gcHistoryBuckets: 'reaped-buckets',
-  /** Whether a cluster of its own was meant, where others know the node of this directory as their member. Earlier builds pass it over. */
+  /** Whether a separate cluster was intended although another knows this node as a member. Earlier builds ignore it. */
   standalone: 'apart',
-  /** API tokens. Earlier builds pass it over. */
+  /** API tokens. Earlier builds ignore it. */
   tokens: 'tokens',
-  /** Never written: a write of it tells when all writes before it have landed. */
+  /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const
 
@@ -30,7 +30,7 @@ export interface Identity {
   readonly storage: number
 }
 
-/** '' = it was meant; else why this node must not go on, for people. */
+/** `reason` tells the operator why the node must not run; '' if the separate cluster was intended. */
 export function encodeStandalone(reason: string): Uint8Array {
   const writer = new ByteWriter(512)
   writer.u8(1)
@@ -38,7 +38,7 @@ export function encodeStandalone(reason: string): Uint8Array {
   return writer.take()
 }
 
-/** Undefined where nothing was recorded, or nothing that can be read: then whoever calls says it again. */
+/** Undefined if the record is missing or unreadable. The next peer that calls then reveals the mistake again. */
 export function decodeStandalone(bytes: Uint8Array | 'unreadable' | undefined): string | undefined {
   if (bytes === undefined || bytes === 'unreadable') return undefined
   try {
@@ -50,7 +50,7 @@ export function decodeStandalone(bytes: Uint8Array | 'unreadable' | undefined): 
   }
 }
 
-/** 2 says which storage version it was written in. What is of the first is written as 1. */
+/** Version 2 adds the storage version. Storage version 1 is still written as version 1. */
 const VERSION = 2
 
 export function encodeIdentity(identity: Identity): Uint8Array {
@@ -63,7 +63,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   return writer.take()
 }
 
-/** Total: throws WireError. */
+/** Throws WireError for any invalid input. */
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const reader = new ByteReader(bytes)
   const version = reader.u8()

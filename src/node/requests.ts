@@ -1,7 +1,7 @@
 /**
- * What applications ask of a node through its edges, and what they get. Keys and values are bytes; objects come as the
- * kernel's canonical object bytes (decodeObject in src/kernel); a context is clock bytes. Outcomes are values, never exceptions;
- * `done` is called exactly once, possibly before the call returns.
+ * The node's interface for data requests, as the server calls it. Keys and values are bytes, objects are in the
+ * kernel's canonical encoding (see decodeObject), and a context is an encoded version vector. Failures are values,
+ * never exceptions. `done` is called exactly once, possibly before the call returns.
  */
 
 import type { Failure } from '../errors.js'
@@ -15,9 +15,9 @@ export interface GetRequest {
   readonly bucket: Uint8Array
   readonly key: Uint8Array
   readonly r?: QuorumChoice | undefined
-  /** Nodes that stand in for owners that are away count towards R. Default: as set for the bucket, else true. */
+  /** Fallbacks count towards R. Default: the bucket's setting, else true. */
   readonly sloppy?: boolean | undefined
-  /** When the answer is no longer wanted, on the node's monotonic clock. */
+  /** On the node's monotonic clock. */
   readonly deadlineMs: number
 }
 
@@ -35,22 +35,25 @@ export interface WriteRequest {
   readonly tombstone: boolean
   /** Clock bytes of the verified context; undefined = blind. A delete without one removes what a quorum read sees now. */
   readonly context: Uint8Array | undefined
-  /** A put without a context does so as well: it replaces what a quorum read sees now. */
+  /** A put without a context replaces what a quorum read sees now. */
   readonly replaces?: boolean | undefined
   /** Empty for a delete. */
   readonly value: Uint8Array
-  /** encodeAttributes of the kernel's face. */
+  /** From the kernel's encodeAttributes. */
   readonly attributes: Uint8Array
   /** Wall time of acceptance. */
   readonly wallMs: number
-  /** When the value ends, in wall milliseconds; 0: never. Default: by the bucket's time to live. */
+  /** Expiry in wall milliseconds; 0: never. Default: from the bucket's time to live. */
   readonly expiryMs?: number | undefined
-  /** A touch: raises the ends of live versions to `expiryMs`. With `returnObject` the outcome has an object only if one was live. */
+  /**
+   * A touch extends the expiry of live versions to `expiryMs`. With `returnObject` the outcome has an object only if
+   * one was live.
+   */
   readonly touches?: boolean | undefined
   /** The client's own operation id (1–64 bytes), or undefined. */
   readonly operation: Uint8Array | undefined
   readonly w?: QuorumChoice | undefined
-  /** Nodes that stand in for owners that are away count towards W. Default: as set for the bucket, else true. */
+  /** Fallbacks count towards W. Default: the bucket's setting, else true. */
   readonly sloppy?: boolean | undefined
   readonly deadlineMs: number
   /** The context's hint: the node that answered the preceding read fastest, or ''. */
@@ -64,7 +67,7 @@ export interface Written {
   /** Covers this write, all that the given context covered, and versions already replaced; never another live version. */
   readonly context: Uint8Array
   readonly object: Uint8Array | undefined
-  /** The end that a put has asked for, itself or by its bucket; absent: none. */
+  /** The expiry that the put or its bucket set, if any. */
   readonly expiryMs?: number
   readonly fastest: string
 }
@@ -76,7 +79,7 @@ export interface ListRequest {
   readonly after: Uint8Array | undefined
   /** 1 … limits.listPageKeys */
   readonly limit: number
-  /** The keys will be deleted. Like a named write, it is refused by a node that has just stood still. */
+  /** The keys will be deleted. A node that was just paused refuses this, as it does a write with an operation id. */
   readonly precedesWrites?: boolean
   /** Of the `limit` keys that are examined, give only those with siblings. */
   readonly conflicts?: boolean
@@ -89,7 +92,10 @@ export interface Listed {
   readonly keys: readonly Uint8Array[]
   /** False when there may be more after the last key looked at, which is `next`. */
   readonly done: boolean
-  /** Where the next page goes on (exclusive); undefined when done. May lie after the last key given: what was skipped was not live. */
+  /**
+   * The next page starts after this key; undefined when done. It may lie beyond the last key returned, if keys that
+   * are not live were skipped.
+   */
   readonly next: Uint8Array | undefined
 }
 
@@ -103,17 +109,19 @@ export interface BucketsFound {
   readonly names: readonly Uint8Array[]
 }
 
-/** What an edge for applications holds of its node. */
 export interface DataRequests {
   /** 32 hex digits, or '' for a node that has no cluster yet. */
   readonly clusterId: string
-  /** Its own, 32 hex digits, or '' before it has one. */
+  /** 32 hex digits, or '' before the node has an id. */
   readonly nodeId: string
-  /** Requests of clients that may be in progress now. */
+  /** The current concurrency limit for client requests. */
   readonly requestLimit: number
-  /** May one more begin beside the `inProgress` that were given to this node and are not answered? Asked once for each, before anything is done for it. */
+  /**
+   * True if another request may start beside `inProgress` unanswered ones. Call it once for each request, before any
+   * other work.
+   */
   admits(inProgress: number): boolean
-  /** After how many seconds a client that was shed may come back; another number for each, so that they do not come together. */
+  /** The Retry-After for a refused client. It varies, so that clients do not return together. */
   retryAfterSeconds(): number
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
@@ -121,5 +129,5 @@ export interface DataRequests {
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
 }
 
-/** What an edge holds of its node. */
+/** The node as the server sees it. */
 export interface Database extends DataRequests, Administration {}

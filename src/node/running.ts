@@ -1,5 +1,6 @@
 /**
- * A node at work: the path that requests take, and beside it the services. What comes from outside enters here (peers, storage, time), and goes to whom it concerns.
+ * A node that has a cluster. It creates the request path and the background services, and passes them the events of
+ * peers, storage and time.
  */
 import { limits } from '../limits.js'
 import type { Channel, Hello } from '../ports/network.js'
@@ -36,7 +37,6 @@ const IDLE_TICK_MS = 250
 export interface RunningListener {
   fatal(failure: StartFailure): void
   coresChanged(names: readonly string[]): void
-  /** How the node is, as a whole. */
   condition(): Condition
 }
 
@@ -51,7 +51,7 @@ export class RunningNode implements NodeServices {
   readonly listing: Listing
   readonly bucketNames: BucketNames
   readonly buckets: BucketSettings
-  /** Undefined: this node keeps none. */
+  /** Undefined if API tokens are off. */
   readonly tokens: TokenService | undefined
   readonly backups: Backups
   readonly membershipService: MembershipService
@@ -70,7 +70,7 @@ export class RunningNode implements NodeServices {
   #tickDueMs = 0
   #cancelTick: () => void = () => {}
 
-  /** `founders`: so many nodes began the cluster together just now. */
+  /** `founders` is the number of nodes that have just founded the cluster together. */
   constructor(
     ports: NodePorts,
     guard: StorageGuard,
@@ -247,9 +247,9 @@ export class RunningNode implements NodeServices {
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
 
-    // In this order each hears of what happens.
+    // Services get each event in this order.
     this.services = new Services(guard.slices, [
-      // Who does not answer is known before anybody waits on, or gives up.
+      // Failure detection comes first, so that the others know whether to keep waiting.
       this.#peerMonitor,
       new DiskStallMonitor(guard, ports.log),
       new TableRepair({ clock, log, guard, membership, peers, canRepair: ports.engine.repair !== undefined }),
@@ -262,13 +262,13 @@ export class RunningNode implements NodeServices {
       membershipService,
       this.prunable,
       this.rebuilder,
-      // Both live on what is granted to handoff: hints come first.
+      // These two share one rate limit, and hints have priority.
       hintReplay,
       this.transfers,
-      // Compares what is to be handed over, as transfers have planned it.
+      // After transfers, because it runs the comparisons that they plan.
       antiEntropy,
       this.tombstoneGc,
-      // Last: what is held back goes on under what all others have made of the news.
+      // Last, so that deferred requests resume after all others have handled the event.
       requests.deferred,
     ])
   }
@@ -286,7 +286,7 @@ export class RunningNode implements NodeServices {
     this.#cancelTick()
   }
 
-  /** The cluster is given up while the process goes on: whoever waits for an answer gets it. */
+  /** Abandons the cluster while the process goes on. Waiting requests are answered first. */
   leave(): void {
     this.hintReplay.stop()
     this.requests.coordinator.refuseDeferred()
@@ -297,7 +297,7 @@ export class RunningNode implements NodeServices {
     this.stop()
   }
 
-  /** The membership was lost with other rows, and no member was heard yet: what is here answers for nothing. */
+  /** True if the membership was lost with other rows and no member has been heard yet. The node must not serve then. */
   get lacksMembership(): boolean {
     const { confirmed, ring } = this.membership
     return this.#started.forgotOthers && (!confirmed || ring.members.length === 1)
@@ -311,12 +311,12 @@ export class RunningNode implements NodeServices {
     return this.requests.isIdle && this.listing.size === 0
   }
 
-  /** An input from outside begins: notices when the process has stood still. */
+  /** Call at the start of each outside event. Detects process pauses and returns the time. */
   enter(): number {
     return this.#peerMonitor.enter(this.#ports.clock.monotonicMs())
   }
 
-  /** What is read now may have waited while this node stood still. */
+  /** True if the input read now may have waited through a pause. */
   mayReadBacklog(): boolean {
     return this.#peerMonitor.mayReadBacklog(this.enter())
   }
@@ -340,7 +340,7 @@ export class RunningNode implements NodeServices {
     if (this.requests.receiveFrame(peer, bytes, channel)) this.#peerMonitor.answered(peer, nowMs)
   }
 
-  /** There is room on the way to this peer again. */
+  /** The peer's connection takes data again. */
   drained(peer: string): void {
     if (!this.#stopped) this.requests.outbox.drained(peer)
   }
@@ -354,15 +354,18 @@ export class RunningNode implements NodeServices {
     const { replica } = this.requests
     replica.renew(new ActorSource(incarnation, report.boot))
     replica.hints.reopened(lost)
-    // First: whoever is filled again compares trees, where they can be made.
+    // First, because a rebuild compares trees if they can be built.
     if (lost !== 'nothing') this.antiEntropy.treeStore.lost(report.mended > 0)
     this.services.reopened(report)
     const isMissed = lost !== 'nothing' && this.membership.ring.members.length > 1
-    // Last: once this is on the disk, the guard says no more that something was lost.
+    // Last, because the guard stops reporting the loss once this is on disk.
     this.membershipService.describeSelf(isMissed ? { incarnation, incomplete: true } : { incarnation })
   }
 
-  /** Peers know no later life of this directory: actors of its incarnation may go on. A node alone has nobody to ask, and takes no chances. */
+  /**
+   * Peers know no later run of this directory, so the actors of its incarnation can be reused. A single node cannot
+   * check that, and does not reuse them.
+   */
   #confirmed(): void {
     const { incarnation, boot } = this.#guard
     const { own, ring } = this.membership
@@ -379,7 +382,7 @@ export class RunningNode implements NodeServices {
     if (this.#stopped) return
     const nowMs = this.enter()
     const pausedMs = Math.max(0, nowMs - this.#tickDueMs)
-    // First: how much may be done now.
+    // Update the limits before the services use them.
     this.requests.admission.sample(pausedMs, nowMs)
     this.governor.tick(nowMs)
     this.services.tick(nowMs, pausedMs)

@@ -1,6 +1,6 @@
 /**
- * What a part of a node takes part in, beside the requests of clients. It names only what concerns it; `Services` sees to it that it hears of that, and
- * `running.ts` lists all of them.
+ * Background services and the dispatch of events to them. A service implements only the hooks that it needs.
+ * running.ts lists all services.
  */
 import type { Hello } from '../ports/network.js'
 import type { BackgroundTask } from '../protocol/background/governor.js'
@@ -9,41 +9,42 @@ import type { Message, MessageType } from '../wire/messages.js'
 import type { Slices } from './slices.js'
 import type { ReopenReport } from './storage/index.js'
 
-/** Nothing more is to be expected of this peer for now: `lost` with its connection, or `suspected`, as it does not answer. */
+/** `lost`: the connection closed. `suspected`: the peer does not answer. */
 export type PeerUnavailable = Input & { readonly kind: 'lost' | 'suspected' }
 
-/** By the name of the message, who takes it. It may throw WireError for what this peer must not send. */
+/** Handlers by message type. A handler may throw WireError for a message that the peer must not send. */
 export type MessageHandlers = {
   readonly [Type in MessageType]?: (from: string, message: Extract<Message, { type: Type }>) => void
 }
 
 export interface Service {
-  /** Its ticks, its conversations and the messages that it takes are counted as slices of this work (slices.ts). Absent: they are too little to be. */
+  /**
+   * The task under which its ticks, conversations and messages are timed (slices.ts). Absent if the work is
+   * negligible.
+   */
   readonly task?: BackgroundTask
-  /** Questions and news of peers that are its business. Two services take no message of one name. */
+  /** Handlers for requests and notifications from peers. Each message type belongs to one service. */
   readonly handlers?: MessageHandlers
-  /** Answers that it waits for otherwise than by the number of a conversation. */
+  /** Handlers for replies that are not routed by conversation id. */
   readonly replyHandlers?: MessageHandlers
-  /** Its work goes on as fast as it may: the next tick comes soon. */
+  /** True if it wants the next tick soon. */
   readonly isBusy?: boolean
-  /** The number is of a conversation that it has under way, of those that `Conversations.nextId` gave it. */
+  /** True if it runs the conversation with this id, which it got from `Conversations.nextId`. */
   owns?(conversation: number): boolean
   /** An input for such a conversation. */
   step?(conversation: number, input: Input): void
   peerUp?(peer: string, hello: Hello): void
   away?(input: PeerUnavailable): void
-  /** Another state of membership is in force; `ringChanged`: and with it other lists of owners. */
+  /** A new membership state took effect. `ringChanged`: the owners changed too. */
   adopted?(ringChanged: boolean): void
   /** The storage was fenced and is open again, perhaps with fewer rows. */
   reopened?(report: ReopenReport): void
-  /** Comes all the time, every 25 to 250 ms; `pausedMs`: it should have come so much earlier. */
+  /** Called every 25 to 250 ms. `pausedMs` is how late the tick is. */
   tick?(nowMs: number, pausedMs: number): void
 }
 
-/** All services of a node. Each hears of what concerns it, one after the other in the order of their list. */
-
 export interface MessageRoute {
-  /** Its messages are answers: who sends one is there. */
+  /** The message is a reply, which shows that the peer is responsive. */
   readonly isAnswer: boolean
   handle(from: string, message: Message): void
 }
@@ -53,7 +54,7 @@ export class Services {
   readonly #all: readonly Service[]
   readonly #routes = new Map<MessageType, MessageRoute>()
 
-  /** Throws where two of them take the same message. */
+  /** Events go to the services in the order of `all`. Throws if two handle the same message type. */
   constructor(slices: Pick<Slices, 'run'>, all: readonly Service[]) {
     this.#slices = slices
     this.#all = all
@@ -63,12 +64,11 @@ export class Services {
     }
   }
 
-  /** Undefined: no service takes such messages. */
   routeOf(type: MessageType): MessageRoute | undefined {
     return this.#routes.get(type)
   }
 
-  /** One of them has a conversation with this number. They are asked what they have at hand, so that no number has to be given back. */
+  /** Asks each service, so that ids need not be registered and released. */
   owns(conversation: number): boolean {
     return this.#ownerOf(conversation) !== undefined
   }

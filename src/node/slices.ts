@@ -1,8 +1,8 @@
 /**
- * Work in the background, cut into slices: while one runs, nothing else does, so each is short, and how long each was is counted.
+ * Cuts background work into short, timed slices, because a slice blocks the event loop.
  *
- * A slice ends when two milliseconds have gone by, or when it has done so many items: in a simulated node no time passes within a turn, and
- * what it does must not depend on any. One item is never cut.
+ * A slice ends after two milliseconds or a fixed number of items. The item limit is for the simulator, where no time
+ * passes within a turn. A single item is never split.
  */
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
@@ -26,12 +26,12 @@ export class Slices {
     this.#scheduler = scheduler
   }
 
-  /** How long they were, since the start. */
+  /** Slice durations since the node started. */
   durations(kind: SliceKind): DurationHistogram {
     return this.#durations.get(kind)!
   }
 
-  /** One slice. Within another it is part of that. */
+  /** Times one slice. A nested call counts as part of the outer one. */
   run<T>(kind: SliceKind, slice: () => T): T {
     if (this.#isWithin) return slice()
     this.#isWithin = true
@@ -44,7 +44,7 @@ export class Slices {
     }
   }
 
-  /** `each` for 0 … `count` − 1, in as many slices as it takes; then `done`, in the turn of the last. The first is now. */
+  /** Calls `each` for 0 … `count` − 1 in slices, the first of them now. Calls `done` in the turn of the last. */
   each(kind: SliceKind, count: number, each: (index: number) => void, done: () => void): void {
     const goOn = (from: number): void => {
       const to = this.run(kind, () => this.#items(from, count, each))

@@ -1,6 +1,6 @@
 /**
- * From a directory to a member: open the storage, find out who this directory is, and resume, begin a cluster, or ask to join one. A
- * directory that cannot be read, or that lost who it was, never starts as if it were empty.
+ * Opens the storage, reads the node's identity, and resumes, founds or joins a cluster. A directory that is unreadable
+ * or has lost its identity never starts as if it were empty.
  */
 import { limits } from '../limits.js'
 import type { Trees } from '../protocol/anti-entropy/trees.js'
@@ -24,7 +24,7 @@ import { UnseenRanges } from './tombstone-gc/tombstones.js'
 const DEFAULT_N = 3
 const DEFAULT_PARTITIONS = 256
 
-/** It need not be said again at later starts. */
+/** Remembers `newCluster`, so that later starts do not need it. */
 const STANDALONE: WriteOperation = { type: 'system', name: RECORDS.standalone, value: encodeStandalone('') }
 
 /** Everything that a running node starts from. */
@@ -45,7 +45,7 @@ export interface Started {
   readonly unseen: UnseenRanges
   /** Undefined where none is kept. */
   readonly history: GcHistory | undefined
-  /** Its cluster is meant to be one of its own, whoever else knows this node. */
+  /** A separate cluster is intended, even if another one knows this node. */
   readonly isStandalone: boolean
 }
 
@@ -68,9 +68,9 @@ export class Startup {
   #history: GcHistory | undefined
   #indexHasGaps = false
   #isStandalone = false
-  /** This directory belonged to a cluster that is given up. */
+  /** The directory belonged to an abandoned cluster. */
   #isRejoining = false
-  /** What keeps a record from being read, by its name. */
+  /** Read errors by record name. */
   readonly #damage = new Map<string, string>()
 
   constructor(ports: NodePorts, options: NodeOptions, guard: StorageGuard, listener: StartupListener) {
@@ -95,25 +95,25 @@ export class Startup {
     })
   }
 
-  /** Why a node that starts on this directory must begin no cluster, although all others on its list have none either; undefined: it may. */
+  /** Why this node must not found a cluster even if no seed has one; undefined if it may. */
   whyCannotFound(report: OpenReport): string | undefined {
     if (this.#options.place !== undefined)
       return 'this node is to take the place of a member, and begins none'
     return mayFound(report) ? undefined : 'this directory was used before, and its database is gone'
   }
 
-  /** There is no cluster yet, and nobody else begins one: this node does, under the id that the others know. */
+  /** Founds the cluster when no other seed will, using the node id that the seeds know. */
   found(nodeId: string, report: OpenReport): void {
     this.#createCluster(report, nodeId)
   }
 
-  /** Instead of `begin`, in the same process: what this directory belonged to was a mistake, and no row is in it. */
+  /** Replaces `begin` when the process has abandoned a cluster that it founded by mistake. The directory has no rows. */
   rejoin(report: OpenReport): void {
     this.#isRejoining = true
     this.#listener.join(this.#hex(16), report)
   }
 
-  /** The cluster let this node in: from now on it is who the answer says, and may be sent rows of the storage version in use there. */
+  /** Saves the identity that the cluster assigned. From now on the node may get rows in the cluster's storage version. */
   joined(answer: JoinAnswer, storageInUse: number, report: OpenReport): void {
     const { nodeId, bootBase } = answer
     const storage = Math.max(storageInUse, this.#speaks.storage.min)
@@ -200,7 +200,7 @@ export class Startup {
     else this.#unlessMistaken(start)
   }
 
-  /** A cluster of one may have been found out as begun by mistake, in an earlier start. */
+  /** An earlier run may have found that this cluster of one was founded by mistake. */
   #unlessMistaken(start: () => void): void {
     this.#guard.readSystem(RECORDS.standalone, (value) => {
       const reason = decodeStandalone(value)
@@ -210,7 +210,6 @@ export class Startup {
     })
   }
 
-  /** The directory does not say whose it is. */
   #identityError(why?: string): string {
     const found = [RECORDS.identity, RECORDS.membership].flatMap((name) => this.#damage.get(name) ?? [])
     const reason = why ?? found[0] ?? 'one of the two is missing'
@@ -221,7 +220,7 @@ export class Startup {
     return this.#options.speaks ?? SPEAKS
   }
 
-  /** The directory was written by a build whose storage versions this one does not know, or does not know any more. */
+  /** An error message if this build cannot read the directory's storage version. */
   #unreadable({ storage }: Identity): string | undefined {
     const range = this.#speaks.storage
     if (storage >= range.min && storage <= range.max) return undefined
@@ -231,13 +230,13 @@ export class Startup {
     return `This data directory is of storage version ${storage}, and ${own} reads ${rangeText(range)}. It is left untouched: start it with ${word} build.`
   }
 
-  /** What was asked for and what the directory says do not go together. */
+  /** An error message if the options contradict the directory. */
   #configConflict(identity: Identity, { birth, changes }: ClusterState): string | undefined {
     const { name, n, partitions } = this.#options
     const now = tableOf(birth, changes)
     if (identity.name !== name)
       return `This data directory belongs to the node named ${identity.name}, not ${name}.`
-    // What holds now, or what the cluster began with: a configuration may say either.
+    // The configuration may give the current value or the initial one.
     if (n !== undefined && n !== birth.n && n !== now.copies)
       return `The cluster was begun with n = ${birth.n}${laterText(birth.n, now.copies)}; it cannot be started with n = ${n}.`
     if (partitions !== undefined && partitions !== birth.partitions && partitions !== now.partitions) {
@@ -287,7 +286,7 @@ export class Startup {
   ): void {
     const before = state.facts.find(({ id }) => id === identity.nodeId)
     const alone = state.facts.length === 1
-    // Alone by a membership that was lost with the rest: there are others, they know this node, and they will call.
+    // The node only seems alone because it lost the membership. The other members know it and will connect.
     const forgotOthers = alone && report.lost !== 'nothing' && report.shared
     const lost = report.lost !== 'nothing' && (!alone || forgotOthers)
     const own = this.#facts(identity, report, session, before?.incomplete === true || lost)
@@ -366,7 +365,7 @@ export class Startup {
   }
 }
 
-/** One that cannot be read is none: the next one has another name, and vouches for nothing that was before. */
+/** An unreadable history counts as none. Its successor has a new name and vouches for nothing earlier. */
 function knownHistory(bytes: RowRead, buckets: RowRead, { boot }: OpenReport): GcHistory | undefined {
   if (bytes === undefined || bytes === 'unreadable') return undefined
   try {
@@ -398,8 +397,9 @@ const LOST =
   'The database in this directory is empty, although it was used before. Start with --join to be filled again by the other members, or on a new directory.'
 
 /**
- * Whether a directory that belongs to no cluster may be the first one's. It may not where its node has been a member, and the database has forgotten that. Where there
- * are no more commits than starts, each has written its mark and nothing else: then all that was lost is a start, as by a kill in mode `buffered`.
+ * Whether a directory without a cluster may found one. It may not if its node was a member and the database has lost
+ * that. With no more commits than starts, only boot records were written, so no data was lost (as after a kill with
+ * durability `buffered`).
  */
 function mayFound({ lost, lastCommit, boot }: OpenReport): boolean {
   return lost === 'nothing' || (lost === 'tail' && lastCommit <= boot)

@@ -1,4 +1,4 @@
-/** What only time shows of a node: work that stands still though it should go on by itself (hints, tombstones), room on the disk that shrinks, and a main thread that has no time left. */
+/** Trends for diagnostics: stalled hint replay or tombstone GC, shrinking disk space, and a saturated main thread. */
 import type { RunningNode } from './running.js'
 import { FreeSpaceTrend } from './storage/free-space.js'
 
@@ -22,17 +22,17 @@ export class Trends {
     this.#running = running
   }
 
-  /** Since a hint was handed over, none was held, or a member came or went. */
+  /** Time since a hint was replayed, none was held, or a member came or went. */
   get hintsStillSeconds(): number {
     return this.#secondsSince(this.#replayProgressMs)
   }
 
-  /** Since a tombstone went, there was none, or a member came or went. */
+  /** Time since a tombstone was removed, none was held, or a member came or went. */
   get gcStillSeconds(): number {
     return this.#secondsSince(this.#gcProgressMs)
   }
 
-  /** Call often. `freeBytes` below 0: not known yet. `busyMs`: undefined for a node that has no machine of its own. */
+  /** Call it often. `freeBytes` is negative while unknown. `busyMs` is undefined for a node without a host of its own. */
   sample(nowMs: number, freeBytes: number, busyMs?: () => number): void {
     if (nowMs - this.#nowMs < SAMPLE_MS) return
     this.#nowMs = nowMs
@@ -43,7 +43,7 @@ export class Trends {
     const { hints, replayed } = requests.replica.hints.count
     const tombstones = requests.replica.tombstones.count
     const { collected } = tombstoneGc.counts
-    // What waited for somebody who was away can only be done now.
+    // Restart the timers: work that waited for an absent member can only begin now.
     const peersChanged = up !== this.#up
     if (peersChanged || hints === 0 || replayed !== this.#replayed) this.#replayProgressMs = nowMs
     if (peersChanged || tombstones === 0 || tombstones < this.#tombstones || collected !== this.#collected)
@@ -54,21 +54,21 @@ export class Trends {
     this.#collected = collected
   }
 
-  /** 0 before the first look. */
+  /** 0 before the first sample. */
   #secondsSince(ms: number): number {
     return Math.max(0, Math.round((this.#nowMs - ms) / 1_000))
   }
 }
 
-/** How busy this process's main thread has been: whatever a node does for clients passes through it, and it uses one processor core at most. */
 const EVERY_MS = 60_000
 const SAMPLES = 10
 
+/** Utilisation of the main thread. All client work runs on it, and it can use only one core. */
 export class BusyTrend {
-  /** When it was looked at, and how long the thread had worked by then; the oldest first. */
+  /** The thread's total busy time at each sample, oldest first. */
   #samples: (readonly [nowMs: number, busyMs: number])[] = []
 
-  /** May be called as often as one likes. */
+  /** Keeps at most one sample a minute. */
   sample(nowMs: number, busyMs: number): void {
     const last = this.#samples.at(-1)
     if (last !== undefined && nowMs < last[0] + EVERY_MS) return
@@ -76,7 +76,7 @@ export class BusyTrend {
     if (this.#samples.length > SAMPLES + 1) this.#samples.shift()
   }
 
-  /** Of the last ten minutes; undefined: it is too early to tell. */
+  /** Over the last ten minutes; undefined until they have passed. */
   get percent(): number | undefined {
     if (this.#samples.length <= SAMPLES) return undefined
     const [[fromMs, before], [toMs, after]] = [this.#samples[0]!, this.#samples.at(-1)!]

@@ -1,4 +1,4 @@
-/** What people and clients are shown of a running node. */
+/** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
 import { limits } from '../limits.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
@@ -25,7 +25,6 @@ import type { NodeOptions, NodePorts } from './options.js'
 import type { RunningNode } from './running.js'
 import type { StorageGuard } from './storage/index.js'
 
-/** Of a node that has no cluster yet. */
 export const NO_CLUSTER: ClusterView = {
   clusterId: '',
   self: '',
@@ -75,7 +74,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
     }),
     transfers: transfers.moving,
     toHandOver: transfers.partitionTransfer.left,
-    /** Asked only where it is wanted: every moving partition is looked at. */
+    /** A getter, because it visits every moving partition. */
     get move() {
       return transfers.progress((peer) => peers.isUp(peer))
     },
@@ -92,7 +91,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
   }
 }
 
-/** A view on its way to another member. What a member of another build does not say is as with a node that has no cluster. */
+/** Encodes a view for another member. Fields that a build omits are decoded as in NO_CLUSTER. */
 export function encodeView(view: ClusterView): Buffer {
   return Buffer.from(JSON.stringify(view))
 }
@@ -107,7 +106,7 @@ export function decodeView(bytes: Uint8Array): ClusterView {
   }
 }
 
-/** Earlier builds know nothing of TLS, and show addresses as members tell them. */
+/** Earlier builds have no `tls` field and pass addresses on as advertised. */
 function ofAnyBuild(member: MemberView): MemberView {
   return member.tls === undefined ? { ...member, ...clientAddress(member.address) } : member
 }
@@ -172,7 +171,7 @@ export function ringView({ state, ring }: Membership): RingView {
   }
 }
 
-/** Where a key is, as it is now; what its replicas answer is put beside that. */
+/** Captures a key's placement now. The returned function adds the replicas' answers. */
 export function explainPlacement(
   { ring, state }: Membership,
   rowKey: Uint8Array,
@@ -189,7 +188,7 @@ export function explainPlacement(
   }
 }
 
-/** Why this node cannot coordinate requests now, in words; empty when it can. */
+/** Why this node cannot coordinate requests; empty if it can. */
 export function reasonsNotReady(
   { membership, peers, membershipService, startupMembers }: RunningNode,
   guard: StorageGuard,
@@ -212,7 +211,7 @@ function tooFew({ ring, self }: Membership, peers: Peers): string[] {
     : [`only ${reachable} of ${ring.members.length} members can be reached, and a quorum needs ${needed}`]
 }
 
-/** What is wrong with this node's data without keeping it from coordinating, in words. */
+/** Data problems that do not keep this node from coordinating. */
 export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRecover: number): string[] {
   const warnings: string[] = []
   if (guard.stats.tablesDamaged > 0)
@@ -228,8 +227,6 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)
   return warnings
 }
-
-/** How a node is, as only it can say: for whoever looks for trouble in the whole cluster. */
 
 interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode

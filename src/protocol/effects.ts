@@ -1,6 +1,6 @@
 /**
- * The language between machines and driver. A machine is one conversation: it is given an input and the time, and says what must be
- * done by appending effects; somebody else does it and gives the results back as inputs. Machines never call anything.
+ * The contract between state machines and the node. A state machine runs one conversation: it gets an input and the
+ * time, and appends effects. The node performs them and feeds the results back as inputs. State machines do no I/O.
  */
 import type { Failure } from '../errors.js'
 import type { Write } from '../kernel/index.js'
@@ -9,16 +9,16 @@ import type { Digest64, Message } from '../wire/messages.js'
 /** Why local storage did not keep a row. */
 export type LocalFault = 'unavailable' | 'full' | 'overloaded'
 
-/** The owners of one key under the table in force. */
+/** The owners of one key in the current ring. */
 export interface Placement {
   readonly ring: Digest64
-  /** Node ids in the order of the preference list. While the key is on its way to other owners: those who are read. */
+  /** Node ids in the order of the preference list. While the partition moves, these are the owners that serve reads. */
   readonly owners: readonly string[]
-  /** While it is on its way, the other lists in which every write is tallied; else none. */
+  /** While the partition moves, the other owner lists in which a write needs a quorum. */
   readonly others?: readonly (readonly string[])[]
   /** All nodes of these lists; absent: the owners. */
   readonly holders?: readonly string[]
-  /** The preference list beyond the owners: who stands in for one that is away. Made when it is asked for. */
+  /** The fallbacks: the rest of the preference list. Computed on demand. */
   readonly beyond: readonly string[]
 }
 
@@ -34,11 +34,11 @@ export type Input =
       readonly counts: boolean
     }
   | { readonly kind: 'answer'; readonly from: string; readonly message: Message }
-  /** The message for this peer was not taken: it is not connected, not answering, or takes nothing. */
+  /** The message was not sent: the peer is disconnected, silent or congested. */
   | { readonly kind: 'unsent'; readonly to: string }
   /** The connection broke after the message was sent: it may or may not have arrived. */
   | { readonly kind: 'lost'; readonly to: string }
-  /** The message was sent and its peer does not answer any more (a local opinion): it may still have arrived, and be answered. */
+  /** The message was sent, but this node now suspects the peer. It may still arrive and be answered. */
   | { readonly kind: 'suspected'; readonly to: string }
   /** The replica applied the write: `object` is the merged object. A negative code is the kernel's refusal, and `object` is empty. */
   | {
@@ -47,24 +47,36 @@ export type Input =
       readonly object: Uint8Array
       readonly actor: Uint8Array | undefined
     }
-  /** What was applied or merged here is durable in the mode in force, or will never be. `buffered`: it is in memory only, as yet. */
+  /**
+   * The local write or merge is as durable as the mode requires, or has failed. `buffered`: it is only in memory so
+   * far.
+   */
   | { readonly kind: 'committed'; readonly fault: LocalFault | undefined; readonly buffered?: boolean }
-  /** What is kept for a target: `gone` = certainly nothing, `unknown` = it cannot be read now. `object` and `number` with `held` only. */
+  /**
+   * The hint for a target. `gone`: there is certainly none. `unknown`: it cannot be read now. `object` and `number`
+   * are valid only with `held`.
+   */
   | {
       readonly kind: 'hint'
       readonly found: 'held' | 'gone' | 'unknown'
       readonly object: Uint8Array
       readonly number: number
     }
-  /** Membership was learned after a `learn` effect: the placement now in force. */
+  /** The current placement, after a `learn` effect or a ring change. */
   | { readonly kind: 'placement'; readonly placement: Placement }
   /** `lateMs` has passed. */
   | { readonly kind: 'late' }
 
-/** Who sees to it that a write is on some disk before it is acknowledged; `nobody`: W memories are enough, or there is a single node, which has only its own. */
+/**
+ * The node that must have a write on disk before it is acknowledged. None has to if W copies in memory are enough, or
+ * if a buffering node is alone.
+ */
 export type DurableBy = 'self' | 'another' | 'nobody'
 
-/** `hintFor`: not into this node's own row, but into what it keeps for these owners (with an empty object: that its own row is to be given to them). */
+/**
+ * With `hintFor`, the object is stored as a hint for these owners and not in the local row. An empty object means that
+ * the local row is to be replayed.
+ */
 export type Effect =
   | { readonly kind: 'send'; readonly conversation: number; readonly to: string; readonly message: Message }
   | { readonly kind: 'read'; readonly conversation: number; readonly rowKey: Uint8Array }
@@ -77,8 +89,8 @@ export type Effect =
       readonly hintFor?: readonly string[] | undefined
     }
   /**
-   * `conversation` 0: nobody waits for it. `completes`: the row was exchanged with enough owners to count again. `durable`: settled when the disk has it,
-   * whatever the mode in force is.
+   * `conversation` 0: no result is awaited. `completes`: the row was exchanged with enough owners to count again.
+   * `durable`: it is committed only once on disk, whatever the durability mode.
    */
   | {
       readonly kind: 'merge'
@@ -89,14 +101,17 @@ export type Effect =
       readonly durable?: boolean
       readonly hintFor?: readonly string[] | undefined
     }
-  /** What is kept here for the target comes back as `hint`. */
+  /** Reads the hint for the target. The result is a `hint` input. */
   | {
       readonly kind: 'read-hint'
       readonly conversation: number
       readonly rowKey: Uint8Array
       readonly target: string
     }
-  /** The target holds durably what was kept under this number: the hint goes, unless there is something newer. Ends in `settled`. */
+  /**
+   * Deletes the hint with this number, which the target now holds durably, unless there is a newer one. The result is
+   * `committed`.
+   */
   | {
       readonly kind: 'release'
       readonly conversation: number
@@ -104,7 +119,7 @@ export type Effect =
       readonly target: string
       readonly number: number
     }
-  /** A peer works under another table; merge its membership state, tell it ours, and come back with `placement`. */
+  /** Exchanges membership with a peer that has a different ring. The result is a `placement` input. */
   | {
       readonly kind: 'learn'
       readonly conversation: number
@@ -119,17 +134,16 @@ export type Effect =
 
 export interface StateMachine {
   readonly id: number
-  /** The key that it is about. */
   readonly rowKey: Uint8Array
   /** When `expire` is due, on the node's monotonic clock. */
   readonly deadlineMs: number
-  /** When it wants to be told that it is `late`, to ask somebody else as well; Infinity or absent: never. It is asked anew after each step. */
+  /** When to send `late`, so that it can hedge; Infinity or absent: never. It may change with each step. */
   readonly lateMs?: number
-  /** Bytes of the value that it holds; absent: none to speak of. */
+  /** Size of the value that it holds; absent if negligible. */
   readonly heldBytes?: number
   start(nowMs: number, out: Effect[]): void
   step(input: Input, nowMs: number, out: Effect[]): void
-  /** The deadline passed: answer what can be answered, and close. */
+  /** Called at the deadline. It must answer, if it has not, and close. */
   expire(nowMs: number, out: Effect[]): void
 }
 

@@ -3,7 +3,7 @@ import { BusyTrend } from '../../src/node/trends.js'
 
 const MINUTE_MS = 60_000
 
-/** Looks every second; `share`: of that minute the thread has worked. */
+/** Samples every second. `share` is the fraction of each minute that the thread was busy. */
 function after(minutes: number, share: (minute: number) => number): number | undefined {
   const busy = new BusyTrend()
   let busyMs = 5_000

@@ -1,4 +1,4 @@
-/** Against a Map: whatever comes and goes, each number leads to its own entry or to none. */
+/** Compares the table with a Map under inserts and deletes. */
 import test from 'ava'
 import fc from 'fast-check'
 import { ConversationTable } from '../../src/node/requests/conversations.js'

@@ -8,7 +8,7 @@ const KEY = new Uint8Array(20)
 const ring = (low: number) => ({ digest: digest(low), placementOf: () => ({ ring: digest(low) }) })
 const digest = (low: number): Digest64 => ({ high: 0, low })
 
-/** A node whose ring is told by a number. */
+/** A node whose ring is identified by a number. */
 function world() {
   let nowMs = 1_000
   const timers: { atMs: number; run: () => void }[] = []
@@ -44,7 +44,7 @@ function world() {
         else timer.run()
       }
     },
-    /** As an answerer does: again and again until it has to answer. */
+    /** Defers the request repeatedly until it must be answered, as ReplicaHandler does. */
     hold: (low: number, objectBytes = 1) => {
       const object = new Uint8Array(objectBytes)
       const named = { id: 1, ring: digest(low), rowKey: KEY, leftMs: 1_000 }

@@ -42,7 +42,7 @@ function stored(from: string, status: ReplicaStatus) {
 const held = (from: string) => stored(from, ReplicaStatus.buffered)
 const kept = (from: string) => stored(from, ReplicaStatus.ok)
 
-/** Who is asked to hold it (`b`), and who to hold it on the disk (`b!`). */
+/** The nodes asked for a write (`b`) or a durable write (`b!`). */
 function asked(out: readonly Effect[]): string[] {
   return out.flatMap((effect) => {
     if (effect.kind === 'merge') return [effect.durable === true ? 'a!' : 'a']

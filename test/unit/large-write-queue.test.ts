@@ -61,7 +61,7 @@ test('what cannot be done in the time that is left is refused before it begins',
   writes.tick()
   t.deepEqual(world.log, ['a', 'b refused'])
   world.nowMs = 8_000
-  // Eight seconds for one: the next takes a second, by the mean.
+  // One write of eight seconds raises the moving average to one second.
   end('a')
   t.deepEqual(world.log, ['a', 'b refused', 'c refused'])
   take('d', MiB, 10)

@@ -5,7 +5,7 @@ import { Limiter, RetryJitter } from '../../src/node/requests/admission.js'
 const LOOK_MS = 25
 const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000 }
 
-/** A node in virtual time: so much work a millisecond, one queue, and clients who each ask again when they are answered. */
+/** A node in virtual time, with a fixed capacity, one queue and closed-loop clients. */
 class Loop {
   readonly limiter: Limiter
   nowMs = 0
@@ -19,7 +19,7 @@ class Loop {
     this.#perMs = perMs
   }
 
-  /** How long what comes now waits. */
+  /** The current queueing delay. */
   get waitMs(): number {
     return this.inProgress / this.#perMs
   }
@@ -31,7 +31,7 @@ class Loop {
     }
   }
 
-  /** For `ms`, with so many arriving in each millisecond. */
+  /** Runs for `ms`. `arrivals` gives the number of requests in each millisecond. */
   run(ms: number, arrivals: (nowMs: number) => number): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs++) {
       this.arrive(arrivals(this.nowMs))

@@ -1,4 +1,4 @@
-/** Requests that reached another member than the one that is meant: two nodes and the link between them. */
+/** Proxied requests, with two nodes and the link between them. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { type Answered, MemberProxy, type MemberProxyDeps } from '../../src/node/requests/member-proxy.js'
@@ -22,7 +22,7 @@ const rows = (bytes: number): MemberRequest => {
 
 type Done = (outcome: Answered | Failure) => void
 
-/** n1, which is asked, and n2, which is meant. Messages travel as bytes, when the test says so. */
+/** n1 is the proxy and n2 the target. Messages travel as bytes when the test says so. */
 function pair() {
   const state = {
     nowMs: 0,
@@ -35,7 +35,7 @@ function pair() {
   }
   const timers: (() => void)[] = []
   const sent: { to: 'n1' | 'n2'; message: ProxyMessage }[] = []
-  /** What n2 was asked: the test answers. */
+  /** The requests that n2 received, for the test to answer. */
   const asked: { request: MemberRequest; leftMs: number; done: Done }[] = []
   let ids = 0
   const facts = ['n1', 'n2'].map((id) => ({ id, name: id, address: `${id}:1` }))
@@ -71,7 +71,7 @@ function pair() {
   const nodes = { n1: node('n1'), n2: node('n2') }
   const slices = { run: <T>(_: string, slice: () => T): T => slice() }
   const services = { n1: new Services(slices, [nodes.n1]), n2: new Services(slices, [nodes.n2]) }
-  /** All that is on its way arrives. */
+  /** Delivers all messages in transit. */
   const deliver = (): void => {
     for (const { to, message } of sent.splice(0)) {
       const writer = new ByteWriter()
@@ -182,7 +182,7 @@ test('pages take a part of the window and no more: the next leaves when the one 
   const pages = () => sent.filter(({ message }) => message.type === 'proxyAnswer').length
   t.is(pages(), 2)
   t.is(codes(outcomes.flat()).length, 0)
-  // Two arrive, are told to have arrived, and two more leave.
+  // Two answers arrive and are acknowledged, then two more are sent.
   deliver()
   deliver()
   t.is(codes(outcomes.flat()).length, 2)

@@ -1,4 +1,4 @@
-/** Reads of large objects: replicas tell clock and dots first, and an object travels only where it has something that the coordinator lacks. */
+/** Reads of large objects: replicas send metadata first, and the object only if the coordinator lacks part of it. */
 import test from 'ava'
 import { metadataOf, objectClock, rowObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
@@ -52,7 +52,7 @@ function tells(from: string, object: Uint8Array, incomplete = false) {
   return answer(from, ReplicaStatus.metadata, metadataOf(object), incomplete)
 }
 
-/** Who is asked for the object itself. */
+/** The nodes asked for the whole object. */
 function askedWhole(out: readonly Effect[]): string[] {
   return out.flatMap((effect) =>
     effect.kind === 'send' && effect.message.type === 'replicaRead' && effect.message.digest.length === 0

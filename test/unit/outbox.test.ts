@@ -1,4 +1,4 @@
-/** What becomes of messages for a peer that takes less than it is sent. */
+/** Backpressure: messages for a peer that reads too slowly. */
 import test from 'ava'
 import { limits } from '../../src/limits.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
@@ -10,11 +10,11 @@ const RING = { high: 1, low: 2 }
 const NOTHING = new Uint8Array(0)
 const KiB = 1024
 
-/** A network of one peer, whose connection is as crowded, or as full, as the test says. */
+/** A network of one peer, whose connection the test can make congested or full. */
 function scene() {
   const world = {
     isCongested: false,
-    /** One frame makes it crowded. */
+    /** One frame congests it. */
     isNarrow: false,
     result: 'sent' as SendResult,
     frames: [] as { channel: string; inOrder: boolean; messages: Message[] }[],
@@ -41,7 +41,7 @@ function scene() {
     wake: () => {},
   })
   const post = (message: Message, conversation = 0) => outbox.post('peer', 'data', message, conversation)
-  /** Types and ids of what has left since the last call. */
+  /** Types and ids of the messages sent since the last call. */
   const left = (): string[] => {
     outbox.flush()
     const messages = world.frames.splice(0).flatMap((frame) => frame.messages)

@@ -1,4 +1,4 @@
-/** What peers ask here for their clients is timed, now and then: the governor of a node that serves no client itself knows of nothing else. */
+/** Latency samples of peer requests. On a node without clients they are the governor's only signal. */
 import test from 'ava'
 import { PeerLatencySampler } from '../../src/node/requests/replica-handler.js'
 

@@ -1,9 +1,9 @@
-/** Services hear of what they named, in the order of their list, and nobody else does. */
+/** Services get only the events that they handle, in the order of their list. */
 import test from 'ava'
 import { type Service, Services } from '../../src/node/service.js'
 import type { BackgroundTask } from '../../src/protocol/background/governor.js'
 
-/** What happened, in order: a slice stands before what was done in it. */
+/** Records events in order. A slice is listed before the work done in it. */
 function world(...services: ((told: (what: string) => void) => Service)[]) {
   const told: string[] = []
   const run = <T>(task: string, slice: () => T): T => {

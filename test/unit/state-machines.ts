@@ -1,4 +1,4 @@
-/** Machines of coordinators in tests: begun, stepped, and what they say. */
+/** Helpers that start and step the coordinator's state machines and inspect their effects. */
 import { makeRowKey } from '../../src/kernel/index.js'
 import type { CoordinatedWrite } from '../../src/protocol/coordinator/write.js'
 import type { Effect, StateMachine } from '../../src/protocol/effects.js'

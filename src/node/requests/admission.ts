@@ -1,4 +1,7 @@
-/** How much of what is asked of this node it begins: requests of clients by a limit that follows from how long input waits, peers' by fixed bounds. */
+/**
+ * Admission control and load shedding. Client requests have a concurrency limit that adapts to queueing delay, and
+ * refused clients get a jittered Retry-After. Peer requests have fixed bounds.
+ */
 import { limits } from '../../limits.js'
 import type { GuardStats } from '../storage/index.js'
 
@@ -15,7 +18,7 @@ export class Admission {
   #behindMs = 0
   #lateMs = 0
 
-  /** `stats`: of the storage; `operations`: of the replica, those that wait for their row or for the disk. */
+  /** `operations` counts the replica's operations that wait for their row or for the disk. */
   constructor(nowMs: number, stats: Readonly<GuardStats>, operations: () => number) {
     this.#stats = stats
     this.#operations = operations
@@ -28,22 +31,22 @@ export class Admission {
     })
   }
 
-  /** Requests that may be in progress. What other nodes forward here is counted by itself against the same number. */
+  /** The concurrency limit. Forwarded requests are counted separately against the same number. */
   get limit(): number {
     return this.#limiter.limit
   }
 
-  /** How long input waits for the event loop, in ms, as last looked. */
+  /** Event loop delay at the last sample. */
   get lateMs(): number {
     return this.#lateMs
   }
 
-  /** How long the disk has been behind, in ms: since when there are writes that do not fit into the next batch. */
+  /** How long the disk has been behind, that is, has had more work queued than fits the next batch. */
   get behindMs(): number {
     return this.#behindMs
   }
 
-  /** May one more request of a client begin beside those in progress? */
+  /** True if one more client request may start. */
   admits(inProgress: number): boolean {
     const admitted = this.#limiter.admits(inProgress)
     if (admitted) this.counts.admitted++
@@ -51,12 +54,12 @@ export class Admission {
     return admitted
   }
 
-  /** When the next client that is shed may come back. */
+  /** The Retry-After for the next refused client. */
   retryAfterSeconds(): number {
     return this.#jitter.next()
   }
 
-  /** More was asked by peers than can be done soon: they hear so at once, and need not wait for it. */
+  /** True if the replica has too much work queued. Peer requests are then refused at once, so the peers need not wait. */
   isFlooded(): boolean {
     const flooded =
       this.#behindMs > limits.diskBehindMs ||
@@ -66,7 +69,7 @@ export class Admission {
     return flooded
   }
 
-  /** Call it with every tick; `lateMs`: by how much the tick itself was late, which is what any input waits now. */
+  /** Call on every tick. `lateMs` is the tick's own delay, which is how long any input waits now. */
   sample(lateMs: number, nowMs: number): void {
     this.#lateMs = Math.max(0, lateMs)
     this.#sampleDisk(nowMs)
@@ -84,53 +87,53 @@ export class Admission {
   }
 }
 
-/**
- * How many requests of clients may be in progress at a time, found out by how long input waits before work on it begins.
- *
- * A queue that drains does good: it keeps the node busy over a gap. One that stands does nothing but make everybody late (the distinction is
- * CoDel's: Nichols and Jacobson, 2012). So what counts is not how long the wait ever was but what it was throughout an interval: the mean of many looks, none of
- * which counts for more than four times the target. A burst that is worked off soon, or a collection of garbage, costs nobody a refusal. (The least of
- * an interval, which CoDel takes, says nothing here: an event loop serves all that waits in one turn, and whoever comes first in the next has not waited.)
- *
- *     looks        ..||||||||.|||||||......        | = input waited for longer than the target
- *     intervals    [ stands ][ stands ][ drains ]
- *     limit        10000 ─▶ 90 ─▶ 63 ─▶ 71 …        of 120 requests that were in progress
- *
- * A queue that stands shrinks the limit, from what was in progress, by as much as the target was missed (at most by half); one that does not lets
- * it grow: by its square root while it holds requests back, by half of itself while it does not. A limit that has just been lowered is judged only
- * when what was in progress has come down to it: the queue that is left over from before says nothing about it.
- */
-
 export interface LimiterOptions {
-  /** How long input may wait, for as long as it likes. */
+  /** The acceptable standing delay. */
   readonly targetMs: number
-  /** Over how long it is judged. */
+  /** The period over which the delay is averaged. */
   readonly intervalMs: number
-  /** The limit is never below this; at least 1. */
+  /** The lowest limit; at least 1. */
   readonly least: number
-  /** Nor above this; where it begins. */
+  /** The highest limit, and the initial one. */
   readonly most: number
 }
 
-/** An interval ends with no fewer looks than this. */
+/** An interval lasts until it has this many samples. */
 const MIN_SAMPLES = 4
-/** Targets that one look may count for. */
+/** A sample counts for at most this multiple of the target. */
 const CAP = 4
 const LARGEST_STEP = 0.95
 const GROWTH = 1.5
 
+/**
+ * An adaptive concurrency limit, driven by how long input waits before work on it starts.
+ *
+ * A queue that drains is useful: it keeps the node busy over a gap. A standing queue only adds latency (the
+ * distinction is CoDel's: Nichols and Jacobson, 2012). So the limiter uses the mean delay over an interval, with each
+ * sample capped at four times the target. A short burst or a GC pause causes no refusals. CoDel uses the minimum,
+ * which is useless here: an event loop serves all waiting input in one turn, so the first input of the next turn has
+ * not waited.
+ *
+ *     samples      ..||||||||.|||||||......        | = input waited longer than the target
+ *     intervals    [ stands ][ stands ][ drains ]
+ *     limit        10000 ─▶ 90 ─▶ 63 ─▶ 71 …        with 120 requests in progress
+ *
+ * With a standing queue, the limit drops below the number in progress according to how far the target was missed, by
+ * half at most. Otherwise it grows: by its square root if requests were refused, else by half. A lowered limit is
+ * judged only once the number in progress has come down to it, because the leftover queue says nothing about it.
+ */
 export class Limiter {
   readonly #options: LimiterOptions
   readonly #least: number
   #limit: number
-  /** Of the interval under way. */
+  /** Start of the current interval. */
   #beganMs: number
   #samples = 0
   #waitedMs = 0
   #peak = 0
   #lowest = 0
   #held = false
-  /** In progress when last asked. */
+  /** From the last call of `admits`. */
   #inProgress = 0
 
   constructor(nowMs: number, options: LimiterOptions) {
@@ -140,12 +143,12 @@ export class Limiter {
     this.#beganMs = nowMs
   }
 
-  /** Whole, from `least` (never below 1) to `most`. */
+  /** An integer from `least` (never below 1) to `most`. */
   get limit(): number {
     return this.#limit
   }
 
-  /** May one more begin beside `inProgress`? Cheap: it is asked for every request, before anything else is done for it. */
+  /** True if one more request may start. Must stay cheap: it runs first for every request. */
   admits(inProgress: number): boolean {
     const admitted = inProgress < this.#limit
     this.#inProgress = inProgress
@@ -155,7 +158,7 @@ export class Limiter {
     return admitted
   }
 
-  /** A look: input that is taken now has waited so long. Call it often. True when the limit has changed. */
+  /** Records the current queueing delay. Call it often. Returns true if the limit changed. */
   sample(waitedMs: number, nowMs: number): boolean {
     this.#samples++
     this.#waitedMs += Math.min(waitedMs, CAP * this.#options.targetMs)
@@ -180,7 +183,10 @@ export class Limiter {
     else this.#set(Math.ceil(this.#limit * GROWTH))
   }
 
-  /** By how much the target was missed. The square root: half of what waits is not this node's to shorten, but the answers of its peers. */
+  /**
+   * The factor by which the limit shrinks. It is a square root because half of the waiting input is replies from
+   * peers, which this node cannot reduce.
+   */
   #step(meanMs: number): number {
     return Math.min(LARGEST_STEP, Math.sqrt(this.#options.targetMs / meanMs))
   }
@@ -190,19 +196,18 @@ export class Limiter {
   }
 }
 
-/**
- * When clients that were shed may come back. Told the same second they would all come in that second; so the answers go through a span of seconds by
- * the golden ratio, which spreads any number of them more evenly than chance does (Weyl's sequence). The span follows the share of
- * answers that are refusals: each costs little, but with a hundred times too many clients refusing them would be all that a node does.
- */
-
 const GOLDEN = (Math.sqrt(5) - 1) / 2
 const SHORTEST_SECONDS = 2
 const LONGEST_SECONDS = 30
-/** Refusals for each request admitted: above the first the span doubles, below the second it shrinks. */
+/** Refusals per admitted request. The span doubles above the first and shrinks below the second. */
 const TOO_MANY = 0.1
 const FEW = 0.02
 
+/**
+ * Jitter for Retry-After, so that refused clients do not all return in the same second. The values step through a span
+ * by the golden ratio (a Weyl sequence), which spreads them more evenly than random numbers. The span grows with the
+ * share of refusals: each is cheap, but with a hundred times too many clients the node would do nothing else.
+ */
 export class RetryJitter {
   #spanSeconds = SHORTEST_SECONDS
   #place = 0

@@ -1,6 +1,6 @@
 /**
- * The conversations under way: each machine by its id, with whoever waits for its outcome. Effects are performed in order, one queue for all, so
- * that a machine is never entered while another is being stepped.
+ * The running state machines (conversations) by id, each with its callback. All effects go through one queue in order,
+ * so no state machine is entered while another is in a step.
  */
 
 import { empty } from '../../fifo.js'
@@ -13,9 +13,9 @@ export type Perform = (effect: Exclude<Effect, { kind: 'done' } | { kind: 'close
 interface Entry {
   readonly machine: StateMachine
   readonly done: (outcome: unknown) => void
-  /** Its outcome has been told; it stays for stragglers. */
+  /** The callback has run. The conversation stays open for stragglers. */
   answered: boolean
-  /** Of the value that it holds for them. */
+  /** Size of the value that it holds for the stragglers. */
   answeredBytes: number
 }
 
@@ -28,17 +28,17 @@ export class Conversations {
   readonly #bug: (error: unknown) => void
   readonly #begun: (rowKey: Uint8Array) => void
   #performing = false
-  /** That conversations were placed by last. */
+  /** The ring from the last call of `place`. */
   #ring: Ring | undefined
-  /** How many were told that they are late. */
+  /** Counts `late` inputs, that is, hedged requests. */
   late = 0
-  /** Conversations whose outcome has been told. */
+  /** Open conversations whose callback has run. */
   #answered = 0
   #answeredBytes = 0
 
   /**
-   * `firstId`: random, so that answers meant for an earlier life of this node meet nobody. `bug` is told of what a machine threw: its
-   * conversation ends with INTERNAL, and nobody else's suffers. `begun` is told of the key of each that begins.
+   * `firstId` is random, so that replies meant for an earlier run of this node match nothing. `bug` gets what a state
+   * machine throws; only that conversation ends, with INTERNAL. `begun` gets the key of each new conversation.
    */
   constructor(
     firstId: number,
@@ -56,7 +56,7 @@ export class Conversations {
     return this.#entries.size
   }
 
-  /** Those for whose outcome somebody waits. */
+  /** Conversations whose caller still waits. */
   get unanswered(): number {
     return this.#entries.size - this.#answered
   }
@@ -65,7 +65,6 @@ export class Conversations {
     return this.#entries.get(id) !== undefined
   }
 
-  /** A number that no conversation under way has. */
   nextId(): number {
     return this.#entries.nextId()
   }
@@ -81,7 +80,7 @@ export class Conversations {
     this.#run()
   }
 
-  /** Whether there is such a conversation. */
+  /** Returns false if no conversation has this id. */
   step(id: number, input: Input, nowMs: number): boolean {
     const machine = this.#entries.get(id)?.machine
     if (machine === undefined) return false
@@ -94,12 +93,14 @@ export class Conversations {
     return true
   }
 
-  /** Gives `input` to every conversation. */
   stepAll(input: Input, nowMs: number): void {
     for (const id of this.#entries.ids()) this.step(id, input, nowMs)
   }
 
-  /** Another ring is in force: those whose key has other lists now go on under these. What they have heard counts in the new ones, too. */
+  /**
+   * After a ring change, gives the new placement to conversations whose owners changed. The replies that they have
+   * still count.
+   */
   place(ring: Ring, nowMs: number): void {
     const before = this.#ring
     this.#ring = ring
@@ -113,7 +114,10 @@ export class Conversations {
     }
   }
 
-  /** Ends those whose deadline has passed, and tells those that are late, but for as long as this node has stood still itself. */
+  /**
+   * Expires conversations past their deadline and sends `late` where it is due. This node's own pause does not count
+   * as lateness.
+   */
   expire(nowMs: number, pausedMs = 0): void {
     for (const id of this.#entries.ids()) {
       const machine = this.#entries.get(id)?.machine
@@ -126,12 +130,10 @@ export class Conversations {
     }
   }
 
-  /** The keys of all that are under way. */
   rowKeys(): Uint8Array[] {
     return this.#entries.ids().map((id) => this.#entries.get(id)!.machine.rowKey)
   }
 
-  /** The key that a conversation is about. */
   rowKeyOf(id: number): Uint8Array | undefined {
     return this.#entries.get(id)?.machine.rowKey
   }
@@ -168,7 +170,7 @@ export class Conversations {
     else this.#perform(effect)
   }
 
-  /** Once for each conversation, also when its machine throws after its answer. */
+  /** Runs the callback only once, even if the state machine throws after its answer. */
   #done(id: number, outcome: unknown): void {
     const entry = this.#entries.get(id)
     if (entry === undefined || entry.answered) return
@@ -177,7 +179,7 @@ export class Conversations {
     entry.answeredBytes = entry.machine.heldBytes ?? 0
     this.#answeredBytes += entry.answeredBytes
     entry.done(outcome)
-    // What they would still do (repairs, hints that count for nothing) others make up for; their memory nobody does.
+    // Close early to bound memory. Later repair makes up for the read repairs and spare hints that are skipped.
     if (this.#answered > limits.requestsAnswered || this.#answeredBytes > limits.answeredBytes)
       this.#close(id)
   }
@@ -193,12 +195,12 @@ export class Conversations {
 }
 
 /**
- * What is under way, by a number that it is given: an array, in which a number's place is its last bits. A number whose place is taken is not
- * given out, so there is nothing to search.
+ * Maps ids to entries. It is an array indexed by the low bits of the id. Ids whose slot is taken are not issued, so a
+ * lookup never probes.
  *
- * Not a Map, for the garbage collector's sake: a V8 Map into which is put and from which is deleted makes itself a new table again and
- * again, and each old one goes on pointing to the next and to all that was in it. Once one of them is in the old generation, every request
- * that comes after stays in memory until the next full collection (measured: a third of all that a put allocates).
+ * A Map would burden the garbage collector. Under constant inserts and deletes V8 keeps replacing a Map's table, and
+ * each old table points to the next and to its entries. Once one reaches the old generation, every later request stays
+ * in memory until the next full collection (measured: a third of what a put allocates).
  */
 export class ConversationTable<Entry> {
   #slots: (Entry | undefined)[]
@@ -206,7 +208,7 @@ export class ConversationTable<Entry> {
   #size = 0
   #lastId: number
 
-  /** Numbers begin after `firstId`. */
+  /** The first id issued follows `firstId`. */
   constructor(firstId: number) {
     this.#lastId = firstId
     this.#slots = new Array(MIN_SLOTS).fill(undefined)
@@ -217,7 +219,7 @@ export class ConversationTable<Entry> {
     return this.#size
   }
 
-  /** A number from 1 to 2^31 − 2 that nothing under way has, and for which there is a place now. */
+  /** An unused id from 1 to 2^31 − 2 whose slot is free. */
   nextId(): number {
     do {
       this.#lastId = this.#lastId >= LAST_ID ? 1 : this.#lastId + 1
@@ -230,7 +232,7 @@ export class ConversationTable<Entry> {
     return this.#ids[place] === id ? this.#slots[place] : undefined
   }
 
-  /** Throws RangeError for a number that is in use. */
+  /** Throws RangeError if the id is in use. */
   set(id: number, entry: Entry): void {
     if (this.get(id) !== undefined) throw new RangeError(`${id} is in use`)
     while (this.#size * 2 >= this.#slots.length || this.#slots[this.#slotOf(id)] !== undefined) this.#grow()
@@ -245,7 +247,6 @@ export class ConversationTable<Entry> {
     this.#size--
   }
 
-  /** The numbers in use now. */
   ids(): number[] {
     const ids: number[] = []
     if (this.#size === 0) return ids
@@ -265,7 +266,7 @@ export class ConversationTable<Entry> {
     this.#ids[place] = id
   }
 
-  /** Twice the places. Numbers that had different ones before have different ones now. */
+  /** Doubles the slots, which cannot create collisions. */
   #grow(): void {
     const slots = this.#slots
     const ids = this.#ids
@@ -279,5 +280,5 @@ export class ConversationTable<Entry> {
 
 /** A power of two. */
 const MIN_SLOTS = 1024
-/** V8 keeps whole numbers up to here as they are; larger ones are objects. */
+/** V8 stores integers up to here inline and allocates larger ones. */
 const LAST_ID = 0x7fff_fffe

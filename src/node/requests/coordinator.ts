@@ -1,6 +1,7 @@
 /**
- * From a request to its conversation: which key, whose, how many must answer, and whether this node coordinates it or an owner must. The
- * same for requests of clients and for those that other nodes forward here.
+ * The coordinator turns a request into a state machine. It applies the bucket's defaults, looks up the owners,
+ * resolves R or W, and then refuses the request, runs it here or forwards it to an owner. For a read it also picks the
+ * replicas to ask. Requests that other nodes forward here take the same path.
  */
 
 import { fingerprintBytes, makeRowKey, visibleObject } from '../../kernel/index.js'
@@ -50,7 +51,7 @@ export interface CoordinatorDeps {
   readonly peers: Peers
   readonly conversations: Conversations
   readonly counts: { coordinatedAsFallback: number; sparing: number }
-  /** See Sparing. */
+  /** See ReadReplicaSelectorDeps. */
   readonly steadyMs: number
   readonly guard: StorageGuard
   readonly replica: Replica
@@ -65,17 +66,20 @@ export interface CoordinatorDeps {
   reply(to: string, message: Message): void
 }
 
-/** A stopping node waits for so long after the last write that it turned away: whoever sent one sends no more. Who knows no other owner goes on: there is an end to it. */
+/**
+ * A stopping node waits this long after the last forwarded write that it refused, by which time the sender has stopped
+ * forwarding. The total wait is capped, because a sender that knows no other owner keeps trying.
+ */
 const QUIET_MS = 100
 const LONGEST_QUIET_MS = 500
 
-/** A read, whoever asked for it. */
+/** A read from a client or a forwarding node, with the bucket's defaults filled in. */
 export interface CoordinatedRead {
   readonly rowKey: Uint8Array
   readonly r: QuorumChoice | undefined
   readonly sloppy: boolean
   readonly deadlineMs: number
-  /** It was forwarded here and goes no further. */
+  /** Another node forwarded it, so it is not forwarded again. */
   readonly forwarded: boolean
 }
 
@@ -87,22 +91,22 @@ const STOPPING: Failure = {
   code: 'NOT_READY',
   message: 'The owner is stopping; nothing was written.',
 }
-/** Of an answer that nobody has asked for. */
+/** The id of an unsolicited reply. */
 const NO_CONVERSATION = 0
 const NOTHING = new Uint8Array(0)
 const OPERATION_BYTES = 8
-/** What this node's own names of operations begin with: no client's name does, so nobody takes such a write for one that its client has named. */
+/** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
 const UNNAMED = Uint8Array.of(0)
 
 export class Coordinator {
   readonly #deps: CoordinatorDeps
-  /** Writes that wait until a member has been let in. */
+  /** Writes that wait until a member has joined. */
   #deferred: { write: CoordinatedWrite; done: WriteDone }[] = []
-  /** Writes that were forwarded here last, by peer and message. */
+  /** Recently forwarded writes, by peer and message id. */
   readonly #seenForwards = new Set<string>()
-  /** Forwarded here, and not yet answered. */
+  /** Forwarded requests in progress here. */
   #forwarded = 0
-  /** Since when forwarded writes are turned away, and when that happened last; undefined: all are taken. */
+  /** When this node began to refuse forwarded writes, and when it last refused one. Undefined while it accepts them. */
   #refusingForwards: { readonly sinceMs: number; lastMs: number } | undefined
   readonly #largeWrites: LargeWriteQueue
   readonly #replicaSelector: ReadReplicaSelector
@@ -122,8 +126,9 @@ export class Coordinator {
   }
 
   /**
-   * This node is stopping: what others forward here would be cut off, and nobody could say whether it was written. Other owners get it. All are told before they
-   * forward anything: who hears of it by a write that is turned away may send that one when the connection is closed already.
+   * Called when the node stops. A write forwarded now could be cut off with an unknown outcome, so it should go to
+   * another owner. Peers are told in advance: if they learned it only from a refusal, they might send that write into
+   * a closed connection.
    */
   refuseForwards(): void {
     const { clock, peers, reply } = this.#deps
@@ -133,7 +138,7 @@ export class Coordinator {
       reply(peer, { type: 'forwardWriteDone', id: NO_CONVERSATION, outcome: remoteFailure(STOPPING, false) })
   }
 
-  /** Whether the others have heard of it, as far as they forward anything. */
+  /** True once peers have stopped forwarding writes, or the wait for that is over. */
   get forwardsHaveStopped(): boolean {
     const { peers, clock } = this.#deps
     if (this.#refusingForwards === undefined || peers.ids.length === 0) return true
@@ -142,7 +147,6 @@ export class Coordinator {
     return nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS
   }
 
-  /** That have not begun. */
   get largeWritesWaiting(): number {
     return this.#largeWrites.waiting
   }
@@ -278,13 +282,16 @@ export class Coordinator {
     })
   }
 
-  /** What became of a write that was forwarded from here. */
+  /** Notes an owner that refused a forwarded write, so that others are tried first. */
   forwardedWriteDone(from: string, { outcome }: ForwardWriteDone): void {
     if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
       this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
   }
 
-  /** A frame that arrives twice is answered once: were the second refused while the first is carried out, it would be given to another owner as well. */
+  /**
+   * Detects duplicate frames. If a duplicate were refused while the original runs, the sender would give the write to
+   * a second owner.
+   */
   #isNew(forward: string): boolean {
     if (this.#seenForwards.has(forward)) return false
     this.#seenForwards.add(forward)
@@ -299,7 +306,7 @@ export class Coordinator {
     if (this.#isFull) return done(OVERLOADED)
     const placement = this.placement(order.rowKey)
     const r = quorumOf(order.r, placement.owners.length)
-    // Whoever forwarded it here may know of other owners: it goes no further.
+    // Never forward twice: the sender may know different owners.
     if (placement.owners.includes(membership.self) || order.forwarded)
       return this.#coordinateRead(order, r, placement, done)
     const { rowKey, sloppy, deadlineMs } = order
@@ -355,7 +362,7 @@ export class Coordinator {
     return this.#deps.membership.ring.placementOf(rowKey)
   }
 
-  /** Writes held back while a member was let in go on, or run out of time; so do those of large values that wait for their turn. */
+  /** Resumes or times out the writes that wait for a join, and those in the large write queue. */
   resumeDeferred(nowMs: number): void {
     this.#largeWrites.tick()
     if (this.#deferred.length === 0) return
@@ -370,7 +377,7 @@ export class Coordinator {
     }
   }
 
-  /** Nobody will be let in here any more. */
+  /** Fails the deferred writes when the node abandons its cluster. */
   refuseDeferred(): void {
     const held = this.#deferred
     this.#deferred = []
@@ -388,12 +395,15 @@ export class Coordinator {
     return this.#deps.conversations.unanswered + this.#deferred.length >= limits.requestsInFlight
   }
 
-  /** Requests forwarded here wait for what is in progress, as clients' do: another owner may have time. */
+  /** Forwarded requests are limited like those of clients. Another owner may have capacity. */
   get #hasTooManyForwards(): boolean {
     return this.#forwarded >= this.#deps.admission.limit
   }
 
-  /** What was left of the time when it was sent. A slow link may have used it up: then the client has gone on, and a write would come too late. */
+  /**
+   * The deadline of a forwarded request, less the transit time. A slow link may have used it up; the client has then
+   * moved on, and a write would come too late.
+   */
   #deadline(from: string, leftMs: number): number {
     const { clock, peers } = this.#deps
     return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.oneWayMs(from)
@@ -421,14 +431,17 @@ export class Coordinator {
     else this.#coordinate(write, w, placement, done)
   }
 
-  /** This owner cannot store it, and another may. An overloaded one does not send its load to others. */
+  /** True if this owner cannot store the write but another might. Overload does not count, so that it does not spread. */
   #cannotStoreHere(write: CoordinatedWrite): boolean {
     if (write.forwarded) return false
     const refusal = this.#deps.replica.wouldRefuse(write.tombstone)
     return refusal !== undefined && refusal !== 'overloaded'
   }
 
-  /** Where no owner begins it, this node does if it is one (and says why it cannot), or may stand in for one. */
+  /**
+   * If no owner starts the write, this node coordinates it: as an owner (which reports why it cannot store it), or as
+   * a fallback.
+   */
   #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
     // An owner may have gone back to an older build before gossip has told so.
     if (write.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
@@ -459,13 +472,13 @@ export class Coordinator {
     )
   }
 
-  /** Without its fingerprints, where somebody who may get it knows clocks only. */
+  /** Strips the fingerprints from a context if one of the nodes understands only version vectors. */
   #contextFor(nodes: readonly string[], context: Uint8Array): Uint8Array {
     const clockAt = fingerprintBytes(context)
     return clockAt === 0 || this.#allSpeak(nodes, WIRE_OF_FINGERPRINTS) ? context : context.subarray(clockAt)
   }
 
-  /** For owners that know of contexts only: what is to be replaced is read from here, and goes along as one. */
+  /** For owners too old for replacing puts: reads the key from here and forwards the write with that context. */
   #replaceRead(write: CoordinatedWrite, done: WriteDone): void {
     const { rowKey, sloppy, deadlineMs, forwarded } = write
     this.read({ rowKey, r: 'quorum', sloppy, deadlineMs, forwarded }, (found) => {
@@ -511,7 +524,10 @@ export class Coordinator {
     conversations.begin(machine, clock.monotonicMs(), this.#flushOnAnswer(done) as (outcome: unknown) => void)
   }
 
-  /** Where no disk is waited for, this node's copy goes to its disk at once all the same (paper 6.1); the other owners gather rows for some milliseconds. */
+  /**
+   * With durability `memory`, the coordinator still flushes its copy at once (paper 6.1). The other owners batch rows
+   * for a few milliseconds.
+   */
   #flushOnAnswer(done: WriteDone): WriteDone {
     if (this.#deps.durability !== 'memory') return done
     return (outcome) => {
@@ -541,8 +557,8 @@ export class Coordinator {
   }
 
   /**
-   * A write that goes over the network carries an operation id, if not the client's then one of ours: should its frame ever arrive
-   * twice, it is still one write.
+   * Gives a write an operation id before it is forwarded, unless it has one. A duplicated frame is then still one
+   * write.
    */
   #withOperationId(write: CoordinatedWrite): CoordinatedWrite {
     if (write.operation.length > 0) return write
@@ -595,12 +611,13 @@ function asVisible<Outcome extends Found>(
   return object === outcome.object ? outcome : { ...outcome, object }
 }
 
-/** As a forwarded request says that all owners are asked for, whatever N is where it arrives. */
+/** Encodes `all` in a forwarded request, whatever N the receiver has. */
 const ALL = 255
 
 /**
- * What a forwarded request asks for, as one number. `quorum` and `all` go as what they are, for whoever coordinates may know of another N, and counts
- * in each list by that list's length. Where some owner does not understand `all` yet it goes as the length of the longest list in force here.
+ * Encodes R or W for a forwarded request. `quorum` and `all` stay symbolic, because the receiver may know another N
+ * and resolves them for each owner list. If an owner does not understand `all` yet, it is sent as the length of the
+ * longest list known here.
  */
 export function forwardedChoice(
   choice: QuorumChoice | undefined,
@@ -613,7 +630,7 @@ export function forwardedChoice(
   return choice === 'all' ? Math.max(owners.length, ...(others ?? []).map(({ length }) => length)) : choice
 }
 
-/** The other way round. */
+/** The inverse of `forwardedChoice`. */
 export function choiceOf(forwarded: number): QuorumChoice | undefined {
   if (forwarded === 0) return undefined
   return forwarded === ALL ? 'all' : forwarded
@@ -642,7 +659,7 @@ function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w
   }
 }
 
-/** What was forwarded here was in range where it came from, under the N in force there: of a shorter list it asks for all. */
+/** A forwarded request was checked against the sender's N. If the list here is shorter, it asks for all owners. */
 export function isOutOfRange(
   choice: QuorumChoice | undefined,
   { forwarded }: { readonly forwarded: boolean },
@@ -651,11 +668,9 @@ export function isOutOfRange(
   return !forwarded && resolveQuorum(choice, n) === undefined
 }
 
-/** The failures with which a node answers before a conversation begins, as values. */
-
 export const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
 
-/** These are decided before anything is minted. */
+/** These errors occur before a dot is minted, so nothing was written. */
 const NOT_BEGUN: readonly string[] = [
   'OVERLOADED',
   'NOT_READY',
@@ -690,28 +705,29 @@ export const NO_EXPIRY: Failure = {
     'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
 }
 
-/**
- * Which owners a read need not ask (`protocol/coordinator/read.ts`): first those that may be behind, because they have just come back or hints for them wait here. Whatever they are asked
- * then, they answer with an old version, and each such answer costs a value, a merge and a repair, while their hints are on their way. Nobody is spared where an owner is away or the key is
- * on its way to others, and where all others seem to have just come back: then it is this node that has. One read in sixteen asks all owners, and so repairs what is read often; the rest is for anti-entropy.
- */
-
 const ASKS_ALL_MASK = 15
 const NO_NODES: readonly string[] = []
-/** Conversations are told that they are late no more often. */
+/** Conversations are checked for lateness no more often than this. */
 const LEAST_LATE_MS = 25
 
 export interface ReadReplicaSelectorDeps {
   readonly peers: Pick<Peers, 'upForMs' | 'near'>
   readonly self: string
-  /** An owner that has been there for so long is no more likely to be behind than others. */
+  /** An owner that has been up this long is no more likely to be behind than others. */
   readonly steadyMs: number
-  /** Reads that did not ask everybody. */
+  /** Counts reads that skipped an owner. */
   readonly counts: { sparing: number }
-  /** Something is kept here for this owner. */
   holdsHintsFor(owner: string): boolean
 }
 
+/**
+ * Picks the owners that a read can skip (see protocol/coordinator/read.ts). It first skips owners that may be behind,
+ * because they have just come back or this node holds hints for them. Each outdated reply would cost a value, a merge
+ * and a repair while the hints are already on their way.
+ *
+ * No owner is skipped if one is down, if the partition is moving, or if all others seem to have just come back (then
+ * this node has). One read in sixteen asks all owners, which repairs hot keys. Anti-entropy repairs the rest.
+ */
 export class ReadReplicaSelector {
   readonly #deps: ReadReplicaSelectorDeps
   readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
@@ -720,17 +736,17 @@ export class ReadReplicaSelector {
     this.#deps = deps
   }
 
-  /** How long a read may take before those who were spared are asked. */
+  /** How long a read may take before the skipped owners are asked. */
   get lateAfterMs(): number {
     return this.#usual.lateAfterMs
   }
 
-  /** A read that spared somebody was answered. */
+  /** Records the latency of a read that skipped an owner. */
   took(ms: number): void {
     this.#usual.took(ms)
   }
 
-  /** Of read number `id`, which needs `needed` owners. */
+  /** The owners to skip for read `id`, which needs `needed` replies. */
   of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
     const spare = owners.length - needed
     if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
@@ -754,7 +770,7 @@ export class ReadReplicaSelector {
   }
 }
 
-/** Each read spares others, once those that are far have been. */
+/** Rotates the near owners, so that reads skip them in turn. Distant ones are skipped before them. */
 function rotated(nodes: readonly string[], by: number): string[] {
   const from = by % nodes.length
   return [...nodes.slice(from), ...nodes.slice(0, from)]

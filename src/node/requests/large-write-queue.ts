@@ -1,7 +1,7 @@
 /**
- * Writes of large values take turns: as many at a time as keep disks and connections busy. Those that wait cost the memory of their values and nothing else, and
- * have not begun; one that could not be done any more in the time that is left to it is refused, and its client may come back. Were all begun at once, each would take as long as
- * all of them together, and most would be answered that nobody knows.
+ * Limits concurrent large writes to what keeps disks and connections busy. A queued write has not started and costs
+ * only the memory of its value. If it can no longer finish in time it is refused, and the client can safely retry. If
+ * all started at once, each would take as long as all together, and most would time out with an unknown outcome.
  */
 import { Fifo } from '../../fifo.js'
 import { limits } from '../../limits.js'
@@ -9,12 +9,12 @@ import { limits } from '../../limits.js'
 export interface LargeWrite {
   readonly bytes: number
   readonly deadlineMs: number
-  /** `ended` is to be called once, when it has been answered. */
+  /** Must call `ended` once, when the write is answered. */
   begin(ended: () => void): void
   refuse(): void
 }
 
-/** What a write says of how long the next one takes. */
+/** Weight of a new sample in the moving average. */
 const WEIGHT = 1 / 8
 
 export class LargeWriteQueue {
@@ -22,19 +22,18 @@ export class LargeWriteQueue {
   readonly #waiting = new Fifo<LargeWrite>()
   #waitingBytes = 0
   #underWayBytes = 0
-  /** How long they take from their beginning to their answer, in the mean of the last ones. */
+  /** Moving average of the time from start to answer. */
   #tookMs = 0
 
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** Those that have not begun. */
   get waiting(): number {
     return this.#waiting.length
   }
 
-  /** Begins within this call, or later; or is refused. */
+  /** Starts the write, queues it or refuses it. */
   take(write: LargeWrite): void {
     if (this.#waiting.length === 0 && this.#fits(write)) this.#begin(write)
     else if (this.#waitingBytes + write.bytes > limits.largeWriteBytesWaiting) write.refuse()
@@ -44,7 +43,7 @@ export class LargeWriteQueue {
     }
   }
 
-  /** Call often: refuses those whose time is up. */
+  /** Refuses queued writes that can no longer finish in time. Call it often. */
   tick(): void {
     if (this.#waiting.length === 0) return
     const lastMs = this.#now() + this.#tookMs
@@ -55,7 +54,7 @@ export class LargeWriteQueue {
     this.#next()
   }
 
-  /** One is always under way, however large. */
+  /** A single write always fits, however large. */
   #fits({ bytes }: LargeWrite): boolean {
     return this.#underWayBytes === 0 || this.#underWayBytes + bytes <= limits.largeWriteBytes
   }

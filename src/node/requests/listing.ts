@@ -1,4 +1,7 @@
-/** Listings under way: each page is a machine of its own kind, because it also reads single keys at quorum. */
+/**
+ * Lists keys and buckets across all members. Each page of keys is a ListMachine. It runs here and not in
+ * `Conversations` because it also starts quorum reads of single keys.
+ */
 import { makeRowKey } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -41,7 +44,7 @@ export function spareMembers({ owners, n }: Membership['ring']): number {
 export class Listing implements Service {
   readonly #deps: ListingDeps
   readonly #pages = new Map<number, Page>()
-  /** Pages that failed because members were under different tables: begun anew at the next look. */
+  /** Pages that failed because members had different rings. The next tick retries them. */
   #again: { readonly request: ListRequest; readonly done: Done }[] = []
 
   constructor(deps: ListingDeps) {
@@ -138,8 +141,6 @@ export class Listing implements Service {
   }
 }
 
-/** Asks all members which buckets they have rows of, and answers that question. The rows may all be tombstones. */
-
 export interface BucketNamesDeps
   extends Pick<ListingDeps, 'membership' | 'conversations' | 'perform' | 'wireInUse'> {
   readonly guard: Pick<StorageGuard, 'scanBuckets'>
@@ -163,6 +164,7 @@ const OLD_MEMBERS: Failure = {
   message: 'Buckets can be listed once all members are upgraded to this version.',
 }
 
+/** Asks all members which buckets they have rows of, and answers that question. The rows may all be tombstones. */
 export class BucketNames implements Service {
   readonly handlers: MessageHandlers = { listBuckets: (from, message) => this.#answer(from, message) }
   readonly #deps: BucketNamesDeps

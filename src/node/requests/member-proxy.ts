@@ -1,15 +1,15 @@
 /**
- * Requests that name the member they are meant for, and reached another one: it passes them on over the link between the two, and the answer back. So one address is enough to ask
- * each member by itself, be it a balancer's, or one that several members tell clients.
+ * Proxies a request that names another member over the peer link, and returns the answer. One address is thus enough
+ * to reach every member, whether it is a load balancer's or one that several members advertise.
  *
  *     client ──▶ n1      meant for n2
- *                n1 ──▶ n2      56: the request, and the time that is left
+ *                n1 ──▶ n2      56: the request and its remaining time
  *                n1 ◀── n2      57: the answer
- *                n1 ──▶ n2      58: it has arrived
+ *                n1 ──▶ n2      58: acknowledgement
  *     client ◀── n1
  *
- * Pages and rows are bulk. On a link they take a part of its window and no more (`SendWindow`), whoever reads them must be granted it where they are read and where they pass, and what does
- * not fit into a window that clients fill is sent again.
+ * Pages and rows are bulk traffic. They may use only part of a link's window, and count against the background rate
+ * limit on both nodes. An answer is sent again if client traffic has filled the window.
  */
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -29,7 +29,7 @@ import type { Conversations } from './conversations.js'
 import { isBegun, OVERLOADED } from './coordinator.js'
 
 const RETRY_MS = 25
-/** Room for the head of an answer, and for what else stands in its frame. */
+/** Leaves space for the answer's header and the other messages in its frame. */
 const LARGEST_BYTES = limits.peerDataFrameBytes - 512 * 1024
 
 export interface MemberProxyDeps {
@@ -41,10 +41,10 @@ export interface MemberProxyDeps {
   /** The highest wire version that a connected peer and this node speak. */
   wireWith(peer: string): number
   readonly conversations: Pick<Conversations, 'nextId'>
-  /** A question: its peer is expected to answer something. */
+  /** Sends a message that expects an answer. */
   perform(effect: Effect & { kind: 'send' }): void
   post(to: string, message: ProxyMessage, conversation: number): void
-  /** What this node says to a request that is meant for it. */
+  /** Handles a request that is meant for this node. */
   answer(request: MemberRequest, deadlineMs: number, done: (outcome: Answered | Failure) => void): void
 }
 
@@ -55,7 +55,7 @@ export interface Answered {
 
 type Done = (outcome: Answered | Failure) => void
 
-/** Passed on from here. */
+/** A request that this node proxies. */
 interface PendingRequest {
   readonly to: string
   readonly request: MemberRequest
@@ -64,7 +64,7 @@ interface PendingRequest {
   isSent: boolean
 }
 
-/** On its way back to whoever passed the request on. */
+/** An answer on its way back to the proxying node. */
 interface Answer {
   readonly to: string
   readonly deadlineMs: number
@@ -88,7 +88,7 @@ export class MemberProxy implements Service {
     this.#deps = deps
   }
 
-  /** `done` once. A failure says whether something may have been done: NOT_PASSED_ON and OVERLOADED mean that nothing was. */
+  /** Calls `done` once. NOT_PASSED_ON and OVERLOADED mean that nothing was done. */
   pass(to: string, request: MemberRequest, deadlineMs: number, done: Done): void {
     const isTooLarge = request.kind === 'restore' && request.rows.length > LARGEST_BYTES
     const refusal = isTooLarge ? TOO_LARGE : this.#refusal(to)
@@ -102,7 +102,7 @@ export class MemberProxy implements Service {
     return this.#asked.has(id) || this.#answers.has(id)
   }
 
-  /** What was sent under this number was not taken. */
+  /** Handles a message that could not be sent. */
   step(id: number, input: Input): void {
     if (input.kind !== 'unsent') return
     const asked = this.#asked.get(id)
@@ -111,7 +111,7 @@ export class MemberProxy implements Service {
     else this.#end(id, this.#away(asked.to))
   }
 
-  /** With the connection to a peer everything on it has gone. */
+  /** Everything in transit is lost with the connection. */
   away({ kind, to: peer }: PeerUnavailable): void {
     if (kind !== 'lost') return
     this.#sendWindow.lost(peer)
@@ -186,7 +186,7 @@ export class MemberProxy implements Service {
     done(outcome)
   }
 
-  /** A piece that passes costs about as much as a client's request. */
+  /** Proxying one piece costs about as much as one client request. */
   #spend(request: MemberRequest, bytes: number): void {
     const task = taskOf(request)
     if (task !== undefined) this.#deps.governor.spend(task, bytes / limits.peerPieceBytes)

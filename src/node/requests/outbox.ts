@@ -1,10 +1,10 @@
 /**
- * What this turn wants to say, gathered for each peer and channel: one frame leaves for each at the end of the turn, whatever the
- * number of messages in it.
+ * Batches outgoing messages: one frame for each peer and channel at the end of the turn.
  *
- * While a peer's connection is crowded, messages with values wait here in its line, and words (questions, and answers without a value) pass them by: so a full connection
- * slows down those who fill it, and nobody takes its peer for dead. Nothing is left out without a word: who waits for an answer hears that his message was not taken, who
- * asked is answered without the value, and a connection that does not even take words is ended, which both sides notice.
+ * While a connection is congested, messages with values wait in the peer's send queue and small messages bypass it.
+ * That gives backpressure without making the peer look dead. Waiting parties always learn of a dropped message: a
+ * conversation gets `unsent`, and a peer gets its answer without the value. A connection that does not even take small
+ * messages is closed, which both sides notice.
  */
 
 import { Fifo } from '../../fifo.js'
@@ -17,59 +17,61 @@ import { PING } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 import { OVERLOADED } from './coordinator.js'
 
-/** Written, sent and written anew: bundles are kept, for each peer and channel, as long as the peer is a member. */
+/** The frame being built for one peer and channel. It is reused as long as the peer is a member. */
 interface Bundle {
   readonly peer: string
   readonly channel: Channel
   readonly writer: ByteWriter
-  /** Conversations that must hear it if the frame is not taken. */
+  /** The conversations to notify if the frame cannot be sent. */
   conversations: number[]
-  /** It holds a flush, and so overtakes nothing. */
+  /** The frame holds a flush, so it must not overtake others. */
   inOrder: boolean
-  /** It is among those that leave at the end of the turn. */
+  /** The frame will be sent at the end of the turn. */
   waiting: boolean
 }
 
 export interface OutboxDeps {
   readonly network: Network
-  /** Called, never within `post`, for each conversation whose message was not taken. */
+  /** Called for each conversation whose message could not be sent, but never from within `post`. */
   unsent(conversation: number, peer: string): void
-  /** The conversation goes on: what it has to say is still wanted. */
+  /** True if the conversation still runs, so its messages are still worth sending. */
   isOpen(conversation: number): boolean
-  /** Something is to be flushed at the end of this turn. */
+  /** Schedules a flush at the end of this turn. */
   wake(): void
 }
 
 /** A bundle that has grown to this many bytes leaves at once, so that one frame stays well below the largest allowed. */
 const BUNDLE_BYTES = 256 * 1024
 
-/** What a bundle keeps of its memory when it was larger. */
+/** A bundle's buffer shrinks to this size after sending. */
 const KEPT_BYTES = 64 * 1024
 
-/** Room for what else stands in the bundle, and for heads. */
+/** Leaves space for headers and the rest of the bundle. */
 const LARGEST_BYTES = limits.peerDataFrameBytes - BUNDLE_BYTES - 4096
 
-/** A message with no more bytes of values than this is a word. Of requests in flight there are so few that the window has room for one of each. */
+/**
+ * Messages with at most this many value bytes bypass the queue. The window has space for one for each request in
+ * flight.
+ */
 const BYPASS_BYTES = 256
 
 export class Outbox {
-  /** Messages with values that had to wait for room on a connection. */
+  /** Messages that had to queue for a congested connection. */
   messagesHeld = 0
-  /** Frames that a peer's control connection had no room for. What they said is said again: gossip every second, probes sooner. */
+  /** Frames dropped because the control connection was full. Gossip is repeated every second, probes sooner. */
   controlFramesLeftOut = 0
-  /** Answers that went without what they were to show. */
   answersWithoutValue = 0
-  /** Repairs that were not sent: the peer has more to take already than it can. */
+  /** Read repairs dropped because the connection was congested. */
   repairsLeftOut = 0
   readonly #deps: OutboxDeps
-  /** Not taken, to be told at the end of the turn. */
+  /** Unsent messages, reported at the end of the turn. */
   readonly #refused: { readonly conversation: number; readonly peer: string }[] = []
   readonly #bundles: Readonly<Record<Channel, Map<string, Bundle>>> = { data: new Map(), control: new Map() }
-  /** Those with something in them. */
+  /** Bundles that are not empty. */
   #waiting: Bundle[] = []
-  /** One for each peer whose data connection is crowded. */
+  /** A queue exists only while the peer's data connection is congested. */
   readonly #queues = new Map<string, SendQueue>()
-  /** From which messages are being taken just now. */
+  /** The queue that `#advance` is draining. */
   #advancing: SendQueue | undefined
 
   constructor(deps: OutboxDeps) {
@@ -80,14 +82,13 @@ export class Outbox {
     return this.#waiting.length === 0 && this.#refused.length === 0
   }
 
-  /** Messages that wait for room on a connection. */
   get messagesWaiting(): number {
     let sum = 0
     for (const queue of this.#queues.values()) sum += queue.length
     return sum
   }
 
-  /** A value for this peer would have to wait. */
+  /** True if a value for this peer would have to queue. */
   isCongested(peer: string): boolean {
     return this.#queues.has(peer)
   }
@@ -103,20 +104,20 @@ export class Outbox {
       this.#bundle(peer, channel, message, conversation)
   }
 
-  /** `make` is called when there is room, one for each peer at a time: an answer that is not made yet costs no memory. */
+  /** Calls `make` once the connection has capacity, one at a time for each peer. Until then the answer costs no memory. */
   answerLater(peer: string, make: LazyAnswer): void {
     const queue = this.#queues.get(peer)
     if (queue === undefined) make(() => {})
     else queue.pushAnswer(make)
   }
 
-  /** There is room on this peer's connection. */
+  /** The peer's connection takes data again. */
   drained(peer: string): void {
     const queue = this.#queues.get(peer)
     if (queue !== undefined) this.#advance(peer, queue)
   }
 
-  /** Nothing is to be expected of this peer for now: what has not left is told to be unsent. With `isGone` nobody waits for an answer there either. */
+  /** Reports the queued requests for an unavailable peer as unsent. If it `isGone`, queued answers are dropped too. */
   away(peer: string, isGone: boolean): void {
     const queue = this.#queues.get(peer)
     if (queue === undefined) return
@@ -125,7 +126,7 @@ export class Outbox {
       if (conversation !== 0) this.#deps.unsent(conversation, peer)
   }
 
-  /** Call often: lets go of what nobody waits for any more. */
+  /** Drops the messages of closed conversations. Call it often. */
   tick(): void {
     for (const [peer, queue] of this.#queues) {
       queue.remove(({ conversation }) => conversation !== 0 && !this.#deps.isOpen(conversation))
@@ -133,7 +134,7 @@ export class Outbox {
     }
   }
 
-  /** Lets go of the memory kept for peers that are none any more. */
+  /** Frees the buffers of former peers. */
   keepOnly(peers: ReadonlySet<string>): void {
     for (const bundles of Object.values(this.#bundles)) {
       for (const [peer, { waiting }] of bundles) if (!waiting && !peers.has(peer)) bundles.delete(peer)
@@ -148,7 +149,7 @@ export class Outbox {
     this.#reportUnsent()
   }
 
-  /** Whether the message stays in the peer's line, or was answered otherwise. */
+  /** Returns true if the message was queued or refused, false if it can be sent now. */
   #enqueue(peer: string, message: Message, conversation: number, bytes: number): boolean {
     const queue = this.#queues.get(peer)
     if (queue === undefined) return false
@@ -230,7 +231,7 @@ export class Outbox {
       this.#queues.set(peer, new SendQueue())
   }
 
-  /** An answer that is lost must not be waited for. */
+  /** Closes a full data connection, so that the peer does not wait for a lost answer. */
   #sendFailed({ peer, channel }: Bundle, result: SendResult, conversations: readonly number[]): void {
     for (const conversation of conversations) this.#refused.push({ conversation, peer })
     if (result === 'full' && channel === 'control') this.controlFramesLeftOut++
@@ -243,32 +244,20 @@ export class Outbox {
   }
 }
 
-/** It says something about all that was sent before it: so does the answer to the ping of a node that stood still. */
+/** True for messages that confirm all earlier ones. This includes the pong for a node that was paused. */
 function isFlush(message: Message): boolean {
   return message.type === 'gcFlush' || (message.type === 'pong' && message.id === PING.roundTrip)
 }
 
-/**
- * What waits in this node for one peer whose connection is crowded. Values are held once, by those whose business they are, and not as a copy for each peer; only
- * what leaves is encoded. An answer that would be large is not even made before its turn has come.
- *
- *     small    ▪▪▪▪▪▪       some 256 KiB of these, then
- *     large    ███ ███      one of these, and then
- *     answers  ?  ?  ?      one of these is made, if none is being made already
- *     flush    ·            when all that stood before it has left
- *
- * So a line of text does not wait for somebody's films, nor the films for ever.
- */
-
 export interface QueuedMessage {
   readonly message: Message
-  /** Of the values in it. */
+  /** Size of the message's values. */
   readonly bytes: number
-  /** Who waits for an answer; 0: this is one. */
+  /** The conversation that awaits the answer; 0 if this is an answer. */
   readonly conversation: number
 }
 
-/** Posts what there is to say, and calls `done`, once. */
+/** Builds and posts an answer, then calls `done` once. */
 export type LazyAnswer = (done: () => void) => void
 
 interface Numbered {
@@ -278,16 +267,27 @@ interface Numbered {
 
 /** Up to this size a value counts as small. */
 const SMALL_BYTES = 64 * 1024
-/** Bytes of small ones between two large ones. */
+/** Bytes of small messages sent between two large ones. */
 const TURN_BYTES = 256 * 1024
 
+/**
+ * The messages that wait for one congested connection. They are encoded only when sent, so a value is not copied for
+ * each peer. A large answer is not even built before its turn.
+ *
+ *     small    ▪▪▪▪▪▪       about 256 KiB of these, then
+ *     large    ███ ███      one of these, or
+ *     answers  ?  ?  ?      one of these is built, unless one is being built
+ *     flush    ·            once everything before it is sent
+ *
+ * Small values therefore do not wait behind large ones, and large ones do not starve.
+ */
 export class SendQueue {
   readonly #small = new Fifo<Numbered>()
   readonly #large = new Fifo<Numbered>()
   readonly #flushes = new Fifo<Numbered>()
   readonly #answers = new Fifo<LazyAnswer>()
   #number = 0
-  /** Bytes of small ones since the last large one, or answer. */
+  /** Bytes of small messages sent since the last large message or lazy answer. */
   #smallBytes = 0
   #isAnswersTurn = false
   #isMaking = false
@@ -297,7 +297,7 @@ export class SendQueue {
     return this.#small.length + this.#large.length + this.#flushes.length + this.#answers.length
   }
 
-  /** Bytes of answers that are made already. What else waits is held by its conversation in any case. */
+  /** Bytes of queued answers. Requests are not counted: their conversations hold the values anyway. */
   get answerBytes(): number {
     return this.#answerBytes
   }
@@ -308,7 +308,7 @@ export class SendQueue {
     if (queued.conversation === 0) this.#answerBytes += queued.bytes
   }
 
-  /** It says something about all that was sent before it. */
+  /** Queues a message that must follow all earlier ones. */
   pushFlush(queued: QueuedMessage): void {
     this.#flushes.push({ queued, number: this.#number++ })
   }
@@ -317,7 +317,7 @@ export class SendQueue {
     this.#answers.push(make)
   }
 
-  /** What leaves next; undefined where nothing can now. An answer is being made from then on until `made`. */
+  /** The next item that can be sent, if any. After a lazy answer, no other is returned until `made` is called. */
   take(): QueuedMessage | LazyAnswer | undefined {
     const [small, large] = [this.#small, this.#large]
     if (numberOf(this.#flushes) < Math.min(numberOf(small), numberOf(large)))
@@ -337,7 +337,6 @@ export class SendQueue {
     this.#isMaking = false
   }
 
-  /** Takes out messages of which this is true. */
   remove(isOut: (queued: QueuedMessage) => boolean): readonly QueuedMessage[] {
     const places = [this.#small, this.#large, this.#flushes]
     const out = places.flatMap((placed) => placed.remove(({ queued }) => isOut(queued)))
@@ -362,16 +361,14 @@ export class SendQueue {
   }
 }
 
-/** Of the first one; Infinity where there is none. */
+/** The sequence number at the head; Infinity if the queue is empty. */
 function numberOf(places: Fifo<Numbered>): number {
   return places.peek()?.number ?? Number.POSITIVE_INFINITY
 }
 
-/** What of a message is values of clients, which may be large, and what an answer says that leaves them out. */
-
 const NOTHING = new Uint8Array(0)
 
-/** Only siblings that many replicas took in separately can grow an object so far. */
+/** An object grows this large only if many replicas accepted siblings separately. */
 const BEYOND_ANY_FRAME: Failure = {
   status: 'error',
   code: 'NOT_READY',
@@ -379,7 +376,7 @@ const BEYOND_ANY_FRAME: Failure = {
     'The siblings of this key are together too large to be passed on; ask one of its owners, and merge them.',
 }
 
-/** Bytes of values and of lists of keys; 0: a word. Asked of every message. */
+/** Size of the values and key lists in a message. Runs for every message. */
 export function valueBytesOf(message: Message): number {
   switch (message.type) {
     case 'replicaWrite':
@@ -405,8 +402,8 @@ export function valueBytesOf(message: Message): number {
 }
 
 /**
- * The same answer without what it was to show, so that whoever asked knows now. `unavailable`: it will never fit; `overloaded`: it may later. Undefined where nobody waits
- * for an answer.
+ * The same answer without its values, so that the peer need not wait. `unavailable`: they will never fit.
+ * `overloaded`: they may fit later. Undefined if the peer is not waiting for this message.
  */
 export function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Message | undefined {
   const status = ReplicaStatus[why]

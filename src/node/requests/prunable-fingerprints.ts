@@ -1,9 +1,10 @@
 /**
- * Which operations this node knows to be settled: all owners have had a version whose writer had seen them, so none of them holds a copy that has not been noticed, and no later
- * version need carry their fingerprints (crates/kernel/src/object/attempts.rs).
+ * Tracks the operation fingerprints that new versions can leave out (crates/kernel/src/object/attempts.rs). A
+ * fingerprint is prunable once all owners have a version whose writer saw the operation, because no owner then holds
+ * an unnoticed copy of it.
  *
- * That says nothing of copies that a node keeps for owners. So nothing is settled unless every member is there, and has been for as long as it takes to hand
- * them over: while one is away versions carry what their writers had seen.
+ * Hints can still hold copies. So nothing is prunable until all members have been up long enough to replay their
+ * hints. While one is down, versions carry all fingerprints that their writers saw.
  */
 import { notePrunable, type Prunable } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -17,7 +18,7 @@ export interface PrunableFingerprintsDeps {
   readonly peers: Peers
   /** The wire version that all members speak. */
   wireInUse(): number
-  /** How long all members have to be there. */
+  /** How long all members must have been up. */
   readonly afterMs: number
 }
 
@@ -44,20 +45,19 @@ export class PrunableFingerprints implements Service {
     this.#allUp = nowMs >= this.#allUpSinceMs + afterMs
   }
 
-  /** A member is away. */
   away(): void {
     this.#allUpSinceMs = Number.POSITIVE_INFINITY
     this.#allUp = false
   }
 
-  /** For a write that is accepted now; undefined while some member knows of no fingerprints. */
+  /** The fingerprints that a write accepted now can prune. Undefined while a member does not support fingerprints. */
   at(wallMs: number): Prunable | undefined {
     if (this.#deps.wireInUse() < WIRE_OF_FINGERPRINTS) return undefined
     const beforeMs = this.#allUp ? Math.max(0, wallMs - this.#deps.afterMs) : 0
     return { beforeMs, table: this.#table }
   }
 
-  /** All owners have this object. */
+  /** Records that all owners have this object. */
   fullyReplicated(object: Uint8Array): void {
     if (this.#allUp) notePrunable(object, this.#table)
   }

@@ -1,4 +1,7 @@
-/** What this node answers when a peer asks its replica: store this, show that row, show a range, list keys. */
+/**
+ * The replica's side of peer requests: writes, hints, reads, range scans and key listings. Its helpers defer requests
+ * during a ring change, sample their latency and track reads in flight.
+ */
 import {
   hasConflict,
   liveCount,
@@ -38,7 +41,7 @@ const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
 const PAGE_ROWS = 512
 const PAGE_BYTES = 1024 * 1024
-/** A larger object is not held for a peer that has no room for it now: its row is read again when there is. */
+/** A larger object is not queued for a congested peer. Its row is read again when the connection drains. */
 const HELD_BYTES = 64 * 1024
 
 export interface ReplicaHandlerDeps {
@@ -53,7 +56,7 @@ export interface ReplicaHandlerDeps {
   readonly reads: InFlightTracker
   readonly throttle: StreamThrottle
   readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater'>
-  /** Larger objects are shown without their values, where the asker has one of its own to hold against them. */
+  /** For a larger object only the metadata is sent, if the coordinator has a copy to compare it with. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
 }
@@ -61,7 +64,7 @@ export interface ReplicaHandlerDeps {
 export class ReplicaHandler {
   readonly #deps: ReplicaHandlerDeps
   readonly #digest = new Uint8Array(16)
-  /** A range read or a listing under way for a peer: one of each at a time, so that bulk cannot crowd out requests. */
+  /** Peers with a range read in progress. Each gets one at a time, so that bulk work cannot crowd out requests. */
   readonly #bulk = new Set<string>()
 
   readonly #latency: PeerLatencySampler
@@ -73,7 +76,7 @@ export class ReplicaHandler {
     this.#latency = new PeerLatencySampler(deps.clock, (tookMs) => deps.governor.served(tookMs))
   }
 
-  /** Other lists of owners may be in force. */
+  /** Called when the ring may have changed. */
   adopted(): void {
     this.#deferred.adopted()
   }
@@ -82,7 +85,7 @@ export class ReplicaHandler {
     this.#deferred.stop()
   }
 
-  /** Stores the object; the answer leaves when it is durable (see `stored`). `sinceMs`: when it came, if it has waited since. */
+  /** Stores the object; `stored` replies once it is durable. `sinceMs` is the arrival time of a deferred request. */
   write(from: string, message: ReplicaWrite, sinceMs?: number): void {
     const { membership } = this.#deps
     const { id, ring, rowKey, object, durable } = message
@@ -101,13 +104,13 @@ export class ReplicaHandler {
       this.#replyWritten(from, id, statusOf(fault), NOTHING)
       return
     }
-    // What is to be on the disk in any mode comes from work in the background, and for the most part nothing else does.
+    // Durable writes are mostly background work, so they are no sample of client latency.
     if (!durable) this.#latency.began(from, id)
     const merge = { kind: 'merge', conversation: 0, peer: from, messageId: id, object, durable } as const
     this.#deps.replica.submit(rowKey, merge)
   }
 
-  /** Keeps the object for an owner that is away; the answer leaves when it is durable here. */
+  /** Stores a hint for an unavailable owner, and replies once it is durable. */
   hint(from: string, message: HintedWrite, sinceMs?: number): void {
     const { membership } = this.#deps
     const { hints } = this.#deps.replica
@@ -135,7 +138,7 @@ export class ReplicaHandler {
       })
   }
 
-  /** What `write` or `hint` asked the lane for has come to its end. */
+  /** Replies when the operation that `write` or `hint` submitted has finished. */
   stored(to: string, id: number, fault: LocalFault | 'refused' | undefined, buffered: boolean): void {
     if (id === 0) return
     this.#latency.ended(to, id)
@@ -164,7 +167,7 @@ export class ReplicaHandler {
     })
   }
 
-  /** When there is room on the way to the peer, if it still waits then. */
+  /** Reads the row again when the connection drains, unless the peer's deadline has passed. */
   #replyLater(from: string, message: ReplicaRead, untilMs: number): void {
     const { clock, outbox, reply } = this.#deps
     outbox.answerLater(from, (done) => {
@@ -179,7 +182,6 @@ export class ReplicaHandler {
     })
   }
 
-  /** What this node has to say to a read now. */
   #process({ id, rowKey, digest }: ReplicaRead, reply: (answer: ReplicaRow) => void): void {
     const { reads, replica } = this.#deps
     const begun = reads.enter()
@@ -191,7 +193,7 @@ export class ReplicaHandler {
 
   range(from: string, { id, ring, from: start, maxRows, maxBytes }: RangeRead): void {
     const { guard, membership, reads, governor, throttle } = this.#deps
-    // Under another table other rows would be the asker's.
+    // With a different ring, the peer would own different rows.
     if (!sameDigest(ring, membership.ring.digest)) {
       this.#refuseRange(from, id, ReplicaStatus.stale)
       return
@@ -303,7 +305,7 @@ export class ReplicaHandler {
     const incomplete = row.incomplete || this.#deps.membership.own.incomplete
     const status = this.#compare(row, asked)
     const whole = status === ReplicaStatus.ok ? row.object! : NOTHING
-    // Whoever sent no digest has nothing to compare with, or has compared already.
+    // A peer that sends no digest has nothing to compare, or has compared already.
     const metadata = asked.length === 16 ? this.#metadataIfLarge(whole) : undefined
     const shown =
       metadata === undefined
@@ -312,7 +314,7 @@ export class ReplicaHandler {
     return { type: 'replicaRow', id, ...shown, incomplete, state: NOTHING }
   }
 
-  /** Clock and dots of an object that is too large to be sent on the chance that it is wanted. */
+  /** The version vector and dots of an object that is too large to send speculatively. */
   #metadataIfLarge(object: Uint8Array): Uint8Array | undefined {
     if (object.length <= this.#deps.inlineObjectBytes) return undefined
     const metadata = metadataOf(object)
@@ -360,19 +362,12 @@ function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
   }
 }
 
-/**
- * Requests of peers that count by lists of owners which this node is about to adopt: it has heard of them, and they are on their way to its disk. To refuse such a request
- * would have its coordinator ask again and again; a moment later it is answered like any other.
- *
- * A peer that counts by the lists from before is told at once: it is the peer that has something to hear.
- */
-
 type Request = ReplicaWrite | ReplicaRead | HintedWrite
 
 interface Deferred {
   readonly sinceMs: number
   readonly bytes: number
-  /** Looks at the request again, which has been there since then. */
+  /** Handles the request again, given its arrival time. */
   readonly again: (sinceMs: number) => void
   readonly cancel: () => void
 }
@@ -383,11 +378,17 @@ export interface DeferredRequestsDeps {
   readonly membership: Membership
 }
 
+/**
+ * Defers peer requests that name owners this node has heard of but not saved yet. Refusing them would make the
+ * coordinator retry repeatedly, and a moment later they can be served.
+ *
+ * A peer that uses the previous owners is told at once, because it is the one that is behind.
+ */
 export class DeferredRequests {
   readonly #deps: DeferredRequestsDeps
   readonly #waiting = new Set<Deferred>()
   #bytes = 0
-  /** In force, and before that. */
+  /** The current ring and the previous one. */
   #now: Ring
   #before: Ring | undefined
 
@@ -397,8 +398,9 @@ export class DeferredRequests {
   }
 
   /**
-   * Whether a request that names other lists than those in force is looked at again, when the next state is adopted, or `limits.deferredMs` after it came. `sinceMs`: when that was, if
-   * it has waited before. False: it has to be answered now.
+   * Defers a request that names a different ring until the next membership is adopted, at most `limits.deferredMs`
+   * from its arrival. `sinceMs` is the arrival time if it was deferred before. Returns false if it must be answered
+   * now.
    */
   holds(request: Request, sinceMs: number | undefined, again: Deferred['again']): boolean {
     const { clock, scheduler, membership } = this.#deps
@@ -418,7 +420,7 @@ export class DeferredRequests {
     return true
   }
 
-  /** Other lists may be in force. Requests that still name others may wait on. */
+  /** Retries all deferred requests. Those that still name a different ring may be deferred again. */
   adopted(): void {
     const { ring } = this.#deps.membership
     if (!sameDigest(ring.digest, this.#now.digest)) this.#before = this.#now
@@ -426,7 +428,7 @@ export class DeferredRequests {
     for (const deferred of [...this.#waiting]) if (this.#waiting.has(deferred)) this.#process(deferred)
   }
 
-  /** Nobody answers any more. */
+  /** Drops the deferred requests unanswered. */
   stop(): void {
     for (const deferred of this.#waiting) this.#drop(deferred)
   }
@@ -443,16 +445,16 @@ export class DeferredRequests {
   }
 }
 
-/**
- * How long that takes which peers ask here for their clients. A node that clients do not talk to serves them all the same: without this it would take itself for
- * idle, and do its work in the background as fast as it can.
- *
- * One in four is timed, and one that is overtaken by sixty-four others is forgotten: a distribution is wanted, and no memory.
- */
-
 const TIMED_MASK = 3
 const SLOTS = 64
 
+/**
+ * Samples the latency of the requests that peers send for their clients. Without it, a node that has no clients of its
+ * own would seem idle and run background work at full speed.
+ *
+ * One request in four is timed, and a sample is dropped once 64 newer ones have begun. That gives a distribution in
+ * fixed memory.
+ */
 export class PeerLatencySampler {
   readonly #clock: Clock
   readonly #served: (tookMs: number) => void
@@ -467,7 +469,6 @@ export class PeerLatencySampler {
     this.#served = served
   }
 
-  /** A peer's message of that number is being worked on. */
   began(peer: string, id: number): void {
     if ((this.#count++ & TIMED_MASK) !== 0) return
     this.#slot = (this.#slot + 1) % SLOTS
@@ -476,7 +477,7 @@ export class PeerLatencySampler {
     this.#beganMs[this.#slot] = this.#clock.monotonicMs()
   }
 
-  /** It was answered; for one that was not timed nothing happens. */
+  /** Does nothing if the request was not sampled. */
   ended(peer: string, id: number): void {
     const slot = this.#ids.indexOf(id)
     if (slot < 0 || this.#peers[slot] !== peer) return
@@ -485,16 +486,16 @@ export class PeerLatencySampler {
   }
 }
 
-/** Knows when everything that is under way now has come to its end, whatever begins meanwhile. */
+/** Waits for the operations that are in flight at one moment, ignoring those that start later. */
 export class InFlightTracker {
   #epoch = 0
-  /** Under way, begun in this epoch. */
+  /** Operations in flight that started in this epoch. */
   #current = 0
-  /** Under way by earlier epochs; those without any are not there. */
+  /** The same for each earlier epoch that still has any. */
   readonly #earlier = new Map<number, number>()
   #waiting: { readonly epoch: number; readonly done: () => void }[] = []
 
-  /** Something begins: what it gives back goes to `leave`. */
+  /** Starts an operation. Pass the result to `leave`. */
   enter(): number {
     this.#current++
     return this.#epoch
@@ -511,7 +512,7 @@ export class InFlightTracker {
     if (left === 0) this.#notify()
   }
 
-  /** `done` when all that began before this call has ended; at once if there is nothing. */
+  /** Calls `done` once all operations started so far have ended; at once if there are none. */
   after(done: () => void): void {
     if (this.#current === 0 && this.#earlier.size === 0) return done()
     this.#waiting.push({ epoch: this.#epoch, done })

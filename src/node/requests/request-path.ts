@@ -1,8 +1,14 @@
 /**
- * What a read or a write passes in this node. Coordination begins its conversation; the performer does what that asks for; replica and outbox gather it, and at the end of the turn
- * everything leaves at once: one batch for the disk, one frame for each peer. What comes back is routed to the conversation by its number.
+ * Connects the state machines to the disk and the network.
  *
- * Services go the same ways. They are asked only for messages and numbers that are none of a request.
+ * 1. The coordinator starts a state machine for a request.
+ * 2. `perform` runs its effects. Rows collect in the replica, messages in the outbox.
+ * 3. `wake` flushes both at the end of the turn: one batch for the disk, one frame for each peer.
+ * 4. `receiveFrame` dispatches peer messages. Replies and disk results go through `#route` to the state machine with
+ *    their id.
+ *
+ * Background services use the same path. They are looked up only for messages and ids that belong to no client
+ * request.
  */
 import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -49,18 +55,21 @@ export interface NodeServices {
   readonly tombstoneGc: TombstoneGc
 }
 
-/** Conversations begin at one of so many numbers: far from those of an earlier life, and from where V8 would need an object for each. */
+/**
+ * The first conversation id is drawn from this range. It is wide enough to avoid the ids of an earlier run, and far
+ * below the integers that V8 has to allocate.
+ */
 const FIRST_IDS = 3 * 2 ** 28
 
 const NOTHING = new Uint8Array(0)
 
-/** Before a request is tried again under a table that its peer may still be writing down. */
+/** Delay before retrying with a ring that the peer may still be saving. */
 const RETRY_MS = 20
 
 const DURABLE: Input = { kind: 'committed', fault: undefined }
 const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 
-/** It leaves nothing but tombstones. */
+/** True if the effect writes only tombstones. */
 function isRemoval(effect: Effect & { kind: 'write' | 'merge' }): boolean {
   return effect.kind === 'write' ? effect.write.tombstone : liveCount(effect.object) === 0
 }
@@ -84,7 +93,10 @@ export class RequestPath {
   readonly #ports: NodePorts
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
-  /** Conversations that peers count otherwise: they go on in a moment, or as soon as the news of the membership that is on its way to the disk is adopted. */
+  /**
+   * Conversations that met a peer with a different ring. They retry after a short delay, or as soon as the new
+   * membership is adopted.
+   */
   readonly #retryTimers = new Map<number, () => void>()
   readonly #awaitingMembership = new Set<number>()
   /** The frame being read holds an answer. */
@@ -185,7 +197,7 @@ export class RequestPath {
     this.#replicaHandler.stop()
   }
 
-  /** Nobody here waits for an answer to this. */
+  /** Sends a message that expects no answer. */
   readonly reply = (to: string, message: Message): void => {
     if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
     else this.post(to, message, 0)
@@ -196,7 +208,7 @@ export class RequestPath {
     this.wake()
   }
 
-  /** Something is to leave at the end of this turn. */
+  /** Schedules a flush at the end of this turn. */
   readonly wake = (): void => {
     if (this.#woken || this.#stopped) return
     this.#woken = true
@@ -208,7 +220,7 @@ export class RequestPath {
     })
   }
 
-  /** Requests under way, in their place among the services. */
+  /** The requests in flight as a service, so that they get events in the services' order. */
   get inFlight(): Service {
     const { conversations, outbox } = this
     const { clock } = this.#ports
@@ -218,7 +230,7 @@ export class RequestPath {
         return conversations.size > 0
       },
       away: (input) => {
-        // First: what has not left has certainly not been begun there.
+        // The outbox goes first: an unsent message has certainly not been acted on.
         outbox.away(input.to, input.kind === 'lost')
         conversations.stepAll(input, clock.monotonicMs())
       },
@@ -234,7 +246,7 @@ export class RequestPath {
     }
   }
 
-  /** Requests that wait for other owners, or for their turn: they go on when all others have had theirs. */
+  /** The deferred and queued requests as a service. It is the last to get each event. */
   get deferred(): Service {
     const { coordinator } = this
     return {
@@ -246,7 +258,7 @@ export class RequestPath {
     }
   }
 
-  /** All messages of a peer's frame; whether one of them is an answer. A malformed frame ends its connection. */
+  /** Dispatches the messages of a frame and returns true if one was an answer. A malformed frame closes the connection. */
   receiveFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
     try {
       this.#answered = false
@@ -258,11 +270,14 @@ export class RequestPath {
     }
   }
 
-  /** Throws WireError for what this peer may not send. */
+  /**
+   * Routes by type: client traffic first, without a lookup, then services. Anything else answers a conversation.
+   * Throws WireError for a message that this peer may not send.
+   */
   #dispatch(from: string, message: Message, channel: Channel): void {
     const { coordinator } = this
     const replicaHandler = this.#replicaHandler
-    // Meant for the node without a cluster that this one was until just now.
+    // A late message from the time before this node had a cluster.
     if (message.type === 'birth') return
     if (this.#node.peers.isStranger(from) && message.type !== 'joinRequest')
       throw new WireError('a node that has no cluster may only ask to join')
@@ -301,7 +316,7 @@ export class RequestPath {
     }
   }
 
-  /** Questions whose arrival is all that is asked for. */
+  /** Answers messages that need only an acknowledgement. */
   #acknowledged(from: string, { type, id }: Message, channel: Channel): boolean {
     const { outbox, reply, wake } = this
     if (type === 'ping') {
@@ -357,7 +372,7 @@ export class RequestPath {
     }
   }
 
-  /** News was adopted: those who waited for it go on. */
+  /** Resumes the conversations that waited for the new membership. */
   #adopted(): void {
     const learners = [...this.#awaitingMembership]
     this.#awaitingMembership.clear()
@@ -409,7 +424,7 @@ export class RequestPath {
     }
   }
 
-  /** Into what is kept for others. A hint that nobody waits for counts for nothing, and is not kept where room is short. */
+  /** A spare hint (no conversation awaits it) counts towards no quorum, and is dropped when space is short. */
   #storeHint(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
     const { conversation, rowKey } = effect
     const object = effect.kind === 'merge' ? effect.object : effect.write.value
@@ -482,14 +497,14 @@ export class RequestPath {
     }
   }
 
-  /** Take over what the peer knows and tell it what it lacks; then the conversation goes on under the table in force. */
+  /** Exchanges membership with the peer, then retries the conversation with the current ring. */
   #learn({ conversation, from, state }: Effect & { kind: 'learn' }): void {
     this.#node.counts.learned++
     if (this.#mergeMembership(from, state)) this.#awaitingMembership.add(conversation)
     this.#scheduleRetry(conversation)
   }
 
-  /** Once, however many peers are under another table: each look asks all of them again. */
+  /** One retry is enough however many peers differ, since it asks all of them again. */
   #scheduleRetry(conversation: number): void {
     if (this.#retryTimers.has(conversation)) return
     const cancel = this.#ports.scheduler.after(RETRY_MS, () => {
@@ -506,7 +521,7 @@ export class RequestPath {
       this.#node.tombstoneGc.dropFinished(ticket, gone)
   }
 
-  /** An input for the conversation with this number, if it still goes on. */
+  /** Gives an input to the conversation with this id, if it still runs. */
   #route(id: number, input: Input): void {
     if (id === 0) return
     const isTaken = this.conversations.step(id, input, this.#ports.clock.monotonicMs())

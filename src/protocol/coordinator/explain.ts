@@ -1,6 +1,6 @@
 /**
- * What each owner of one key holds, and how fast it said so: for a person who asks why a key reads as it does. The next nodes beyond the owners, as
- * many again, are asked what they keep for owners that are away; of them only those that keep something are told of. Repairs nothing.
+ * Reports each owner's copy of a key and its response time, to explain why the key reads as it does. It also asks as
+ * many fallbacks as there are owners, and reports those that hold a hint. It repairs nothing.
  */
 
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
@@ -13,7 +13,7 @@ export interface ReplicaAnswer {
   readonly reason: string | undefined
   readonly object: Uint8Array | undefined
   readonly incomplete: boolean
-  /** It is no owner: what it holds it keeps for one that is away. */
+  /** The node is a fallback and its copy is a hint. */
   readonly hint: boolean
 }
 
@@ -25,7 +25,7 @@ export class ExplainMachine implements StateMachine {
   readonly #self: string
   readonly rowKey: Uint8Array
   readonly #placement: Placement
-  /** Owners, and the nodes that would stand in for them. */
+  /** The owners and their fallbacks. */
   readonly #asked: readonly string[]
   readonly #answers = new Map<string, ReplicaAnswer>()
   #startedMs = 0

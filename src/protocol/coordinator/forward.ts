@@ -1,16 +1,19 @@
 /**
- * A request that reached a node which does not own the key: it goes on, once, to one that does (paper 4.5), by preference the
- * one that answered the preceding read fastest.
+ * Forwards a request to an owner of its key, one hop only (paper 4.5). It prefers the owner that answered the
+ * preceding read fastest.
  *
- * A read may be asked of another owner when the first fails. A write may only if the first has certainly not begun it: it was never sent, or
- * the owner said so. Otherwise the answer is TIMEOUT, indeterminate: a second coordinator would mint a second dot for one write.
- * A peer not heard from just now is offered the write first and gets it on acceptance, so that a paused process is not left
- * with a write that it would carry out long after somebody has read, and deleted, what came of it elsewhere.
+ * A failed read is retried on another owner. A write is retried only if the first owner has certainly not started it:
+ * it was never sent, or the owner said so. Otherwise the outcome is an indeterminate TIMEOUT, because a second
+ * coordinator would mint a second dot.
  *
- * An owner that takes longer than it usually does is hedged before anybody calls it dead: a read is asked of the next owner as well, and the
- * first answer counts; a write that was only offered is offered to the next one instead.
+ * A peer that was not heard from just now gets an offer first, and the write only after accepting. Otherwise a paused
+ * process could apply the write long after a client has read and deleted its result elsewhere.
  *
- * When no owner can be reached, or none is able to begin, the outcome is `unreached`: then this node may coordinate in their place.
+ * An unusually slow owner is hedged before it is suspected. A read also goes to the next owner, and the first answer
+ * wins. An offer moves on to the next owner.
+ *
+ * If no owner can be reached or can start the request, the outcome is `unreached`. This node may then coordinate as a
+ * fallback.
  */
 import type { ErrorCode, Failure } from '../../errors.js'
 import { ERRORS } from '../../errors.js'
@@ -21,13 +24,13 @@ import type { Written } from './write.js'
 
 export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | Omit<ForwardWrite, 'id' | 'leftMs'>
 
-/** Nothing was begun by anybody. */
+/** No owner started the request. */
 export interface Unreached {
   readonly status: 'unreached'
   readonly failure: Failure
 }
 
-/** An owner, in the order in which to try. */
+/** An owner to try. */
 export interface ForwardTarget {
   readonly id: string
   /** It was heard from a moment ago. */
@@ -43,10 +46,10 @@ export class ForwardMachine implements StateMachine {
   readonly #body: ForwardBody
   readonly #n: number
   #targets: readonly ForwardTarget[]
-  /** Those whose answer counts: of a write one, of a read all that were asked and have not failed. */
+  /** Owners whose answer is accepted: one for a write; for a read, all that were asked and have not failed. */
   readonly #asked = new Set<string>()
   #lateMs = Number.POSITIVE_INFINITY
-  /** The request itself has left. */
+  /** The request itself was sent, not just an offer. */
   #sent = false
   #closed = false
 
@@ -83,7 +86,7 @@ export class ForwardMachine implements StateMachine {
         if (this.#asked.has(input.to)) this.#tryNext(input.to, nowMs, out)
         return
       case 'suspected':
-        // A write that it has been given it may still carry out: then only the deadline ends the waiting.
+        // A suspected owner may still apply a write that it has, so wait for the deadline.
         if (this.#asked.has(input.to) && !this.#isWriteSent) this.#tryNext(input.to, nowMs, out)
         return
       case 'lost':
@@ -99,12 +102,11 @@ export class ForwardMachine implements StateMachine {
     }
   }
 
-  /** Somebody else can be asked while an answer is awaited. */
   get #mayHedge(): boolean {
     return this.#targets.length > 0 && !this.#isWriteSent
   }
 
-  /** A write that an owner has, and may carry out. */
+  /** An owner has the write and may apply it. */
   get #isWriteSent(): boolean {
     return this.#sent && this.#body.type === 'forwardWrite'
   }
@@ -118,7 +120,7 @@ export class ForwardMachine implements StateMachine {
     this.#finish(out, this.#sent ? indeterminate() : notSent)
   }
 
-  /** This one will not answer: where nobody else is asked already, the next one is. */
+  /** Gives up on an owner and tries the next, unless another is being asked already. */
   #tryNext(failed: string, nowMs: number, out: Effect[]): void {
     this.#asked.delete(failed)
     if (this.#asked.size === 0) this.#next(nowMs, out)
@@ -198,7 +200,7 @@ export function localFailure(failure: RemoteFailure): Failure {
   return { status: 'error', code, message: failure.message, numbers: Object.fromEntries(failure.numbers) }
 }
 
-/** A failure as it goes back to the node that forwarded. */
+/** Encodes a failure for the forwarding node. */
 export function remoteFailure(failure: Failure, begun: boolean): RemoteFailure {
   const message = failure.message ?? ERRORS[failure.code].sentence
   return {

@@ -1,9 +1,9 @@
 /**
- * One page of a bucket's live keys in byte order. Keys of a bucket are spread over all members, so each is asked for
- * its next keys; the page ends where the shortest unfinished answer ends. Whether a key is live is decided as a read at quorum would:
- * where R owners hold the same versions, by them; where they differ, by reading the key.
+ * Lists one page of a bucket's live keys in byte order. The keys are spread over all members, so each is asked for its
+ * next keys. The page ends where the shortest unfinished answer ends. If R owners hold the same versions of a key,
+ * they decide whether it is live. If they differ, a quorum read does.
  *
- * Exact while all nodes are up; with some away, still exact as long as R owners of every key answered, else QUORUM_UNMET.
+ * The result is exact as long as R owners of every key answer. Otherwise it is QUORUM_UNMET.
  */
 import type { Failure } from '../../errors.js'
 import { hasConflict, liveCount } from '../../kernel/index.js'
@@ -18,7 +18,7 @@ export interface Listed {
   readonly next: Uint8Array | undefined
 }
 
-/** Besides the effects of every machine: read one key at quorum; the outcome comes back through `keyRead`. */
+/** Adds one effect: a quorum read of a key. Its outcome comes back through `keyRead`. */
 export type ListEffect =
   | Effect
   | {
@@ -62,7 +62,7 @@ export class ListMachine {
   readonly #task: ListTask
   readonly #pages = new Map<string, KeyPage>()
   readonly #failed = new Set<string>()
-  /** Keys that must be read, by text, and what came of it. */
+  /** Keys that need a quorum read, and whether to list each; undefined until it is read. */
   readonly #reading = new Map<string, boolean | undefined>()
   #candidates: readonly Seen[] = []
   #gathered = false
@@ -75,7 +75,7 @@ export class ListMachine {
     this.#task = task
   }
 
-  /** A member is under another table: where the page failed, it may succeed under that one. */
+  /** True if a member has a different ring. A failed page may succeed with that ring. */
   get isStale(): boolean {
     return this.#isStale
   }
@@ -174,7 +174,7 @@ export class ListMachine {
     return ends.sort(Buffer.compare)[0]
   }
 
-  /** Live or not where R complete owners agree, else undefined. */
+  /** Whether the key is live, if R complete owners agree; else undefined. */
   #verdict(seen: Seen): boolean | undefined {
     if (this.#task.conflicts?.areMarked === false) return undefined
     const agreeing = new Map<string, number>()
@@ -191,7 +191,7 @@ export class ListMachine {
     if (agreeing.size !== 1 || differs > 0) return undefined
     const [[digest, count]] = agreeing as unknown as [[string, number]]
     if (count < Math.min(this.#task.r, owners.length)) return undefined
-    // The digest leaves ends out: an owner that missed a touch takes the same versions for expired.
+    // The digest omits expiry times: an owner that missed a touch sees the same versions as expired.
     const [first, ...others] = [...seen.by.values()].filter((held) => held.digest === digest)
     return others.every(({ live }) => live === first?.live) ? first?.live : undefined
   }
@@ -213,7 +213,7 @@ export class ListMachine {
   }
 }
 
-/** Nothing is to be expected from this member any more. */
+/** True if the member is not expected to answer. */
 function isGone(input: Input): input is Input & { kind: 'unsent' | 'lost' | 'suspected' } {
   return input.kind === 'unsent' || input.kind === 'lost' || input.kind === 'suspected'
 }

@@ -1,8 +1,11 @@
-/** How many distinct nodes a request needs. N, R and W count members, also those that are down; with fewer members than N, N is their number. */
+/**
+ * Quorum sizes, the tally of replies, and the fallbacks of a sloppy quorum. N, R and W count members whether they are
+ * up or down. With fewer members than N, N is their number.
+ */
 
 import type { Placement } from '../effects.js'
 
-/** R or W of one request: a count of distinct nodes, or a name that is resolved against the N in force. */
+/** R or W of a request: a number of distinct nodes, or a name that is resolved against the current N. */
 export type QuorumChoice = number | 'one' | 'quorum' | 'all'
 
 export function quorum(n: number): number {
@@ -17,7 +20,7 @@ export function resolveQuorum(choice: QuorumChoice | undefined, n: number): numb
   return Number.isInteger(choice) && choice >= 1 && choice <= n ? choice : undefined
 }
 
-/** What `choice` asks for in a list of `n`; a number larger than the list asks for all of it. */
+/** Like `resolveQuorum`, but a number larger than `n` means all. */
 export function quorumOf(choice: QuorumChoice | undefined, n: number): number {
   return resolveQuorum(choice, n) ?? n
 }
@@ -32,25 +35,25 @@ const NOBODY = { counted: 0, open: 0 } as const
 const NONE: readonly never[] = []
 
 /**
- * The tally of one request: who counts, who may still count, who cannot. A node counts once, whatever it answers how often.
- * Invariant: every owner is in exactly one of the three states.
+ * Tallies the replies to one request. A node counts once, however often it answers. Invariant: every owner is either
+ * counted, open or failed.
  *
- * With `sloppy`, nodes that stand in for owners count too, but only as far as the owners cannot do it themselves: while enough of
- * those may still answer, a quorum is one of owners, and meets every other one.
+ * With `sloppy`, fallbacks count too, but only once the owners cannot form a quorum themselves. Until then the quorum
+ * consists of owners, so it overlaps every other such quorum.
  *
- * While a key is on its way to other owners several lists are in force, and a write needs its quorum in each of them (docs/correctness.md): a node counts in every
- * list that it belongs to, and who stands in for an owner counts where that owner would.
+ * A moving partition has several owner lists, and a write needs a quorum in each (docs/correctness.md). A node counts
+ * in every list that it belongs to. A fallback counts where its owner would.
  */
 export class QuorumTally {
   #needed: number
   #owners: readonly string[]
-  /** The other lists in force. */
+  /** The other owner lists of a moving partition. */
   #others: readonly Asked[] = NONE
   readonly #counted: string[] = []
   readonly #failed: string[] = []
   readonly #sloppy: boolean
   #fallbacks: Fallbacks | undefined
-  /** Owners that count, and owners that still may: asked for at every step, changed by few. */
+  /** Cached numbers of counted and open owners. Every step reads them and few change them. */
   #got = 0
   #open: number
 
@@ -61,18 +64,18 @@ export class QuorumTally {
     this.#open = owners.length
   }
 
-  /** Every one of these lists counts as well, each for itself. */
+  /** Requires a separate quorum in each of these lists. */
   requireAlsoIn(lists: readonly (readonly string[])[], choice: QuorumChoice | undefined): void {
     this.#others = lists.map((owners) => ({ owners, needed: quorumOf(choice, owners.length) }))
   }
 
-  /** The next node that may be asked in place of an owner, from the preference list of `placement`; undefined when there is nobody left. */
+  /** Picks the next node of the preference list as fallback for `owner`. Undefined if none is left. */
   nextFallback(owner: string, placement: Placement, self: string): string | undefined {
     this.#fallbacks ??= new Fallbacks(placement, self)
     return this.#fallbacks.next(owner)
   }
 
-  /** This node, which is no owner, does its part itself, in place of the first one. */
+  /** Makes this node, which is no owner, the fallback for the first owner. */
   useSelfAsFallback(self: string, placement: Placement): void {
     this.#fallbacks = new Fallbacks(placement, self)
     this.#fallbacks.ask(self, placement.owners[0]!)
@@ -86,7 +89,7 @@ export class QuorumTally {
     this.#fallbacks?.fail(node)
   }
 
-  /** The owner for which this node was asked. */
+  /** The owner for which `node` is a fallback. */
   fallbackTarget(node: string): string | undefined {
     return this.#fallbacks?.ownerOf(node)
   }
@@ -119,7 +122,7 @@ export class QuorumTally {
     }
   }
 
-  /** Other lists are in force: what nodes already did still holds, but only their owners count. */
+  /** Switches to new owners. Earlier replies still count if they came from these. */
   place(owners: readonly string[], needed = this.#needed): void {
     this.#owners = owners
     this.#needed = needed
@@ -159,12 +162,11 @@ export class QuorumTally {
     return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
   }
 
-  /** All that count now. */
   get gotWithFallbacks(): number {
     return this.got + (this.#sloppy ? (this.#fallbacks?.counted ?? 0) : 0)
   }
 
-  /** Those that count and those that still may: with too few of them it is hopeless, and they are what could be reached. */
+  /** The number of nodes that count or still may. */
   get reachable(): number {
     if (this.#others.length > 0)
       return this.#lists.reduce(
@@ -175,12 +177,12 @@ export class QuorumTally {
     return this.got + this.open + counted + open
   }
 
-  /** Even if everybody who may still answer does, it is not enough. */
+  /** True if the outstanding replies cannot complete the quorum. */
   get hopeless(): boolean {
     return this.reachable < this.#needed
   }
 
-  /** Nobody who was asked may still answer. */
+  /** True if every node asked has answered or failed. */
   get allAnswered(): boolean {
     if (this.#others.some(({ owners }) => this.#openOf(owners) > 0)) return false
     return this.open === 0 && (this.#fallbacks?.open ?? 0) === 0
@@ -215,19 +217,22 @@ export class QuorumTally {
 }
 
 /**
- * Those who stand in for owners that are away, in one request (sloppy quorum, paper 4.6): the next nodes of the preference list beyond the
- * owners. Each is asked for one owner, and counts once, for as long as that owner does not count itself.
+ * The fallbacks of one request (sloppy quorum, paper 4.6): the nodes after the owners in the preference list. Each is
+ * asked for one owner and counts once, unless that owner counts itself.
  */
 export class Fallbacks {
   readonly #beyond: readonly string[]
   readonly #self: string
   #walked = 0
 
-  /** Stand-in → the owner that it was asked for. */
+  /** Fallback → the owner that it was asked for. */
   readonly #asked = new Map<string, string>()
   readonly #counted = new Set<string>()
   readonly #failed = new Set<string>()
-  /** Those whose owner has answered itself: they hand over what they kept for it and let go of it, so that their copy and the owner's may be one. */
+  /**
+   * Fallbacks whose owner has answered. They no longer count: they replay and delete their hint, so the two copies may
+   * be one.
+   */
   readonly #relieved = new Set<string>()
 
   constructor(placement: Placement, self: string) {
@@ -235,7 +240,7 @@ export class Fallbacks {
     this.#self = self
   }
 
-  /** Walks on to the next node, and notes that it is asked for this owner. */
+  /** Assigns the next node of the preference list to this owner. */
   next(owner: string): string | undefined {
     let node = this.#beyond[this.#walked++]
     if (node === this.#self) node = this.#beyond[this.#walked++]
@@ -253,7 +258,10 @@ export class Fallbacks {
     this.#failed.delete(node)
   }
 
-  /** This owner has it itself. Who coordinates keeps it for the others as well. */
+  /**
+   * Stops counting this owner's fallbacks. The coordinator is exempt, since it holds the hint for the other owners
+   * too.
+   */
   relieve(owner: string): void {
     for (const [node, asked] of this.#asked)
       if (asked === owner && node !== this.#self) this.#relieved.add(node)
@@ -267,20 +275,20 @@ export class Fallbacks {
     return this.#asked.get(node)
   }
 
-  /** Somebody stands in for this owner, or is about to. */
+  /** True if this owner has a fallback that has not failed. */
   cover(owner: string): boolean {
     for (const [node, asked] of this.#asked) if (asked === owner && !this.#failed.has(node)) return true
     return false
   }
 
-  /** Those that count, of those that were asked for one of these owners. */
+  /** The number of fallbacks that count for these owners. */
   countedFor(owners: readonly string[]): number {
     let counted = 0
     for (const node of this.#counted) if (!this.#relieved.has(node) && this.#isFor(node, owners)) counted++
     return counted
   }
 
-  /** Those that count or still may. */
+  /** The number of fallbacks that count or still may. */
   reachableFor(owners: readonly string[]): number {
     let hopeful = 0
     for (const node of this.#asked.keys())
@@ -288,7 +296,7 @@ export class Fallbacks {
     return hopeful
   }
 
-  /** Who coordinates without being an owner keeps what it writes for all of them. */
+  /** A coordinator that is no owner holds hints for all owners. */
   #isFor(node: string, owners: readonly string[]): boolean {
     return node === this.#self || owners.includes(this.#asked.get(node)!)
   }

@@ -1,6 +1,6 @@
 /**
- * A write that reads at quorum before it decides what to write: a delete, a touch, and a put that replaces what is there. The read's effects are this conversation's
- * own; its answer starts the write.
+ * Writes that start with a quorum read: delete, touch and the replacing put. The read and the write share one
+ * conversation, and the result of the read decides what is written.
  */
 import type { Failure } from '../../errors.js'
 import {
@@ -53,7 +53,7 @@ export abstract class ReadThenWriteMachine implements StateMachine {
     this.#placement = plan.placement
   }
 
-  /** What follows from what the read has found (undefined: nobody asked has ever heard of the key). Undefined: nothing is left to do. */
+  /** Decides what to write; undefined means nothing. `object` is undefined if no replica asked knows the key. */
   protected abstract task(object: Uint8Array | undefined): WriteTask | undefined
 
   get lateMs(): number {
@@ -92,7 +92,7 @@ export abstract class ReadThenWriteMachine implements StateMachine {
     else this.#writing.expire(nowMs, out)
   }
 
-  /** The read's effects pass through, but for its answer, which starts the write, and its end, which is not ours. */
+  /** Passes on the read's effects, except `done`, which starts the write, and `close`, which ends only the read. */
   #relay(nowMs: number, out: Effect[], run: (own: Effect[]) => void): void {
     const own: Effect[] = []
     run(own)
@@ -133,11 +133,11 @@ export abstract class ReadThenWriteMachine implements StateMachine {
 }
 
 /**
- * A delete: read at quorum, then write a tombstone over what is to go.
+ * A delete writes a tombstone over the versions that its context covers or, without a context, those that the read
+ * finds.
  *
- * Without a context it removes what the read sees now. With one it removes what that context has seen. Where nothing that it
- * would remove is live, it mints nothing; but it still makes sure that W nodes hold the state in which it is gone: answering from one
- * surviving tombstone, which may die with its node, would let an acknowledged delete be undone.
+ * If none of them is live, it mints no dot but still replicates the deleted state to W nodes. A single tombstone could
+ * be lost with its node, which would undo an acknowledged delete.
  */
 export class DeleteMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
@@ -149,18 +149,21 @@ export class DeleteMachine extends ReadThenWriteMachine {
     return { kind: 'write', write, context: context ?? readContext(object) }
   }
 
-  /** A context that knows more than the replicas asked must be recorded: what it saw may still be somewhere. */
+  /**
+   * A context that is ahead of the replicas asked must be recorded, because the versions that it saw may exist
+   * elsewhere.
+   */
   #removes(object: Uint8Array, context: Uint8Array): boolean {
     return liveCovered(object, context) > 0 || coversContext(object, context) !== 1
   }
 }
 
 /**
- * A put that replaces whatever is there: read at quorum, then write with the context of what was found. Puts one after the other leave one value; those that were under
- * way together have not seen each other, and are siblings.
+ * A replacing put writes with the context that the read finds. Sequential puts leave one value; concurrent ones become
+ * siblings.
  *
- * Where the read finds that the operation has been carried out already, nothing is minted: what was written beside it since is not for this attempt to
- * replace. What it found is still made durable on W nodes.
+ * If the operation was applied before, it mints no dot, because a retry must not replace siblings written since. The
+ * object found is still made durable on W nodes.
  */
 export class ReplaceMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask {
@@ -180,8 +183,8 @@ function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
 }
 
 /**
- * The same for owners that know of contexts only: what the put is to carry. Where the operation has been carried out already, that covers it, and nothing
- * that was written beside it since.
+ * The context that emulates a replacing put for older owners. For a retry it covers the earlier attempt, but no
+ * siblings written since.
  */
 export function contextToReplace(object: Uint8Array | undefined, operation: Uint8Array): Uint8Array {
   if (object === undefined) return NOTHING
@@ -197,10 +200,11 @@ function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefin
 }
 
 /**
- * A touch: read at quorum, raise the ends of the live versions, and make the result durable on W nodes.
+ * A touch extends the expiry of the live versions and makes the result durable on W nodes.
  *
- * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may lack the
- * version that the client means. Ends that are late enough already are replicated too: only one node may have them.
+ * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may
+ * lack the version that the client means. An expiry that is late enough already is replicated too, since only one node
+ * may have it.
  */
 export class TouchMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {

@@ -1,23 +1,23 @@
 /**
- * A get (paper 4.5): ask the owners, answer when R distinct ones have, with every causally unrelated version; stay on for
- * the stragglers, then repair whoever turned out to be behind (read repair).
+ * A quorum read (paper 4.5). It asks the owners and returns all siblings once R have answered. It then waits for
+ * stragglers and repairs the owners that are behind (read repair).
  *
- * Owners that R does not need may be spared. They are asked all the same as soon as one that was asked is late, cannot say, or has something else than the
- * others: then nobody's answer can be done without.
+ * Owners beyond R may be skipped. They are asked as soon as another owner is late, fails or differs.
  *
- * The coordinator is an owner: it reads its own row first and sends the digest of it along, so that a replica that agrees answers
- * with one byte instead of the value. Converged replicas thus move no values and merge nothing. One that holds a large object which
- * differs answers with its skeleton first: what it lacks is all that is asked of a replica that is behind, and of several that are ahead alike one is
- * asked for the object (see read.ts).
+ * The coordinator reads its own row first and sends its digest, so a replica that agrees answers with one byte.
+ * Converged replicas thus send no values and need no merge. A replica with a different, large object sends its
+ * metadata first. The values are fetched only if they are new, and from only one of several equal replicas (see
+ * PendingObjects).
  *
- * Where its own row takes long (a slow disk), it does not wait for it: the others are asked as well. Then, too, a large object comes from one of them only.
+ * If the local disk is slow, the others are asked without waiting for it. A large object still comes from only one of
+ * them.
  *
- * For an owner that is away, the next node beyond the owners is asked: it may hold a hint for that owner (paper 4.6). What it shows is
- * merged in any case; with a sloppy quorum it also counts, where the owners themselves are too few. When no owner can be reached, a
- * node that is none coordinates and begins with what it keeps itself.
+ * For an unavailable owner, the next fallback is asked, since it may hold a hint (paper 4.6). Its object is always
+ * merged, and counts in a sloppy quorum if the owners are too few. If no owner is reachable, a fallback coordinates
+ * and starts with its own hints.
  *
- * A replica that may lack rows (it lost its disk and is being filled again) is merged but does not count: its "missing" means
- * "unknown". A row that cannot be trusted likewise.
+ * The reply of a rebuilding replica is merged but not counted, because its "missing" means "unknown". The same holds
+ * for a row that cannot be trusted.
  */
 import type { Failure } from '../../errors.js'
 import {
@@ -44,15 +44,15 @@ export interface ReadRequest {
   readonly rowKey: Uint8Array
   /** R */
   readonly needed: number
-  /** What R came from: asked for anew where another list of owners is read. Absent: that number. */
+  /** R as requested, resolved again if the owners change. Default: `needed`. */
   readonly choice?: QuorumChoice | undefined
-  /** Nodes that stand in for owners count towards R. */
+  /** Fallbacks count towards R. */
   readonly sloppy: boolean
   readonly placement: Placement
   readonly deadlineMs: number
-  /** Owners other than this node that are asked only if the rest does not do. */
+  /** Other owners that are asked only if the rest are not enough. */
   readonly skipped?: readonly string[]
-  /** So long the rest may take. */
+  /** How long to wait before asking the skipped owners. */
   readonly lateAfterMs?: number
 }
 
@@ -65,7 +65,7 @@ interface Answer {
 const OWN_ROW_LATE_MS = 100
 
 const ABSENT = new Uint8Array(16)
-/** No object has this digest: "show me what you have, and of a large object its skeleton first". */
+/** No object has this digest, so the replica sends its object, or the metadata of a large one. */
 const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
 const NO_NODES: readonly never[] = []
@@ -152,7 +152,7 @@ export class ReadMachine implements StateMachine {
     this.#conclude(out)
   }
 
-  /** Those who were asked agree so far, and are enough if the rest of them does as well. */
+  /** True while the replies agree and R can be reached without the skipped owners. */
   get #canSkip(): boolean {
     const { got, open, needed } = this.#tally
     return this.#agreed && got + open - this.#skipped.length >= needed
@@ -177,7 +177,7 @@ export class ReadMachine implements StateMachine {
     if (first) this.#askOthers(nowMs, out)
   }
 
-  /** Every owner but this node, and those that are spared. */
+  /** Asks the other owners, except the skipped ones. */
   #askOthers(nowMs: number, out: Effect[]): void {
     if (this.#skipped.length > 0) this.#lateMs = nowMs + this.#lateAfterMs
     for (const owner of this.#placement.owners)
@@ -196,7 +196,7 @@ export class ReadMachine implements StateMachine {
     else this.#askFallback(owner, nowMs, out)
   }
 
-  /** With no digest at all: for the object itself, whatever it is. */
+  /** An empty digest asks for the whole object, whatever its size. */
   #ask(owner: string, digest: Uint8Array, nowMs: number, out: Effect[]): void {
     const message = {
       type: 'replicaRead',
@@ -209,7 +209,7 @@ export class ReadMachine implements StateMachine {
     out.push({ kind: 'send', conversation: this.id, to: owner, message })
   }
 
-  /** An owner, or one who stands in for one, is not to be expected to show anything. */
+  /** Gives up on an owner or fallback, and asks the next fallback. */
   #unavailable(node: string, nowMs: number, out: Effect[]): void {
     const owner = this.#tally.fallbackTarget(node) ?? node
     this.#pending.forget(node)
@@ -258,7 +258,10 @@ export class ReadMachine implements StateMachine {
     }
   }
 
-  /** Who told its versions without their values counts once all of them are here: from this node, from others, or from itself, asked once more. */
+  /**
+   * A replica that sent metadata counts once all its versions are merged here, from any source. If need be it is asked
+   * for them.
+   */
   #resolvePending(nowMs: number, out: Effect[]): void {
     for (const { from, counts, standing } of this.#pending.takeResolved(this.#merged)) {
       if (standing === 'malformed') this.#unavailable(from, nowMs, out)
@@ -267,7 +270,7 @@ export class ReadMachine implements StateMachine {
     for (const from of this.#pending.toAsk()) this.#ask(from, NOTHING, nowMs, out)
   }
 
-  /** One that failed (it was suspected) may answer all the same. */
+  /** A node that failed by being suspected may still answer. */
   #hasAnswered(node: string): boolean {
     return this.#answers.some(({ from }) => from === node)
   }
@@ -295,7 +298,7 @@ export class ReadMachine implements StateMachine {
     return length > 0
   }
 
-  /** The table changed under way: only its owners count from now on; ask those not asked under it and not yet heard. */
+  /** Only the new owners count from now on. Asks those that have not answered. */
   #updatePlacement(placement: Placement, nowMs: number, out: Effect[]): void {
     this.#placement = placement
     this.#skipped = NO_NODES
@@ -305,7 +308,7 @@ export class ReadMachine implements StateMachine {
     for (const owner of placement.owners) {
       if (!this.#tally.isOpen(owner)) continue
       if (owner !== this.#self) this.#ask(owner, this.#digest, nowMs, out)
-      // It stood in until now; as an owner it counts with what it holds now.
+      // This node was a fallback. As an owner it must read its row again.
       else if (this.#hasAnswered(owner))
         out.push({ kind: 'read', conversation: this.id, rowKey: this.rowKey })
     }
@@ -319,7 +322,7 @@ export class ReadMachine implements StateMachine {
     if (this.#replied && this.#isOver) this.#close(out)
   }
 
-  /** Nobody who was asked may still answer. */
+  /** True if no reply is outstanding. */
   get #isOver(): boolean {
     const { allAnswered, open } = this.#tally
     return allAnswered || (this.#skipped.length > 0 && open === this.#skipped.length)
@@ -330,7 +333,10 @@ export class ReadMachine implements StateMachine {
     out.push({ kind: 'done', conversation: this.id, outcome })
   }
 
-  /** Read repair: every owner that answered something else than the merged object gets it. It merges; nothing unseen is overwritten. */
+  /**
+   * Read repair: sends the merged object to each owner that differed. The owner merges it, so no unseen version is
+   * overwritten.
+   */
   #close(out: Effect[]): void {
     if (!this.#agreed && this.#merged !== undefined) this.#repair(this.#merged, out)
     out.push({ kind: 'close', conversation: this.id })
@@ -358,7 +364,7 @@ export class ReadMachine implements StateMachine {
   }
 }
 
-/** The sentence of the error itself speaks of writes. */
+/** Replaces the default message of QUORUM_UNMET, which is about writes. */
 export const TOO_FEW_TO_READ = 'Fewer nodes than the read needs could be reached.'
 
 function unmetRead(tally: QuorumTally, n: number): Failure {
@@ -374,15 +380,6 @@ export function timedOut(tally: QuorumTally, n: number): Failure {
   }
 }
 
-/**
- * Objects of which a read has been told clock and dots, and not the values (the skeleton).
- *
- *     skeleton is within what is merged here      the replica is behind, or alike: its values are not needed
- *     it has something more                       it is asked for the object, unless one with the same skeleton is already
- *
- * Nothing counts for the read before all that the skeleton names is in what is merged: an answer shows everything of everybody who counts.
- */
-
 interface PendingObject {
   readonly from: string
   readonly metadata: Uint8Array
@@ -394,21 +391,30 @@ interface PendingObject {
 export interface Seen {
   readonly from: string
   readonly counts: boolean
-  /** `alike`: the replica holds what is merged here. `behind`: less. `malformed`: what it sent is no skeleton. */
+  /** Compared with the merged object. `malformed`: the metadata is invalid. */
   readonly standing: 'alike' | 'behind' | 'malformed'
 }
 
+/**
+ * Objects of which a read has only the metadata (version vector and dots).
+ *
+ *     the merged object covers it      the replica is behind or equal: its values are not needed
+ *     it has something more            fetch the object, unless one with equal metadata is being fetched
+ *
+ * A replica counts only once the merged object covers its metadata, so the answer includes the versions of every
+ * counted replica.
+ */
 export class PendingObjects {
   #pending: PendingObject[] = []
 
-  /** A replica that says the same twice is asked once. */
+  /** A duplicate reply causes no second fetch. */
   add(from: string, metadata: Uint8Array, counts: boolean): void {
     const asked = this.#pending.some((other) => other.from === from && other.asked)
     this.forget(from)
     this.#pending.push({ from, metadata, counts, asked })
   }
 
-  /** The replica has shown its object, or will not. */
+  /** Called when the replica has sent its object or has failed. */
   forget(from: string): void {
     if (this.#pending.length > 0) this.#pending = this.#pending.filter((other) => other.from !== from)
   }
@@ -417,7 +423,7 @@ export class PendingObjects {
     this.#pending = []
   }
 
-  /** Takes out those of which nothing is missing in `merged` (undefined: no object), and those that are none. */
+  /** Removes and returns the entries that `merged` covers, and the malformed ones. */
   takeResolved(merged: Uint8Array | undefined): readonly Seen[] {
     if (this.#pending.length === 0 || merged === undefined) return NO_NODES
     const seen: Seen[] = []
@@ -432,7 +438,7 @@ export class PendingObjects {
     return seen
   }
 
-  /** Who is to be asked for its object now; each is named once. */
+  /** The replicas to fetch from now. Each is returned once. */
   toAsk(): readonly string[] {
     if (this.#pending.length === 0) return NO_NODES
     const names: string[] = []

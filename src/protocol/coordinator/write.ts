@@ -1,22 +1,22 @@
 /**
- * A put, or the last part of a delete (paper 4.5): mint the dot and merge here, make it durable here, and in parallel send the merged
- * object to the other owners; success when W distinct nodes hold it durably.
+ * A quorum write (paper 4.5). The coordinator mints the dot and merges locally, then commits while it sends the merged
+ * object to the other owners. The write succeeds when W distinct nodes hold it durably.
  *
- * Sending before it is durable here is safe: should this node crash and lose the row, it comes back with a new
- * incarnation and never mints that dot again. One client write is one dot: whatever happens later, this machine applies once.
+ * Sending before the local commit is safe: a node that crashes and loses the row comes back with a new incarnation and
+ * never mints that dot again. The write is applied only once, so one client write is one dot.
  *
- * An owner that is away (not connected, suspected, or unable to store) gets its copy as a hint: the next node beyond the owners keeps it
- * durably and hands it on later (paper 4.6). With a sloppy quorum such a copy counts towards W where the owners themselves are too
- * few. Where nobody is left to ask, this node keeps a hint itself, which counts for nothing. After its answer the machine stays until every owner has
- * answered or is taken care of, so that one that dies under way is not forgotten.
+ * If an owner is disconnected, suspected or unable to store, the next fallback stores a hint durably and replays it
+ * later (paper 4.6). In a sloppy quorum the hint counts towards W if the owners are too few. If no fallback is left,
+ * this node keeps a hint that does not count. After answering, the state machine stays until each owner has answered
+ * or has a hint, in case one dies meanwhile.
  *
- * When no owner can be reached, a node that is none coordinates: it mints and keeps what it writes as hints for all of them.
+ * If no owner is reachable, a fallback coordinates. It mints the dot and keeps the object as a hint for all owners.
  *
- * Where nodes hold rows in memory before their disks have them (durability `buffered`), one copy at least is on a disk when the client is answered
- * (paper 6.1): one owner is asked to answer only then, in the preference list's order and this node last; if it cannot, the next one is.
+ * With durability `buffered`, at least one copy is on disk before the client is answered (paper 6.1). One owner is
+ * asked for a durable write, and if it fails the next, in the order of the preference list with this node last.
  *
- * With `object` instead of a write it makes an already merged state durable on W nodes without minting anything (a delete that
- * finds nothing live must not acknowledge a tombstone that only one node holds; a put that finds itself there, not a version that only one has).
+ * A `keep` task makes an existing object durable on W nodes without minting. A delete that finds nothing live, or a
+ * retried put, must not acknowledge a state that only one node holds.
  */
 import type { Failure } from '../../errors.js'
 import {
@@ -54,7 +54,7 @@ export interface Written {
 
 export type WriteTask =
   | { readonly kind: 'write'; readonly write: WriteFields; readonly context: Uint8Array }
-  /** `operation`: whose write it is that is there already. */
+  /** Replicates an existing object. `operation` identifies the earlier attempt in it. */
   | { readonly kind: 'keep'; readonly object: Uint8Array; readonly operation?: Uint8Array }
 
 /**
@@ -109,7 +109,7 @@ export class WriteMachine implements StateMachine {
   #actor: Uint8Array | undefined
   #isOwner: boolean
   readonly #choice: QuorumChoice
-  /** What this node writes goes into its own row, and not into what it keeps for others. */
+  /** The local copy goes into this node's own row, not into a hint. */
   #ownRow: boolean
   #pendingCommits = 1
   #writtenHere = false
@@ -136,7 +136,7 @@ export class WriteMachine implements StateMachine {
     if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
     this.#isOwner = this.#holders.includes(self)
     this.#ownRow = this.#isOwner
-    // What a node that is no owner keeps is a hint. Those are never acknowledged from memory, and count for no strict write.
+    // A fallback stores a hint. Hints are never acknowledged from memory, and do not count in a strict quorum.
     this.#durable = new DurableCopy(self, this.#isOwner || !sloppy ? durableBy : 'self')
     if (!this.#isOwner) this.#tally.useSelfAsFallback(self, placement)
   }
@@ -230,7 +230,7 @@ export class WriteMachine implements StateMachine {
     this.#replicate(nowMs, out)
   }
 
-  /** To every owner not heard yet, and in place of those that are away already to others. */
+  /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */
   #replicate(nowMs: number, out: Effect[]): void {
     const message = this.#replica(nowMs, false)
     const isOpen = (owner: string) => owner !== this.#self && this.#tally.isOpen(owner)
@@ -243,7 +243,7 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  /** Who was asked for a durable copy cannot give it: the next one is asked, though it may hold the write in memory already. */
+  /** Asks the next owner for the durable copy after one has failed, even if it has the write in memory already. */
   #askAgain(nowMs: number, out: Effect[]): void {
     if (this.#object === undefined || !this.#durable.isOpen) return
     const able = this.#placement.owners.filter(
@@ -258,7 +258,6 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  /** For an owner's replica. */
   #replica(nowMs: number, durable: boolean): ReplicaWrite {
     const { id, rowKey } = this
     const { ring } = this.#placement
@@ -273,7 +272,6 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  /** For one who stands in for `target`. */
   #hinted(nowMs: number, target: string): HintedWrite {
     const { id, rowKey } = this
     const { ring } = this.#placement
@@ -292,7 +290,7 @@ export class WriteMachine implements StateMachine {
     return Math.max(0, Math.ceil(this.deadlineMs - nowMs))
   }
 
-  /** An owner, or one who stands in for one, cannot be expected to store this. */
+  /** Gives up on an owner or fallback, and asks the next fallback. */
   #unavailable(node: string, nowMs: number, out: Effect[]): void {
     this.#durable.fail(node)
     const owner = this.#tally.fallbackTarget(node) ?? node
@@ -330,7 +328,7 @@ export class WriteMachine implements StateMachine {
   #answer(from: string, written: ReplicaWritten, nowMs: number, out: Effect[]): void {
     switch (written.status) {
       case ReplicaStatus.ok:
-        // Of a strict write what counts is on owners' disks.
+        // In a strict quorum the durable copy must be an owner's.
         if (this.#sloppy || this.#tally.fallbackTarget(from) === undefined) this.#durable.found()
         this.#count(from)
         return
@@ -389,7 +387,10 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  /** The context of the answer: this write and everything already replaced, and of live versions that the given context did not cover only those that are one with it. */
+  /**
+   * The context for the client. It covers this write and all replaced versions. It covers other live versions only if
+   * they are copies of this write.
+   */
   #context(object: Uint8Array): Uint8Array {
     if (this.#actor !== undefined && siblingCount(object) === 1) return readContext(object)
     const dot = this.#ownDot(object)
@@ -398,7 +399,7 @@ export class WriteMachine implements StateMachine {
     return out.subarray(0, Math.max(0, length))
   }
 
-  /** The newest dot of our actor is the one just minted; of a repeated operation it is the dot of the sibling that carries it. */
+  /** This write's dot: the newest of the local actor or, for a retry, that of the sibling with its operation id. */
   #ownDot(object: Uint8Array): { actor: Uint8Array; counter: number } {
     let own = { actor: NO_ACTOR as Uint8Array, counter: 0 }
     const operation = (this.#task.kind === 'write' ? this.#task.write : this.#task).operation ?? NOTHING
@@ -421,7 +422,7 @@ export class WriteMachine implements StateMachine {
     return { status: 'error', code: this.#full > 0 ? 'STORAGE_FULL' : 'QUORUM_UNMET', numbers }
   }
 
-  /** Nothing was begun, and nothing is left to do. */
+  /** Fails a write that has not started. */
   #refuse(outcome: Failure, out: Effect[]): void {
     this.#reply(outcome, out)
     this.#close(out)
@@ -449,7 +450,7 @@ function refusal(code: number): Failure {
   }
 }
 
-/** The replica here refused before anything was minted. */
+/** The local replica refused before a dot was minted. */
 function notBegun(fault: LocalFault): Failure {
   switch (fault) {
     case 'overloaded':
@@ -471,18 +472,16 @@ function notBegun(fault: LocalFault): Failure {
 }
 
 /**
- * Of one write: is a copy of it on a disk, and who was asked for one? (Paper 6.1: of the N copies one is a durable write.) Each node is asked once
- * under each placement; who holds it in memory only is no durable copy until it has said otherwise.
+ * Tracks the one durable copy that a write needs (paper 6.1). Each node is asked at most once for each placement. An
+ * acknowledgement from memory does not count.
  */
-
 export class DurableCopy {
   readonly #self: string
   #exists: boolean
-  /** Whose answer is waited for. */
   #waitsFor: string | undefined
   #asked: string[] = []
 
-  /** `self`: this node's own write is one, and is under way. */
+  /** With `by` = 'self', the local write in progress is the durable one. */
   constructor(self: string, by: DurableBy) {
     this.#self = self
     this.#exists = by === 'nobody'
@@ -493,12 +492,12 @@ export class DurableCopy {
     return this.#exists
   }
 
-  /** There is none, and nobody is being waited for. */
+  /** True if no durable copy exists and none is awaited. */
   get isOpen(): boolean {
     return !this.#exists && this.#waitsFor === undefined
   }
 
-  /** The first of these that was not asked yet, if one is to be asked now; it is waited for from now on. */
+  /** Picks the first node not asked yet and waits for it. Undefined if none is needed or left. */
   ask(able: readonly string[]): string | undefined {
     if (!this.isOpen) return undefined
     const next = able.find((node) => !this.#asked.includes(node))
@@ -506,17 +505,16 @@ export class DurableCopy {
     return next
   }
 
-  /** This node answered that its disk has the write. */
+  /** Records that a node has the write on disk. */
   found(): void {
     this.#exists = true
   }
 
-  /** This node cannot be expected to. */
   fail(node: string): void {
     if (this.#waitsFor === node) this.#waitsFor = undefined
   }
 
-  /** Another table: whoever was asked under the old one may have refused. What this node does itself goes on. */
+  /** After a ring change peers may be asked again, since they may have refused the old ring. The local write continues. */
   place(): void {
     if (this.#waitsFor !== this.#self) this.#waitsFor = undefined
     this.#asked = this.#asked.filter((node) => node === this.#self)
