@@ -1,6 +1,6 @@
 /** The rounds as a table for people and as JSON for machines. */
 import { cpus } from 'node:os'
-import { Histogram } from '../src/cli/bench/histogram.js'
+import { Histogram } from '../src/cli/commands/bench/histogram.js'
 import { median, ratioOfMedians, spread } from './measure/statistics.js'
 import type { BenchOptions, RowName, SystemName } from './options.js'
 import type { Round } from './subject.js'

@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { Histogram } from '../src/cli/bench/histogram.js'
+import { Histogram } from '../src/cli/commands/bench/histogram.js'
 import { type Bucket, connect, type Quorum } from '../src/client/node.js'
 import { freePorts } from '../test/cluster/free-ports.js'
 import { Cluster } from './clusters.js'

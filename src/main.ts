@@ -1,5 +1,5 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
-import { COMMANDS, type Command } from './cli/commands.js'
+import { COMMANDS, type Command } from './cli/command-table.js'
 import { nearest } from './cli/nearest.js'
 import { surroundings } from './cli/surroundings.js'
 import { complain, print } from './cli/terminal.js'
@@ -16,7 +16,7 @@ async function main(args: readonly string[]): Promise<number> {
     await print(`${(await import('./version.js')).VERSION}\n`)
     return DONE
   }
-  if (first === 'core') return (await import('./cli/cores/core.js')).core()
+  if (first === 'core') return (await import('./cli/commands/core.js')).core()
   if (first === 'help') return help(args.slice(1))
   if (first === '--help' || first === '-h') return help([])
   const command = commandOf(args)
@@ -74,9 +74,10 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   const invocation = resolve(command, args)
   if (!command.logs) for (const warning of invocation.warnings) complain(`warning: ${warning}`)
   const { ca, cert, key, tokenFile } = invocation.settings
-  if (ca !== undefined) (await import('./cli/trusted.js')).trustOnly(ca)
-  if (cert !== undefined || key !== undefined) (await import('./cli/trusted.js')).show(cert, key)
-  if (command.settings.includes('tokenFile')) (await import('./cli/credentials.js')).useToken(tokenFile)
+  if (ca !== undefined) (await import('./cli/remote/credentials.js')).trustOnly(ca)
+  if (cert !== undefined || key !== undefined) (await import('./cli/remote/credentials.js')).show(cert, key)
+  if (command.settings.includes('tokenFile'))
+    (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   const run = await command.load()
   return run(invocation)
 }

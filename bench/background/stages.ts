@@ -2,7 +2,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { SLICE_KINDS } from '../../src/node/slices.js'
 import type { Cluster } from '../clusters.js'
 import { type Answer, keyName, writePut } from '../load/connection.js'

@@ -57,7 +57,7 @@ async function longestSliceMs(port: number): Promise<number> {
   return Math.max(...found.map(([, seconds]) => Number(seconds) * 1_000))
 }
 
-/** A just-started node compiles and settles, and gives back what it does not need (src/cli/idle-memory.ts). */
+/** A just-started node compiles and settles, and gives back what it does not need (src/cli/startup/idle-memory.ts). */
 const SETTLE_MS = 45_000
 
 const { values } = parseArgs({

@@ -3,7 +3,7 @@
  * (a closed loop: latency is what a client sees at this concurrency, not at a given rate). Warm-up, then a window; what is
  * answered within the window is counted.
  */
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { type Answer, Connection, HEAD_BUFFER_BYTES } from './connection.js'
 import { FillWorkload, type KeySet, type Turn, type Values, type Workload } from './workload.js'
 import { XorShift } from './xorshift.js'

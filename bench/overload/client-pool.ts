@@ -3,7 +3,7 @@
  * again. How many take part is set from outside, so that one cluster sees few of them and then many.
  */
 
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { type Answer, Connection, HEAD_BUFFER_BYTES } from '../load/connection.js'
 import type { KeySet, Turn, Workload } from '../load/workload.js'
 import { XorShift } from '../load/xorshift.js'

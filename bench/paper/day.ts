@@ -2,8 +2,8 @@
  * A day of a shop, compressed: each visit reads a cart and writes it back with the context of that read, so that concurrent versions come about as they do in a shop, where
  * two visits meet. Visits come when they are due (an open loop), most in the afternoon, an eighth of them at four in the morning.
  */
-import { Histogram } from '../../src/cli/bench/histogram.js'
-import { Pace } from '../../src/cli/bench/pace.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import { Pace } from '../../src/cli/commands/bench/load.js'
 import type { Client } from '../../src/client/client.js'
 import { XorShift } from '../load/xorshift.js'
 import { busyness } from './figure6.js'

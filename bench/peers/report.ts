@@ -1,5 +1,5 @@
 /** What was measured: a table, and the same with every window as JSON. */
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { median, spread } from '../measure/statistics.js'
 import type { Options, Row } from './options.js'
 import type { Window } from './subject.js'

@@ -1,6 +1,6 @@
 /** One system under load, with its connections and the versions that it was given last. */
-import { Histogram } from '../../src/cli/bench/histogram.js'
-import { Pace } from '../../src/cli/bench/pace.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import { Pace } from '../../src/cli/commands/bench/load.js'
 import { Values } from '../load/workload.js'
 import { cpuTime } from '../measure/cpu.js'
 import type { Options, Row } from './options.js'

@@ -1,7 +1,7 @@
 /** Ordinary clients: each writes and reads small values in turn, and now and then a large one, with a short pause between requests. */
 import { Agent, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 
 const CLIENTS = 8
 const PAUSE_MS = 4

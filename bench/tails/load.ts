@@ -1,6 +1,6 @@
 /** Puts and gets, half of each, through clients that know all nodes: as fast as they are answered, or at a fixed rate, where a latency counts from when its request was due. */
-import { Histogram } from '../../src/cli/bench/histogram.js'
-import { Pace } from '../../src/cli/bench/pace.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import { Pace } from '../../src/cli/commands/bench/load.js'
 import { Values } from '../load/workload.js'
 import type { PeerClient } from '../peers/system.js'
 

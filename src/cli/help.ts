@@ -1,7 +1,7 @@
 /** --help: made from the tables of commands and settings, like everything else that names them. */
 import { environmentVariable, type SettingKey, setting } from '../config.js'
 import { VERSION } from '../version.js'
-import { COMMANDS, type Command } from './commands.js'
+import { COMMANDS, type Command } from './command-table.js'
 import { operandText } from './resolve.js'
 import { wrapped } from './terminal.js'
 

@@ -1,14 +1,13 @@
 /** From arguments, environment and configuration file to one frozen set of settings, or a UsageError. */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { type SettingKey, type Settings, setting, settingKeys } from '../config.js'
-import { withCluster } from './clusters/named.js'
-import { clustersPath, load } from './clusters/remembered.js'
-import { COMMANDS, type Command } from './commands.js'
-import { configurationFile } from './configuration-file.js'
-import { type Environment, fromEnvironment, unknownVariables } from './environment.js'
-import type { Given } from './given.js'
+import { environmentVariable, type SettingKey, type Settings, setting, settingKeys } from '../config.js'
+import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
+import { COMMANDS, type Command } from './command-table.js'
+import { type JsonMember, JsonMistake, parseJsonObject } from './json-object.js'
 import { nearest } from './nearest.js'
+import { TOKEN_VARIABLE } from './remote/credentials.js'
+import { type Clusters, clustersPath, KEPT, load } from './saved-clusters.js'
 import { UsageError } from './usage-error.js'
 
 export interface Invocation {
@@ -182,4 +181,172 @@ function surplus(name: string, wanted: Command['operands'], operand: string): st
 
 export function operandText(operands: Command['operands']): string {
   return operands.map(({ name, optional }) => (optional ? `[${name}]` : name)).join(' ')
+}
+
+/** What somebody has given for settings, before it is parsed. */
+
+/** What someone gave for a setting. */
+export interface Given {
+  /** Where it stands, in the words of an error line: "--data", "ROTUNDA_DATA", "data in rotunda.json (line 3, column 5)". */
+  readonly origin: string
+  readonly texts: readonly string[]
+}
+
+/** Of `keys`: `peerListen`, or `peer-listen` as the flag is spelled. */
+export function keyNamed(place: string, name: string, keys: readonly SettingKey[]): SettingKey {
+  const key = keys.find((each) => each === name || (setting(each).longName ?? setting(each).flag) === name)
+  if (key !== undefined) return key
+  throw new UsageError(
+    `unknown key ${JSON.stringify(name)} in ${place}; the nearest known one is "${nearest(name, keys)}"`,
+  )
+}
+
+/** A value of JSON in the words that a flag would have had. */
+export function givenValue(where: string, key: SettingKey, value: unknown): readonly string[] {
+  const { repeats, shape } = setting(key)
+  const values = repeats && Array.isArray(value) ? value : [value]
+  return values.map((each: unknown) => {
+    const fits = shape === undefined ? typeof each === 'boolean' : ['string', 'number'].includes(typeof each)
+    if (fits) return String(each)
+    const wanted =
+      shape === undefined ? 'true or false' : repeats ? 'a string, or a list of them' : 'a string or a number'
+    throw new UsageError(`${where} wants ${wanted}, not ${JSON.stringify(each)}`)
+  })
+}
+
+/** Settings from the environment: ROTUNDA_ and the flag's name. */
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+/** An empty variable counts as none, as is the custom. */
+export function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<SettingKey, Given> {
+  const found = new Map<SettingKey, Given>()
+  for (const key of keys) {
+    const variable = environmentVariable(setting(key))
+    const text = env[variable]
+    if (text && !isOfKubernetes(variable, text)) found.set(key, { origin: variable, texts: [text] })
+  }
+  return found
+}
+
+/** A sentence for each variable that somebody meant for us, and that nothing reads. */
+export function unknownVariables(env: Environment): string[] {
+  const known = [TOKEN_VARIABLE, ...settingKeys.map((key) => environmentVariable(setting(key)))]
+  // Names of variables have no case on Windows.
+  const isKnown = (name: string) => known.includes(process.platform === 'win32' ? name.toUpperCase() : name)
+  return Object.entries(env)
+    .filter(([name, text = '']) => /^rotunda_/i.test(name) && !isKnown(name) && !isOfKubernetes(name, text))
+    .map(([name]) => `nothing reads ${name}: the nearest known name is ${nearest(name, known)}`)
+}
+
+/**
+ * Kubernetes tells every container of the services around it: those called `rotunda` or `rotunda-…` as ROTUNDA_SERVICE_HOST, ROTUNDA_PORT=tcp://…,
+ * ROTUNDA_PORT_7400_TCP_ADDR and so on (kubernetes.io, "Accessing the Service", environment variables).
+ */
+function isOfKubernetes(name: string, text: string): boolean {
+  const isAddress = /^ROTUNDA_(\w+_)?PORT$/.test(name) && /^(tcp|udp|sctp):\/\//.test(text)
+  return isAddress || OF_A_SERVICE.test(name)
+}
+
+const OF_A_SERVICE =
+  /^ROTUNDA_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/
+
+/** The configuration file: one JSON object whose keys are the settings' names. It may serve several commands at once. */
+
+/** No configuration is larger; it bounds what a wrong path can make us read into memory twice. */
+const LONGEST_FILE_BYTES = 1024 * 1024
+
+/** Every setting except the file itself. */
+const fileKeys = settingKeys.filter((key) => key !== 'config')
+
+/** What is given for each key in the file. `warn` is told what works, and is hardly meant. */
+export function configurationFile(
+  path: string,
+  origin: string,
+  readBytes: (path: string) => Uint8Array,
+  warn: (sentence: string) => void,
+): Map<SettingKey, Given> {
+  const text = readConfigText(path, origin, readBytes)
+  const last = new Map<string, JsonMember>()
+  const twice = new Set<string>()
+  for (const member of parseConfigText(path, text)) {
+    if (last.has(member.name)) twice.add(member.name)
+    last.set(member.name, member)
+  }
+  const found = new Map<SettingKey, Given>()
+  for (const { name, value, at } of last.values()) {
+    const place = `${path} (${placeText(text.slice(0, at))})`
+    const key = keyNamed(place, name, fileKeys)
+    if (found.has(key)) throw new UsageError(`${place} gives ${key} twice, in two spellings`)
+    const where = `${key} in ${place}`
+    found.set(key, { origin: where, texts: givenValue(where, key, value) })
+    if (twice.has(name)) warn(`${path} gives ${name} more than once; ${placeText(text.slice(0, at))} counts`)
+  }
+  return found
+}
+
+function readConfigText(path: string, origin: string, readBytes: (path: string) => Uint8Array): string {
+  try {
+    return readTextFile(path, LONGEST_FILE_BYTES, readBytes)
+  } catch (error) {
+    if (!(error instanceof TextFileError)) throw error
+    throw new UsageError(`the configuration file ${path}, named by ${origin}, ${error.message}`)
+  }
+}
+
+function parseConfigText(path: string, text: string): readonly JsonMember[] {
+  const example = '{"listen": "127.0.0.1:7400"}'
+  if (!/^\s*[{/#]/.test(text))
+    throw new UsageError(`the configuration file ${path} must hold one JSON object, such as ${example}`)
+  try {
+    return parseJsonObject(text)
+  } catch (error) {
+    if (!(error instanceof JsonMistake)) throw error
+    throw new UsageError(`${path} is not JSON (${placeText(text.slice(0, error.at))}): ${error.message}`)
+  }
+}
+
+/** Which cluster is asked, by whatever names it first: a flag, the environment, the file, or "rotunda cluster use". */
+
+type Layer = ReadonlyMap<SettingKey, Given>
+
+/**
+ * The layers, the highest first, with one more for what is remembered of the cluster that is asked. It goes below the layer that names it. Where a URL is given higher up it is
+ * left out as a whole: what opens one cluster is not shown to another.
+ */
+export function withCluster(layers: readonly Layer[], load: () => Clusters): readonly Layer[] {
+  const place = layers.findIndex((layer) => layer.has('url') || layer.has('cluster'))
+  const [url, named] = [layers[place]?.get('url'), layers[place]?.get('cluster')]
+  if (url !== undefined && named !== undefined)
+    throw new UsageError(`${url.origin} and ${named.origin} each say which cluster to ask: give one of them`)
+  if (url !== undefined) return layers.map(withoutName)
+  const { inUse, clusters } = load()
+  const name = named === undefined ? inUse : named.texts[0]!
+  if (name === null) return layers
+  if (!Object.hasOwn(clusters, name))
+    throw new UsageError(unknown(named!.origin, name, Object.keys(clusters)))
+  const above = layers.slice(0, place < 0 ? layers.length : place + 1)
+  // A key belongs to its certificate.
+  const hasOwnCertificate = above.some((layer) => layer.has('cert'))
+  const remembered = new Map<SettingKey, Given>([
+    ['cluster', { origin: '"rotunda cluster use"', texts: [name] }],
+  ])
+  for (const key of KEPT) {
+    const text = clusters[name]![key]
+    if (text === undefined || (key === 'key' && hasOwnCertificate)) continue
+    remembered.set(key, { origin: `--${setting(key).flag} of the cluster ${name}`, texts: [text] })
+  }
+  return [...above, remembered, ...layers.slice(above.length)]
+}
+
+function withoutName(layer: Layer): Layer {
+  return new Map([...layer].filter(([key]) => key !== 'cluster'))
+}
+
+function unknown(origin: string, name: string, known: readonly string[]): string {
+  const hint =
+    known.length === 0
+      ? `"rotunda cluster add ${name} --url URL" remembers one`
+      : `the nearest that is remembered is ${nearest(name, known)}; see "rotunda cluster list"`
+  return `${origin} names the cluster ${JSON.stringify(name)}, which is not known here: ${hint}`
 }

@@ -2,7 +2,7 @@
 
 import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { machineName } from '../core-names.js'
-import { machinesOf } from '../findings/cores.js'
+import { machinesOf } from '../findings/members.js'
 
 export interface Host extends MemberJson {
   /** One of its further processes that is not there, or has something to do first, while the member itself is well. */

@@ -4,11 +4,11 @@
  */
 
 import type { ClusterJson, RingJson } from '../cluster-json.js'
-import { Arrivals, type Arrived, bytesToArrive } from '../findings/arrivals.js'
 import { findingsOf, notBegun } from '../findings/checks.js'
-import { coresOf } from '../findings/cores.js'
 import type { Finding } from '../findings/finding.js'
 import { type Look, lookAt, type View } from '../findings/look.js'
+import { coresOf } from '../findings/members.js'
+import { Arrivals, type Arrived, bytesToArrive } from '../findings/rebalance.js'
 import { ApiError, ask } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 

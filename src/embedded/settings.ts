@@ -2,10 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { NODE_SETTINGS } from '../cli/commands.js'
-import { type Given, givenValue, keyNamed } from '../cli/given.js'
-import { type NodeConfig, nodeConfig } from '../cli/node-config.js'
-import { settled } from '../cli/resolve.js'
+import { NODE_SETTINGS } from '../cli/command-table.js'
+import { type Given, givenValue, keyNamed, settled } from '../cli/resolve.js'
+import { type NodeConfig, nodeConfig } from '../cli/startup/node-config.js'
 import type { SETTINGS, SettingKey } from '../config.js'
 import type { Logger } from '../io/log.js'
 

@@ -3,11 +3,11 @@
  * process) is up to the program here: `ended` tells it.
  */
 import { rmSync } from 'node:fs'
-import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../cli/compose.js'
-import { prepareDataDirectory } from '../cli/data-directory.js'
-import type { NodeConfig } from '../cli/node-config.js'
-import { checkPeerListen, listen, secretOf, withPorts } from '../cli/node-surroundings.js'
-import { setAside } from '../cli/set-aside.js'
+import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../cli/startup/compose.js'
+import { prepareDataDirectory } from '../cli/startup/data-directory.js'
+import { checkPeerListen, listen, secretOf, withPorts } from '../cli/startup/listen.js'
+import type { NodeConfig } from '../cli/startup/node-config.js'
+import { setAside } from '../cli/startup/storage.js'
 import { hostPort, hostPortText } from '../cli/values.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'

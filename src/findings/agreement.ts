@@ -1,9 +1,8 @@
 /** What members should have in common, and what each should have alone: clocks, builds, addresses. */
 
 import { machineName } from '../core-names.js'
-import { machinesOf } from './cores.js'
 import { type Check, ofEach } from './finding.js'
-import { named, sharedAddresses } from './names.js'
+import { machinesOf, named, sharedAddresses } from './members.js'
 
 /** Requests and repairs do not go by clocks; expiry, logs, `writtenAt` and certificates do. */
 const APART_MS = 1_000

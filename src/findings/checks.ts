@@ -1,12 +1,19 @@
 /** All that `rotunda doctor` and the page look at. Of findings that are equally urgent the first one's check goes first. */
 import { addresses, builds, clocks, clusters, links, namesakes, secrets, strangers } from './agreement.js'
-import { certificates, clientAuthorities } from './certificates.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
 import type { Look } from './look.js'
-import { exposure, memory, openFiles, processor } from './machines.js'
-import { named } from './names.js'
+import { named } from './members.js'
 import { away, cutOff, missingMembers, network, notCome, unableToServe, unknown } from './presence.js'
-import { disk, room } from './storage.js'
+import {
+  certificates,
+  clientAuthorities,
+  disk,
+  exposure,
+  memory,
+  openFiles,
+  processor,
+  room,
+} from './resources.js'
 import { comparisons, deletes, hints } from './upkeep.js'
 
 /** By what they look at, in the words of the line that says that all is well. */

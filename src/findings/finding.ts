@@ -1,6 +1,6 @@
 import type { ConditionJson } from '../cluster-json.js'
-import { machinesOf } from './cores.js'
 import type { Look, Report, Seen } from './look.js'
+import { machinesOf } from './members.js'
 
 /** `now`: clients fail, or what is left has to bear it alone. `soon`: it will come to that. `later`: by day. */
 export const URGENCIES = ['now', 'soon', 'later'] as const

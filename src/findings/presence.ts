@@ -6,7 +6,7 @@ import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
 import type { Look, Seen } from './look.js'
 import { takesNames } from './look.js'
-import { named } from './names.js'
+import { named } from './members.js'
 
 /** It serves no requests for want of others. What its own storage lacks is told by other checks. */
 export const unableToServe: Check = (look) =>

@@ -1,7 +1,7 @@
 /** The entry point of the server: puts HTTP, WebSocket and TLS together, listens, and closes. */
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
-import { takeConnection } from '../take-connection.js'
+import { takeConnection } from '../accept-connection.js'
 import { OWNER } from './access.js'
 import { familiesOf } from './http/routes/metrics.js'
 import { closeServer, newServer, registerRoutes } from './http/server.js'

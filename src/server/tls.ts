@@ -8,7 +8,7 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { createServer, type SecureContextOptions, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { whenHeard } from '../first-bytes.js'
+import { whenHeard } from '../accept-connection.js'
 import { clearTimeout, setTimeout } from '../real-timers.js'
 import { clientCertificateOf } from './access.js'
 import { AcceptQueue } from './http/accept-queue.js'

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { KEY_COMMANDS } from '../../src/cli/key-commands.js'
+import { KEY_COMMANDS } from '../../src/cli/command-table.js'
 import { TestCluster } from './cluster.js'
 import { cleanEnvironment, LAUNCHER } from './run.js'
 

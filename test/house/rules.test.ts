@@ -41,7 +41,7 @@ const against: readonly (readonly [path: string, imported: string])[] = [
   ['src/client/connect.ts', '../kernel/index.js'],
   ['src/limits.ts', 'node:os'],
   ['src/limits.ts', './cli/values.js'],
-  ['src/cli/put.ts', '../main.js'],
+  ['src/cli/commands/put.ts', '../main.js'],
   ['src/server/state.ts', '../../test/unit/x.js'],
 ]
 
@@ -55,7 +55,7 @@ for (const [path, imported] of against) {
 
 const along: readonly (readonly [path: string, line: string])[] = [
   ['src/main.ts', `import x from './cli/commands.js'`],
-  ['src/cli/start.ts', `import x from '../io/clock.js'`],
+  ['src/cli/commands/start.ts', `import x from '../io/clock.js'`],
   ['src/server/state.ts', `import x from '../node/requests.js'`],
   ['src/server/state.ts', `import x from 'fastify'`],
   ['src/node/turn.ts', `import x from '../protocol/effects.js'`],
@@ -116,7 +116,7 @@ test('banned calls: allowed where a port is made real, in words, and in strings'
     file('src/io/clock.ts', 'export const wallMs = () => Date.now()'),
     file('src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'),
     file('src/server/state.ts', 'const shown = new Date(wallMs).toUTCString()'),
-    file('src/cli/dev.ts', 'process.exit(0)'),
+    file('src/cli/commands/dev.ts', 'process.exit(0)'),
   ]
   t.deepEqual(printed(bannedCalls(fine)), [])
 })
@@ -157,7 +157,7 @@ test('names: wrong case and empty words are found', (t) => {
     'src/node/hint-manager.ts',
     'test/unit/row.test.ts',
     'crates/kernel/src/exact_clock.rs',
-    'src/cli/data-directory.ts',
+    'src/cli/startup/data-directory.ts',
   ]
   t.deepEqual(names(good.map((path) => file(path, ''))), [])
 })

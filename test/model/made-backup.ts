@@ -1,7 +1,6 @@
 /** Writes a backup that no cluster was asked for, with the product's own writers. */
-import * as manifests from '../../src/cli/backup/manifest.js'
-import type { RangeEnd } from '../../src/cli/backup/range-file.js'
-import { RangeFileWriter } from '../../src/cli/backup/range-file-writer.js'
+import * as manifests from '../../src/cli/commands/backup/manifest.js'
+import { type RangeEnd, RangeFileWriter } from '../../src/cli/commands/backup/range-file.js'
 import type { CopiedRow } from '../../src/wire/backup-rows.js'
 
 const CLUSTER = 'c'.repeat(32)

@@ -1,7 +1,7 @@
 /** The load of `rotunda bench`, upon a client that answers as the test says. */
 import test from 'ava'
-import { Load, type Wish } from '../../src/cli/bench/load.js'
-import { resultJson, resultText } from '../../src/cli/bench/result.js'
+import { resultJson, resultText } from '../../src/cli/commands/bench/bench.js'
+import { Load, type Wish } from '../../src/cli/commands/bench/load.js'
 import type { Client } from '../../src/client/client.js'
 import { RotundaError } from '../../src/client/errors.js'
 

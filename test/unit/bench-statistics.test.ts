@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { ticksOfStat } from '../../bench/measure/cpu.js'
 import { type AllocationNode, asCpuProfile, functionTimes, ownerTimes } from '../../bench/measure/profile.js'
 import { median, ratioOfMedians, spread } from '../../bench/measure/statistics.js'
-import { Histogram } from '../../src/cli/bench/histogram.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 
 const latencies = fc.array(fc.oneof(fc.nat(300), fc.nat(100_000), fc.nat(0x7fffffff)), { minLength: 1 })
 

@@ -1,7 +1,7 @@
 /** What the commands say where --url names no node, or a node at a wrong path, or where the node does not know whom they speak of. */
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
-import { unreachable } from '../../src/cli/unreachable.js'
+import { unreachable } from '../../src/cli/remote/http.js'
 import { NOTHING_AT_PATH } from '../../src/errors.js'
 import { rotunda } from '../cluster/run.js'
 import { isOneLine, json, node } from './answering-server.js'

@@ -1,7 +1,7 @@
 /** What shells complete, asked of a real bash where there is one. */
 import { spawnSync } from 'node:child_process'
 import test from 'ava'
-import { completion } from '../../src/cli/completion.js'
+import { completion } from '../../src/cli/commands/completion.js'
 import { rotunda } from '../cluster/run.js'
 
 const hasBash = spawnSync('bash', ['--version']).status === 0

@@ -1,7 +1,7 @@
 /** What `rotunda doctor` finds, check by check, at its borders. */
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
-import { exposure } from '../../src/cli/exposure.js'
+import { exposure } from '../../src/cli/startup/node-config.js'
 import type { ConditionJson, MemberJson } from '../../src/cluster-json.js'
 import {
   addresses,
@@ -12,12 +12,19 @@ import {
   namesakes,
   strangers,
 } from '../../src/findings/agreement.js'
-import { certificates, clientAuthorities } from '../../src/findings/certificates.js'
 import { findingsOf } from '../../src/findings/checks.js'
 import type { Look, Report, Seen } from '../../src/findings/look.js'
-import { exposure as exposed, memory, openFiles, processor } from '../../src/findings/machines.js'
 import { away, cutOff, notCome, unableToServe, unknown } from '../../src/findings/presence.js'
-import { disk, room } from '../../src/findings/storage.js'
+import {
+  certificates,
+  clientAuthorities,
+  disk,
+  exposure as exposed,
+  memory,
+  openFiles,
+  processor,
+  room,
+} from '../../src/findings/resources.js'
 import { comparisons, deletes, hints } from '../../src/findings/upkeep.js'
 import { anchorsOf } from '../house/rules/documents.js'
 

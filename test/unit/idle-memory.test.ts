@@ -1,7 +1,7 @@
 /** A process that has little to do gives memory back, once for each time that it has worked. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
-import { collector, IdleMemory } from '../../src/cli/idle-memory.js'
+import { collector, IdleMemory } from '../../src/cli/startup/idle-memory.js'
 
 /** Looks ten seconds apart; the process has worked for so many milliseconds before each. */
 function looks(...workedMs: number[]): string[] {

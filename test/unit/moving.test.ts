@@ -3,8 +3,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { MoveJson } from '../../src/cluster-json.js'
-import { Arrivals } from '../../src/findings/arrivals.js'
-import { barText } from '../../src/findings/move-progress.js'
+import { Arrivals, barText } from '../../src/findings/rebalance.js'
 import { rotunda } from '../cluster/run.js'
 
 const MOVE: MoveJson = {

@@ -1,6 +1,6 @@
 /** What commands print of texts that others wrote: no terminal does what they say, and no line ends before its end. */
 import test from 'ava'
-import { shownKey } from '../../src/cli/kv-path.js'
+import { shownKey } from '../../src/cli/remote/keys.js'
 import { jsonText, oneLine, table } from '../../src/cli/terminal.js'
 
 /** Colours, an empty screen by the C1 character for the same, a line turned around, line ends of all kinds, and a character that deletes. */

@@ -1,7 +1,7 @@
 /** API tokens as members know them: merged in any order, and never brought back. */
 import test from 'ava'
 import fc from 'fast-check'
-import { scopesInWords } from '../../src/cli/scope-words.js'
+import { scopesInWords } from '../../src/cli/commands/token.js'
 import {
   allows,
   decodeTokens,

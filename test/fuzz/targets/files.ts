@@ -1,9 +1,9 @@
 /** Files: RocksDB's own, backups, and what people write. */
 
-import * as range from '../../../src/cli/backup/range-file.js'
-import { configurationFile } from '../../../src/cli/configuration-file.js'
-import { entryIn, lineOf, NoEntry } from '../../../src/cli/entries/entry.js'
+import * as range from '../../../src/cli/commands/backup/range-file.js'
+import { entryIn, lineOf, NoEntry } from '../../../src/cli/commands/import-export/entry.js'
 import { JsonMistake, parseJsonObject } from '../../../src/cli/json-object.js'
+import { configurationFile } from '../../../src/cli/resolve.js'
 import { UsageError } from '../../../src/cli/usage-error.js'
 import { CODECS } from '../../../src/client/codecs.js'
 import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb-log.js'

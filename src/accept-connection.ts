@@ -1,0 +1,40 @@
+import type { Server, Socket } from 'node:net'
+import { isHeard } from './core-address.js'
+
+/** Waits for a connection's first bytes, which say what it speaks and for which process it is, and takes them out. One that ends before has gone. */
+export function whenHeard(socket: Socket, then: (begun: Buffer) => void): void {
+  const silent = (): void => void socket.destroy()
+  let begun: Buffer = Buffer.alloc(0)
+  const look = (): void => {
+    const bytes: Buffer | null = socket.read()
+    if (bytes === null) return
+    begun = begun.length === 0 ? bytes : Buffer.concat([begun, bytes])
+    if (!isHeard(begun)) return
+    socket.off('readable', look)
+    socket.off('end', silent)
+    then(begun)
+  }
+  socket.on('readable', look)
+  socket.once('end', silent)
+}
+
+/** What Node's types do not know. */
+interface Counting {
+  _connections: number
+}
+
+/**
+ * Gives a server a connection that another process has accepted, as if it were its own: it counts towards `maxConnections`, and `close` waits for its end. Emitting
+ * `connection` alone would do neither.
+ */
+export function takeConnection(server: Server, socket: Socket): void {
+  const counting = server as unknown as Counting
+  if (server.maxConnections > 0 && counting._connections >= server.maxConnections) {
+    socket.destroy()
+    server.emit('drop')
+    return
+  }
+  counting._connections++
+  Object.assign(socket, { server, _server: server })
+  server.emit('connection', socket)
+}

@@ -1,0 +1,551 @@
+/** The commands for keys and what they hold. */
+
+import type { SettingKey } from '../config.js'
+import { path } from './path.js'
+import type { Invocation } from './resolve.js'
+import { meant } from './unmeant.js'
+import { label } from './values.js'
+
+const BUCKET: Operand = { name: 'BUCKET' }
+const KEY: Operand = { name: 'KEY' }
+const PLACE: Operand = { name: 'FILE|DIR|-', check: path }
+
+export const KEY_COMMANDS: readonly Command[] = [
+  {
+    name: 'get',
+    alsoCalled: ['read', 'cat', 'fetch', 'show'],
+    summary: 'Print the value of a key.',
+    operands: [BUCKET, KEY],
+    settings: ['versions', 'showContext', 'key64', 'r', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'The bytes go to standard output as they are. Exit code 1 where nothing is stored. A terminal also shows when the value expires; --json has it as expiresAt.',
+      'Where a key has several siblings (values written concurrently), none is printed: --versions shows them all, with the context to write the merged value with.',
+    ],
+    examples: ['rotunda get carts alice', 'rotunda get carts alice --versions'],
+    load: async () => (await import('./commands/get.js')).get,
+  },
+  {
+    name: 'explain',
+    alsoCalled: ['where', 'locate', 'whereis'],
+    summary: 'Show where a key lives, and what each node holds of it.',
+    operands: [BUCKET, KEY],
+    settings: ['timeout', 'json', 'url', 'config'],
+    notes: [],
+    examples: ['rotunda explain carts alice'],
+    load: async () => (await import('./commands/explain.js')).explain,
+  },
+  {
+    name: 'put',
+    alsoCalled: ['set', 'write', 'store', 'insert', 'add'],
+    summary: 'Store a value.',
+    operands: [BUCKET, KEY, { name: 'VALUE', optional: true }],
+    settings: [
+      'file',
+      'key64',
+      'replaceValue',
+      'ttl',
+      'context',
+      'showContext',
+      'contentType',
+      'meta',
+      'operation',
+      'w',
+      'timeout',
+      'json',
+      'url',
+      'config',
+    ],
+    notes: [
+      'Without VALUE and --file the value is read from standard input. A VALUE that begins with a hyphen goes after --.',
+      'Without --context or --replace it replaces nothing that it might not have seen: it may become a sibling of what is there.',
+    ],
+    examples: [
+      "rotunda put carts alice 'milk, eggs' --replace",
+      'rotunda put codes alice 4711 --replace --ttl 30m',
+      `echo '["milk"]' | rotunda put carts bob --content-type application/json`,
+    ],
+    load: async () => (await import('./commands/put.js')).put,
+  },
+  {
+    name: 'touch',
+    alsoCalled: ['expire', 'extend', 'ttl'],
+    summary: 'Extend the life of a value that expires.',
+    operands: [BUCKET, KEY],
+    settings: ['ttl', 'key64', 'w', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'The value lives at least --ttl from now. Exit code 1 where nothing is stored, or it has expired.',
+      'To shorten a life, or to add or remove an expiry, put the value again.',
+    ],
+    examples: ['rotunda touch codes alice --ttl 2h'],
+    load: async () => (await import('./commands/touch.js')).touch,
+  },
+  {
+    name: 'delete',
+    alsoCalled: ['del', 'rm', 'unset', 'erase'],
+    summary: 'Delete a key.',
+    operands: [BUCKET, KEY],
+    settings: ['key64', 'context', 'showContext', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
+    notes: ['Without --context it removes what a read at quorum sees now.'],
+    examples: ['rotunda delete carts alice'],
+    load: async () => (await import('./commands/delete.js')).remove,
+  },
+  {
+    name: 'clear',
+    alsoCalled: ['flush', 'flushdb', 'truncate', 'empty'],
+    summary: 'Delete all keys of a bucket, or those with a prefix.',
+    operands: [BUCKET],
+    settings: ['prefix', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'It does not ask, and only a backup brings the keys back: "rotunda list" with the same arguments shows what would go. The properties of the bucket stay.',
+      'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout holds for each step.',
+    ],
+    examples: ['rotunda clear cache', 'rotunda clear carts --prefix guest-'],
+    load: async () => (await import('./commands/clear.js')).clear,
+  },
+  {
+    name: 'list',
+    alsoCalled: ['ls', 'keys', 'scan', 'buckets'],
+    summary: 'List the buckets, or the keys of one.',
+    operands: [{ ...BUCKET, optional: true }],
+    settings: ['prefix', 'conflicts', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then concern their names.',
+      'One key a line, in byte order. What cannot stand in a line is shown as --key64 and its bytes in base64url, as get, put and delete take it.',
+      '--key64 shows all keys so. Keys that are written or deleted meanwhile may be in the list or not.',
+    ],
+    examples: ['rotunda list', 'rotunda list carts --prefix a --limit 10', 'rotunda list carts --conflicts'],
+    load: async () => (await import('./commands/list.js')).list,
+  },
+  {
+    name: 'import',
+    alsoCalled: ['upload'],
+    summary: 'Store the lines of a file, or the files of a directory, as keys.',
+    operands: [BUCKET, PLACE],
+    settings: ['prefix', 'under', 'json', 'url', 'config'],
+    notes: [
+      'FILE, or - for standard input, has one JSON object a line: {"key": "alice", "value": "milk"}. A value that is no text is stored as JSON. There may be contentType, meta and expiresAt, and key64 and value64 for bytes in base64. gzip is unpacked.',
+      'Of a directory each file is stored: its path from there on is the key, such as css/page.css.',
+      'What is there under a key is replaced; other keys stay. Stopped, begin it again: what is stored twice is there once.',
+      'Exit code 1 where something was not stored. What "rotunda backup" made is brought back by "rotunda restore".',
+    ],
+    examples: [
+      `echo '{"key": "alice", "value": "milk"}' | rotunda import carts -`,
+      'rotunda import carts carts.ndjson',
+      'rotunda import site ./public',
+    ],
+    load: async () => (await import('./commands/import-export/import.js')).importEntries,
+  },
+  {
+    name: 'export',
+    alsoCalled: ['download'],
+    summary: 'Write the keys of a bucket into a file, or as files.',
+    operands: [BUCKET, PLACE],
+    settings: ['prefix', 'json', 'url', 'config'],
+    notes: [
+      'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; packed where its name ends with .gz. Siblings and expiry times are all there.',
+      'DIR, one that is there or a name that ends with /, gets a file for each key, with the value alone. Files of the same names are replaced. Exit code 1 where a key cannot be the name of a file, or has siblings.',
+      'This is no backup: deletions and contexts are not in it, nor is it of one moment. "rotunda backup" keeps all of a cluster.',
+    ],
+    examples: [
+      'rotunda export carts carts.ndjson',
+      'rotunda export carts - --prefix a',
+      'rotunda export site ./public/',
+    ],
+    load: async () => (await import('./commands/import-export/export.js')).exportEntries,
+  },
+  {
+    name: 'bench',
+    alsoCalled: ['benchmark', 'load-test', 'perf'],
+    summary: 'Load a running cluster, and show how fast it answers.',
+    operands: [],
+    settings: [
+      ...(['seconds', 'inFlight', 'rate', 'reads', 'keys', 'benchValueBytes'] as const),
+      ...(['json', 'url', 'config'] as const),
+    ],
+    notes: [
+      'It writes into a bucket of its own, rotunda-bench, and deletes its keys at the end, also after Ctrl-C; what a killed one has left, the next one deletes. Clients of the cluster feel it meanwhile.',
+      'Writes replace what is there. Latencies are those of the client library, repeated tries included. Exit code 1 where requests failed.',
+    ],
+    examples: ['rotunda bench', 'rotunda bench --rate 1000 --reads 90 --seconds 60'],
+    load: async () => (await import('./commands/bench/bench.js')).bench,
+  },
+]
+
+/** The commands for addresses that are remembered by name. */
+
+const NAME: Operand = { name: 'NAME', check: label }
+
+export const CLUSTER_COMMANDS: readonly Command[] = [
+  {
+    name: 'cluster add',
+    alsoCalled: ['context', 'target', 'profile', 'remote', 'config'],
+    summary: 'Remember the address of a cluster by a name.',
+    operands: [NAME],
+    settings: ['url', 'ca', 'cert', 'key', 'tokenFile', 'json', 'config'],
+    notes: [
+      'All commands that ask a node take --cluster NAME then. Of the token only the name of its file is kept, for this user alone.',
+      'A name that is there already has the new address from now on.',
+    ],
+    examples: ['rotunda cluster add prod --url https://10.0.0.1:7400 --token-file prod.token'],
+    load: async () => (await import('./commands/cluster.js')).addCluster,
+  },
+  {
+    name: 'cluster list',
+    summary: 'Show the clusters that are remembered.',
+    operands: [],
+    settings: ['json', 'config'],
+    notes: [],
+    examples: ['rotunda cluster list'],
+    load: async () => (await import('./commands/cluster.js')).listClusters,
+  },
+  {
+    name: 'cluster use',
+    summary: 'Ask this cluster where a command names none.',
+    operands: [{ ...NAME, optional: true }],
+    settings: ['json', 'config'],
+    notes: [
+      'Without NAME the usual address is asked again. --url, --cluster, ROTUNDA_URL and ROTUNDA_CLUSTER go before it.',
+    ],
+    examples: ['rotunda cluster use prod', 'rotunda cluster use'],
+    load: async () => (await import('./commands/cluster.js')).useCluster,
+  },
+  {
+    name: 'cluster remove',
+    summary: 'Forget a remembered name; the cluster itself goes on.',
+    operands: [NAME],
+    settings: ['json', 'config'],
+    notes: [],
+    examples: ['rotunda cluster remove prod'],
+    load: async () => (await import('./commands/cluster.js')).removeCluster,
+  },
+]
+
+/** What rotunda can be told to do. The code of a command is loaded when it is run, so that none pays for the others. */
+
+/** The exit code: 0 done (or stopped as asked), 1 a fault. Usage errors are thrown and become 2. */
+export type Run = (invocation: Invocation) => Promise<number>
+
+export interface Operand {
+  readonly name: string
+  /** Refuses what cannot be meant; what it gives back is not looked at. */
+  readonly check?: (text: string) => unknown
+  readonly optional?: true
+}
+
+export interface Command {
+  readonly name: string
+  /** What people call it who come from elsewhere: it is not taken, and leads them here. */
+  readonly alsoCalled?: readonly string[]
+  readonly summary: string
+  readonly operands: readonly Operand[]
+  readonly settings: readonly SettingKey[]
+  /** Settings that the environment and the configuration file give to nodes, and must not give to this command. */
+  readonly flagsOnly?: readonly SettingKey[]
+  /** Lines shown below the flags in its help. */
+  readonly notes: readonly string[]
+  /** One to three that can be typed as they are. */
+  readonly examples: readonly string[]
+  /** Its standard output is a log, and that takes the warnings too. */
+  readonly logs?: true
+  readonly load: () => Promise<Run>
+}
+
+const MEMBER: Operand = { name: 'MEMBER', check: meant }
+const DIRECTORY: Operand = { name: 'DIR', check: path }
+/** What is said of one node and, to `dev`, of all. */
+export const NODE_KINDS = [
+  'engine',
+  'mysqlUrl',
+  'mysqlPasswordFile',
+  'mysqlCa',
+  'durability',
+  'n',
+  'partitions',
+  'valueBytes',
+  'peerLinks',
+  'allowHost',
+  'allowOrigin',
+  'keepAlive',
+] as const
+
+/** What makes one node what it is, wherever it runs. */
+export const NODE_SETTINGS = [
+  'name',
+  'data',
+  'listen',
+  'peerListen',
+  'join',
+  'newCluster',
+  'replace',
+  'awaitMembers',
+  'advertise',
+  'peerAdvertise',
+  'zone',
+  'weight',
+  'secretFile',
+  'tlsCert',
+  'tlsKey',
+  'tlsClientCa',
+  'tlsClientAuth',
+  'requireAuth',
+  'auditLog',
+  ...NODE_KINDS,
+  'cacheBytes',
+  'hintBytes',
+  'transferRate',
+  'transfers',
+  'freeSpaceFloor',
+  'cores',
+] as const
+
+const TABLE: readonly Command[] = [
+  {
+    name: 'dev',
+    alsoCalled: ['run', 'up', 'demo', 'local'],
+    summary: 'Run a whole cluster on this machine, for development.',
+    operands: [],
+    settings: ['nodes', 'data', 'port', 'devListen', ...NODE_KINDS, 'logLevel', 'stopWithParent', 'config'],
+    notes: [
+      'Nodes listen at --port and the ports after it, and talk to each other on loopback 100 ports above.',
+      'Ctrl-C stops all of them. A node that dies on its own (or that you kill) is started again after a moment.',
+    ],
+    examples: ['rotunda dev', 'rotunda dev --nodes 5 --data ./data'],
+    load: async () => (await import('./commands/dev.js')).dev,
+  },
+  {
+    name: 'start',
+    alsoCalled: ['serve', 'server', 'node', 'join'],
+    summary: 'Run one node.',
+    operands: [],
+    settings: [...NODE_SETTINGS, 'drain', 'logLevel', 'stopWithParent', 'config'],
+    notes: [
+      'Give all nodes the same --join. They begin their cluster when all of them are there, and wait for each other until then.',
+      'A new directory without --join begins a new cluster of one. A node that is a member already comes back as itself.',
+      'With --join and --replace a new directory takes the place of a dead member: its partitions, weight and zone.',
+      'SIGTERM or Ctrl-C stops it cleanly; a second one at once.',
+    ],
+    logs: true,
+    examples: [
+      'rotunda start --name a --data ./a',
+      'rotunda start --name b --data ./b --listen 127.0.0.1:7401 --peer-listen 127.0.0.1:7501 --join 127.0.0.1:7500',
+    ],
+    load: async () => (await import('./commands/start.js')).start,
+  },
+  {
+    name: 'status',
+    alsoCalled: ['members', 'nodes', 'info', 'health'],
+    summary: 'Show the members of the cluster and how they are.',
+    operands: [],
+    settings: ['watch', 'json', 'url', 'timeout', 'config'],
+    notes: [],
+    examples: ['rotunda status', 'rotunda status --watch'],
+    load: async () => (await import('./commands/status.js')).status,
+  },
+  {
+    name: 'doctor',
+    alsoCalled: ['check', 'diagnose', 'problems'],
+    summary: 'Say what is wrong or soon will be, and what to do.',
+    operands: [],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: ['Any node will do: it asks the others. Exit code 0 if nothing needs attention, else 1.'],
+    examples: ['rotunda doctor'],
+    load: async () => (await import('./commands/doctor.js')).doctor,
+  },
+  {
+    name: 'ring',
+    summary: 'Show which nodes own which partitions.',
+    operands: [],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [],
+    examples: ['rotunda ring'],
+    load: async () => (await import('./commands/ring.js')).ring,
+  },
+  {
+    name: 'ring split',
+    summary: 'Divide the key space into more partitions.',
+    operands: [],
+    settings: ['partitions', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'Without --partitions their number doubles. No data moves: all parts of a partition stay with its owners.',
+      'Later rebalancing spreads the load more evenly. The number can never be reduced.',
+    ],
+    examples: ['rotunda ring split'],
+    load: async () => (await import('./commands/ring.js')).split,
+  },
+  {
+    name: 'ring copies',
+    summary: 'Change the replication factor (N): how many members hold each key.',
+    operands: [{ name: 'COPIES' }],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [
+      'New owners are filled first, then quorums follow. Owners that are no longer needed are cleaned up.',
+    ],
+    examples: ['rotunda ring copies 3'],
+    load: async () => (await import('./commands/ring.js')).copies,
+  },
+  {
+    name: 'ring plan',
+    summary: 'Show what a change would move, before it is made.',
+    operands: [
+      { name: 'CHANGE' },
+      { name: 'WHAT', check: meant, optional: true },
+      { name: 'BY', check: meant, optional: true },
+    ],
+    settings: ['weight', 'zone', 'partitions', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'CHANGE is join NAME, leave NAME, remove NAME, replace OLD NEW, weight NAME WEIGHT, zone NAME ZONE, split or copies N.',
+      '--weight and --zone are those of a new machine, --partitions is for a split. Nothing is changed.',
+      'Bytes are an estimate, from the partitions that the asked node holds.',
+    ],
+    examples: ['rotunda ring plan join n4', 'rotunda ring plan leave n3', 'rotunda ring plan copies 2'],
+    load: async () => (await import('./commands/ring.js')).plan,
+  },
+  {
+    name: 'leave',
+    alsoCalled: ['decommission', 'drain'],
+    summary: 'Let a member leave: its partitions are transferred to others, and it stops.',
+    operands: [MEMBER],
+    settings: ['wait', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'No request fails because of it. "rotunda status" shows how far it is. It never comes back under the same identity.',
+      'With --wait the command ends when its process has stopped. Keep its directory until then.',
+    ],
+    examples: ['rotunda leave n3 --wait'],
+    load: async () => (await import('./commands/membership.js')).leave,
+  },
+  {
+    name: 'remove',
+    alsoCalled: ['forget', 'kick', 'evict'],
+    summary: 'Remove a dead member, for ever.',
+    operands: [MEMBER],
+    settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
+      'Its partitions get new owners, which are filled from the other replicas.',
+    ],
+    examples: ['rotunda remove n3'],
+    load: async () => (await import('./commands/membership.js')).removeMember,
+  },
+  {
+    name: 'replace',
+    summary: 'Replace a dead member by a new machine, which takes over its partitions.',
+    operands: [MEMBER, { name: 'NEW', check: meant }],
+    settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory.',
+      'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
+      'A machine that is there already can ask for the place itself:',
+      'rotunda start --join … --replace MEMBER.',
+    ],
+    examples: ['rotunda replace n3 n4'],
+    load: async () => (await import('./commands/membership.js')).replaceMember,
+  },
+  {
+    name: 'weight',
+    summary: "Change a member's weight: its share of the data.",
+    operands: [MEMBER, { name: 'WEIGHT' }],
+    settings: ['wait', 'json', 'url', 'timeout', 'config'],
+    notes: [],
+    examples: ['rotunda weight n3 2 --wait'],
+    load: async () => (await import('./commands/membership.js')).weight,
+  },
+  {
+    name: 'zone',
+    summary: "Change a member's zone.",
+    operands: [MEMBER, { name: 'ZONE', check: meant }],
+    settings: ['wait', 'json', 'url', 'timeout', 'config'],
+    notes: [],
+    examples: ['rotunda zone n3 east'],
+    load: async () => (await import('./commands/membership.js')).zone,
+  },
+  {
+    name: 'token create',
+    alsoCalled: ['login', 'auth', 'user', 'passwd'],
+    summary: 'Make an API token, and print it once.',
+    operands: [{ name: 'NAME', check: meant }],
+    settings: ['scope', 'ends', 'out', 'byCertificate', 'secretFile', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'Asks with the admin token in --token-file or ROTUNDA_TOKEN. For the first one --secret-file proves that you know the secret of the cluster.',
+      'Scopes: read, write, admin (all that there is), status (how the cluster is); read:PREFIX for buckets whose names begin so, read=BUCKET for one. A prefix belongs to its own scope only.',
+      'With --by-certificate NAME is the common name in the certificates of a client, and nothing is printed but what it may do.',
+    ],
+    examples: [
+      'rotunda token create admin --scope admin --secret-file secret --out admin.token',
+      'rotunda token create shop --scope read:shop-,write:shop- --out shop.token',
+    ],
+    load: async () => (await import('./commands/token.js')).createToken,
+  },
+  {
+    name: 'token list',
+    summary: 'Show the API tokens: names, scopes and ends.',
+    operands: [],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [],
+    examples: ['rotunda token list'],
+    load: async () => (await import('./commands/token.js')).listTokens,
+  },
+  {
+    name: 'token revoke',
+    summary: 'Revoke an API token, for ever.',
+    operands: [{ name: 'TOKEN', check: meant }],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [
+      'TOKEN is its name or its id, as "rotunda token list" shows them. All nodes know within seconds.',
+    ],
+    examples: ['rotunda token revoke shop'],
+    load: async () => (await import('./commands/token.js')).revokeToken,
+  },
+  {
+    name: 'backup',
+    alsoCalled: ['dump', 'snapshot'],
+    summary: 'Copy every key of the cluster into a directory.',
+    operands: [DIRECTORY],
+    settings: ['json', 'url', 'data', 'name', 'mysqlUrl', 'mysqlPasswordFile', 'mysqlCa', 'config'],
+    flagsOnly: ['data', 'name'],
+    notes: [
+      'Clients go on meanwhile. What was acknowledged before it began is in it: versions, contexts and deletions included.',
+      'One address is enough, also a balancer’s: any node passes on what is meant for another one.',
+      'Exit code 1 where a member could not be asked for everything.',
+      'Stopped, it goes on with what is missing when it is begun again.',
+      'With --data it reads the directory of a stopped or removed node instead, without a cluster.',
+      'ROTUNDA_DATA does not count here. --name and --mysql-… are those of the node, if its rows are in MySQL.',
+    ],
+    examples: ['rotunda backup monday', 'rotunda backup --data ./n3 rescued'],
+    load: async () => (await import('./commands/backup/backup.js')).backup,
+  },
+  {
+    name: 'restore',
+    alsoCalled: ['load'],
+    summary: 'Bring the keys of a backup into a cluster, of any size.',
+    operands: [DIRECTORY],
+    settings: ['allowReaped', 'salvage', 'json', 'url', 'config'],
+    notes: [
+      'Each key is joined with what the cluster holds of it: nothing newer is lost.',
+      'Exit code 1 where something was left out.',
+      'Stopped, it goes on with what is missing when it is begun again within a day.',
+    ],
+    examples: ['rotunda restore monday'],
+    load: async () => (await import('./commands/backup/restore.js')).restore,
+  },
+  ...KEY_COMMANDS,
+  ...CLUSTER_COMMANDS,
+  {
+    name: 'completion',
+    alsoCalled: ['completions', 'autocomplete'],
+    summary: 'Print what makes a shell complete commands and flags.',
+    operands: [{ name: 'SHELL' }],
+    settings: ['config'],
+    notes: ['SHELL is bash, zsh or fish. For bash, into ~/.bashrc: source <(rotunda completion bash)'],
+    examples: ['source <(rotunda completion bash)', 'rotunda completion fish | source'],
+    load: async () => (await import('./commands/completion.js')).completion,
+  },
+]
+
+/** Whoever asks a node by --url may have to be told whose certificates to trust, and to show who asks. */
+export const COMMANDS: readonly Command[] = TABLE.map((command) => {
+  const { settings } = command
+  const at = settings.includes('ca') ? 0 : settings.indexOf('url') + 1
+  return at === 0
+    ? command
+    : { ...command, settings: settings.toSpliced(at, 0, 'cluster', 'ca', 'cert', 'key', 'tokenFile') }
+})

@@ -1,0 +1,376 @@
+/**
+ * A file of a backup: the rows of one 256th of the hashes, those whose row keys begin with the same byte. It can be read without anything else.
+ *
+ *     magic (8 bytes)
+ *     head    u32 length, u32 CRC-32C of what follows | u8 version, text backup, text cluster, u8 range
+ *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/wire/backup-rows.ts)
+ *     end     u8 2, u53 rows, u53 bytes of rows, 32 bytes SHA-256 of all rows, 32 bytes SHA-256 of the file up to here
+ *
+ * Integers are little endian. CRCs of blocks go on from the head's, so that a block of another file is none of this one. The hash of the rows says nothing of blocks: two
+ * backups of the same rows have the same.
+ */
+
+import { createHash, randomBytes } from 'node:crypto'
+import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { syncFile } from '../../../io/files.js'
+import { crc32c } from '../../../kernel/index.js'
+import { type CopiedRow, encodeRows, rowBytes } from '../../../wire/backup-rows.js'
+import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.js'
+import type { Bar } from './bar.js'
+
+export const RANGES = 256
+const MAGIC = Buffer.from('RTNDBKUP')
+const VERSION = 1
+const BLOCK = 1
+const END = 2
+export const PREFIX_BYTES = MAGIC.length + 8
+export const BLOCK_HEAD_BYTES = 21
+export const END_BYTES = 1 + 8 + 8 + 32 + 32
+const TEXT_BYTES = 64
+/** The longest head; the most that a block may hold: one object of the largest kind goes alone. */
+const MOST_HEAD_BYTES = 1024
+const MOST_BLOCK_BYTES = 64 * 1024 * 1024
+
+export interface RangeHead {
+  /** Names of the backup and of the cluster, 32 hex digits each. */
+  readonly backup: string
+  readonly cluster: string
+  /** The first byte of its row keys. */
+  readonly range: number
+}
+
+export interface BlockHead {
+  readonly number: number
+  readonly rows: number
+  readonly length: number
+  readonly checksum: number
+}
+
+export interface RangeEnd {
+  readonly rows: number
+  readonly bytes: number
+  /** SHA-256 in hex: of all rows, and of the file before it. */
+  readonly content: string
+  readonly file: string
+}
+
+/** `7f.rows` */
+export function rangeName(range: number): string {
+  return `${range.toString(16).padStart(2, '0')}.rows`
+}
+
+/** The bytes, and the CRC from which those of blocks go on. */
+export function encodeHead({ backup, cluster, range }: RangeHead): {
+  readonly bytes: Buffer
+  readonly seed: number
+} {
+  const writer = new ByteWriter(128)
+  writer.u8(VERSION)
+  writer.text(backup)
+  writer.text(cluster)
+  writer.u8(range)
+  const head = writer.take()
+  const seed = crc32c(head)
+  const prefix = new ByteWriter(PREFIX_BYTES)
+  prefix.raw(MAGIC)
+  prefix.u32(head.length)
+  prefix.u32(seed)
+  return { bytes: Buffer.concat([prefix.take(), head]), seed }
+}
+
+/** Of the first PREFIX_BYTES: how long the head is, and its CRC. Throws WireError, as the others do. */
+export function decodePrefix(bytes: Uint8Array): { readonly length: number; readonly seed: number } {
+  const reader = new ByteReader(bytes)
+  if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new WireError('it does not begin as one')
+  const found = { length: reader.u32(), seed: reader.u32() }
+  if (found.length > MOST_HEAD_BYTES) throw new WireError('its head is damaged')
+  return found
+}
+
+export function decodeHead(bytes: Uint8Array, seed: number): RangeHead {
+  if (crc32c(bytes) !== seed) throw new WireError('its head is damaged')
+  const reader = new ByteReader(bytes)
+  if (reader.u8() !== VERSION) throw new WireError('its version is unknown')
+  const head = { backup: reader.text(TEXT_BYTES), cluster: reader.text(TEXT_BYTES), range: reader.u8() }
+  reader.end()
+  return head
+}
+
+export function encodeBlockHead({ number, rows, length, checksum }: BlockHead, seed: number): Buffer {
+  const writer = new ByteWriter(BLOCK_HEAD_BYTES)
+  writer.u8(BLOCK)
+  writer.u32(number)
+  writer.u32(rows)
+  writer.u32(length)
+  writer.u32(checksum)
+  writer.u32(crc32c(writer.written(), seed))
+  return writer.take()
+}
+
+/** What follows: a block of these, or the end. Looks at the first byte, and for a block at all of its head. */
+export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'end' {
+  const reader = new ByteReader(bytes)
+  const kind = reader.u8()
+  if (kind === END) return 'end'
+  if (kind !== BLOCK || bytes.length < BLOCK_HEAD_BYTES) throw new WireError('the head of a block is damaged')
+  const head = { number: reader.u32(), rows: reader.u32(), length: reader.u32(), checksum: reader.u32() }
+  if (
+    reader.u32() !== crc32c(bytes.subarray(0, BLOCK_HEAD_BYTES - 4), seed) ||
+    head.length > MOST_BLOCK_BYTES
+  )
+    throw new WireError('the head of a block is damaged')
+  return head
+}
+
+export function blockChecksum(rows: Uint8Array, seed: number): number {
+  return crc32c(rows, seed)
+}
+
+/** All but the hash of the file, which goes over these bytes too. */
+export function encodeEnd({ rows, bytes, content }: Omit<RangeEnd, 'file'>): Buffer {
+  const writer = new ByteWriter(END_BYTES)
+  writer.u8(END)
+  writer.u53(rows)
+  writer.u53(bytes)
+  writer.raw(Buffer.from(content, 'hex'))
+  return writer.take()
+}
+
+export function decodeEnd(bytes: Uint8Array): RangeEnd {
+  const reader = new ByteReader(bytes)
+  if (reader.u8() !== END) throw new WireError('its end is damaged')
+  const [rows, length] = [reader.u53(), reader.u53()]
+  const [content, file] = [reader.raw(32).toString('hex'), reader.raw(32).toString('hex')]
+  reader.end()
+  return { rows, bytes: length, content, file }
+}
+
+/** Writes a file of a backup: under a temporary name, synced, and only then under its own. What has its name is whole. */
+
+export const PARTIAL = '.partial'
+/** A block is sent to a node as it is, which looks at all of its rows in one turn. */
+const BLOCK_ROWS = 1024
+const BLOCK_BYTES = 512 * 1024
+
+export class RangeFileWriter {
+  readonly #handle: FileHandle
+  readonly #path: string
+  readonly #partial: string
+  readonly #seed: number
+  readonly #file = createHash('sha256')
+  readonly #content = createHash('sha256')
+  #waiting: CopiedRow[] = []
+  #waitingBytes = 0
+  #blocks = 0
+  #rows = 0
+  #bytes = 0
+
+  private constructor(handle: FileHandle, path: string, partial: string, seed: number) {
+    this.#handle = handle
+    this.#path = path
+    this.#partial = partial
+    this.#seed = seed
+  }
+
+  static async create(directory: string, head: RangeHead): Promise<RangeFileWriter> {
+    const path = join(directory, rangeName(head.range))
+    const partial = `${path}.${randomBytes(4).toString('hex')}${PARTIAL}`
+    const { bytes, seed } = encodeHead(head)
+    const writer = new RangeFileWriter(await open(partial, 'wx', 0o600), path, partial, seed)
+    await writer.#put(bytes)
+    return writer
+  }
+
+  /** In order of their keys. */
+  async add(rows: readonly CopiedRow[]): Promise<void> {
+    for (const row of rows) {
+      const bytes = rowBytes(row)
+      const isFull = this.#waiting.length >= BLOCK_ROWS || this.#waitingBytes + bytes > BLOCK_BYTES
+      if (isFull && this.#waiting.length > 0) await this.#putBlock()
+      this.#waiting.push(row)
+      this.#waitingBytes += bytes
+    }
+  }
+
+  /** On the disk under its own name, once the directory is synced. */
+  async finish(): Promise<RangeEnd> {
+    if (this.#waiting.length > 0) await this.#putBlock()
+    const found = { rows: this.#rows, bytes: this.#bytes, content: this.#content.digest('hex') }
+    await this.#put(encodeEnd(found))
+    const file = this.#file.digest('hex')
+    await this.#handle.writeFile(Buffer.from(file, 'hex'))
+    await syncFile(this.#handle)
+    await this.#handle.close()
+    await rename(this.#partial, this.#path)
+    return { ...found, file }
+  }
+
+  /** Nothing of it stays. */
+  async abandon(): Promise<void> {
+    await this.#handle.close().catch(() => {})
+    await rm(this.#partial, { force: true })
+  }
+
+  async #putBlock(): Promise<void> {
+    const rows = encodeRows(this.#waiting)
+    const head = {
+      number: this.#blocks++,
+      rows: this.#waiting.length,
+      length: rows.length,
+      checksum: blockChecksum(rows, this.#seed),
+    }
+    this.#rows += head.rows
+    this.#bytes += rows.length
+    this.#waiting = []
+    this.#waitingBytes = 0
+    this.#content.update(rows)
+    await this.#put(Buffer.concat([encodeBlockHead(head, this.#seed), rows]))
+  }
+
+  async #put(bytes: Buffer): Promise<void> {
+    this.#file.update(bytes)
+    await this.#handle.writeFile(bytes)
+  }
+}
+
+/** Writes the file of one range from pages of rows in key order. Leaves nothing behind if it fails. */
+export async function writeRange(
+  directory: string,
+  head: RangeHead,
+  pages: AsyncIterable<readonly CopiedRow[]>,
+  bar: Bar,
+): Promise<RangeEnd> {
+  const writer = await RangeFileWriter.create(directory, head)
+  try {
+    for await (const rows of pages) {
+      await writer.add(rows)
+      bar.read(
+        rows.length,
+        rows.reduce((sum, { object }) => sum + object.length, 0),
+      )
+    }
+    return await writer.finish()
+  } catch (error) {
+    await writer.abandon()
+    throw error
+  }
+}
+
+/** Reads a file of a backup, block by block, and says of each whether it is what was written. */
+
+export interface Block {
+  readonly count: number
+  /** As src/wire/backup-rows.ts has them. */
+  readonly rows: Buffer
+}
+
+export interface Verdict {
+  readonly head: RangeHead | undefined
+  /** Undefined where the file is damaged. */
+  readonly end: RangeEnd | undefined
+  /** What is wrong, in words; empty = nothing. */
+  readonly damage: readonly string[]
+  /** Rows in blocks that are whole. */
+  readonly intact: number
+}
+
+const SHOWN_DAMAGE = 5
+const FILE_HASH_BYTES = 32
+
+/** Reads all of it. `each` gets every block that is whole, in order; it is waited for. */
+export async function readRangeFile(
+  path: string,
+  each: (block: Block) => Promise<void> | void = () => {},
+): Promise<Verdict> {
+  const damage: string[] = []
+  let handle: FileHandle
+  try {
+    handle = await open(path, 'r')
+  } catch (error) {
+    return { head: undefined, end: undefined, damage: [(error as Error).message], intact: 0 }
+  }
+  const reading = new Reading(handle, damage, each)
+  try {
+    await reading.run()
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error
+    damage.push(error.message)
+  } finally {
+    await handle.close()
+  }
+  const { head, end, intact } = reading
+  return { head, intact, end: damage.length === 0 ? end : undefined, damage: damage.slice(0, SHOWN_DAMAGE) }
+}
+
+class Reading {
+  head: RangeHead | undefined
+  end: RangeEnd | undefined
+  intact = 0
+  readonly #handle: FileHandle
+  readonly #damage: string[]
+  readonly #each: (block: Block) => Promise<void> | void
+  readonly #file = createHash('sha256')
+  readonly #content = createHash('sha256')
+  #at = 0
+  #blocks = 0
+
+  constructor(handle: FileHandle, damage: string[], each: (block: Block) => Promise<void> | void) {
+    this.#handle = handle
+    this.#damage = damage
+    this.#each = each
+  }
+
+  /** Throws WireError where nothing after it can be found. */
+  async run(): Promise<void> {
+    const { length, seed } = decodePrefix(await this.#take(PREFIX_BYTES))
+    this.head = decodeHead(await this.#take(length), seed)
+    for (;;) {
+      const start = await this.#peek(BLOCK_HEAD_BYTES)
+      const block = decodeBlockHead(start, seed)
+      if (block === 'end') break
+      await this.#take(BLOCK_HEAD_BYTES)
+      const rows = await this.#take(block.length)
+      if (block.number !== this.#blocks++)
+        throw new WireError(`block ${this.#blocks - 1} is not where it belongs`)
+      if (blockChecksum(rows, seed) !== block.checksum) this.#damage.push(`block ${block.number} is damaged`)
+      else {
+        this.#content.update(rows)
+        this.intact += block.rows
+        await this.#each({ count: block.rows, rows })
+      }
+    }
+    await this.#finish()
+  }
+
+  async #finish(): Promise<void> {
+    const hashed = await this.#take(END_BYTES - FILE_HASH_BYTES)
+    const file = this.#file.copy().digest('hex')
+    const end = decodeEnd(Buffer.concat([hashed, await this.#take(FILE_HASH_BYTES)]))
+    if ((await this.#peek(1)).length > 0) this.#damage.push('something follows its end')
+    if (end.file !== file) this.#damage.push('the checksum of the file is not that of its bytes')
+    if (end.rows !== this.intact || end.content !== this.#content.digest('hex'))
+      this.#damage.push('its rows are not those that its end tells of')
+    this.end = end
+  }
+
+  /** The next bytes, or as many of them as there are. */
+  async #peek(length: number): Promise<Buffer> {
+    const bytes = Buffer.allocUnsafe(length)
+    let got = 0
+    while (got < length) {
+      const { bytesRead } = await this.#handle.read(bytes, got, length - got, this.#at + got)
+      if (bytesRead === 0) break
+      got += bytesRead
+    }
+    return bytes.subarray(0, got)
+  }
+
+  async #take(length: number): Promise<Buffer> {
+    const bytes = await this.#peek(length)
+    if (bytes.length < length) throw new WireError('it ends too early')
+    this.#at += length
+    this.#file.update(bytes)
+    return bytes
+  }
+}

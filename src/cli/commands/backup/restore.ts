@@ -1,0 +1,329 @@
+/**
+ * `rotunda restore DIR`: joins every key of a backup with what the cluster holds, by causality: what is newer there stays. A value that may have been deleted since the
+ * backup is left out unless it is asked for. Stopped, it goes on with what is missing when it is begun again.
+ */
+
+import { readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
+import { inTurn } from '../../concurrency.js'
+import { Fault, json } from '../../remote/http.js'
+import type { Invocation } from '../../resolve.js'
+import { complain, printJson, printLine } from '../../terminal.js'
+import { Bar, count, keysOf } from './bar.js'
+import * as manifests from './manifest.js'
+import { type Manifest, replaceFile } from './manifest.js'
+import { type Member, Members } from './members.js'
+import { type Block, RANGES, rangeName, readRangeFile, type Verdict } from './range-file.js'
+
+/** Ranges under way: while a block of one is with a node, the next of another is read. */
+const AT_ONCE = 4
+
+interface DamagedFile {
+  readonly name: string
+  readonly damage: readonly string[]
+  /** Rows in blocks that are whole. */
+  readonly intact: number
+  readonly restored: boolean
+}
+
+/** What is printed with --json. */
+interface Report {
+  readonly keys: number
+  readonly written: number
+  /** Their owners had them already. */
+  readonly known: number
+  /** Left out: they may have been deleted since. */
+  readonly held: number
+  /** Ranges that an earlier run had done. */
+  readonly skipped: number
+  /** A member could tell what may have been deleted since. */
+  readonly canTell: boolean
+  readonly damaged: readonly DamagedFile[]
+}
+
+interface Restore {
+  readonly directory: string
+  readonly manifest: manifests.Manifest
+  readonly salvage: boolean
+  readonly target: RestoreTarget
+  readonly progress: RestoreProgress
+  readonly bar: Bar
+  readonly counts: { keys: number; written: number; known: number; held: number }
+  readonly damaged: DamagedFile[]
+}
+
+export async function restore({ settings, operands }: Invocation): Promise<number> {
+  const [directory] = operands as [string]
+  const { allowReaped, salvage, url } = settings
+  const manifest = await found(directory, salvage)
+  const members = await Members.find(url)
+  try {
+    const of = { backup: manifest.backup, cluster: members.clusterId, allowReaped }
+    const target = await RestoreTarget.find(members, manifest, allowReaped)
+    const progress = await RestoreProgress.load(directory, of)
+    const skipped = progress.size
+    if (skipped > 0) complain(`goes on where it was stopped: ${skipped} of ${RANGES} ranges are done`)
+    const bar = new Bar('Restore', RANGES)
+    const counts = { keys: 0, written: 0, known: 0, held: 0 }
+    const work = { directory, manifest, salvage, target, progress, bar, counts, damaged: [] }
+    try {
+      await inTurn(Array(RANGES).keys(), AT_ONCE, (range) => restoreRange(work, range))
+    } finally {
+      bar.stop()
+    }
+    await progress.end()
+    const { canTell } = target
+    const { damaged } = work as Restore
+    return await told({ ...counts, skipped, canTell, damaged }, settings.json)
+  } finally {
+    members.close()
+  }
+}
+
+async function found(directory: string, salvage: boolean): Promise<manifests.Manifest> {
+  const manifest = await manifests.load(directory)
+  if (manifest === undefined) throw new Fault(`${directory} holds no backup: it has no manifest`)
+  if (manifest.ended === null && !salvage)
+    throw new Fault(
+      `the backup in ${directory} was never ended: "rotunda backup" goes on with it, and --salvage restores what is there`,
+    )
+  return manifest
+}
+
+async function restoreRange(work: Restore, range: number): Promise<void> {
+  const { directory, manifest, salvage, target, progress, bar, counts, damaged } = work
+  const before = progress.heldOf(range)
+  if (before !== undefined) {
+    counts.held += before
+    bar.step()
+    return
+  }
+  const path = join(directory, rangeName(range))
+  // All of it, before anything of it is believed.
+  const verdict = await readRangeFile(path)
+  const damage = [...verdict.damage, ...contradictions(manifest, range, verdict)]
+  const isOurs = verdict.head?.backup === manifest.backup && verdict.head.range === range
+  if (damage.length > 0) {
+    const restored = salvage && isOurs
+    damaged.push({ name: rangeName(range), damage, intact: verdict.intact, restored })
+    if (!restored) return bar.step()
+  }
+  let held = 0
+  await readRangeFile(path, async (block) => {
+    const outcome = await target.send(block)
+    counts.keys += block.count
+    counts.written += outcome.written
+    counts.known += outcome.known
+    held += outcome.held
+    bar.read(block.count, block.rows.length)
+  })
+  counts.held += held
+  await progress.done(range, held)
+  bar.step()
+}
+
+/** The file is whole by itself, and still not the one that the manifest tells of. */
+function contradictions(
+  { backup, ranges }: manifests.Manifest,
+  range: number,
+  { head, end }: Verdict,
+): string[] {
+  if (end === undefined) return []
+  if (head?.backup !== backup || head.range !== range)
+    return ['it belongs to another backup or another range']
+  const told = ranges[range]
+  return told === undefined || told.file === end.file ? [] : ['it is not the file that the manifest tells of']
+}
+
+/** The exit code: 1 where something of the backup is not in the cluster. */
+async function told(report: Report, json: boolean): Promise<number> {
+  const { keys, written, known, held, canTell, damaged } = report
+  if (json) await printJson(report)
+  else
+    await printLine(
+      `${keysOf(keys)} read, ${count(written)} restored${known > 0 ? `, ${count(known)} known already` : ''}`,
+    )
+  for (const { name, damage, intact, restored } of damaged) {
+    const what = restored
+      ? `${keysOf(intact)} of it ${intact === 1 ? 'was' : 'were'} restored`
+      : 'nothing of it was restored; --salvage restores what can be read'
+    complain(`${name} is damaged (${damage.join('; ')}): ${what}`)
+  }
+  if (held > 0) complain(heldText(held, canTell))
+  return held > 0 || damaged.length > 0 ? 1 : 0
+}
+
+function heldText(held: number, canTell: boolean): string {
+  const keys =
+    held === 1 ? '1 key was left out: its value' : `${count(held)} keys were left out: their values`
+  const why = canTell
+    ? 'may have been deleted since the backup was begun, for tombstone GC has removed tombstones near them since'
+    : 'may have been deleted since the backup was begun, and no member has been there since then to tell'
+  return `${keys} ${why}. Nothing of them was written; --allow-reaped restores them too`
+}
+
+/**
+ * The cluster that rows are restored into: through members that can tell, each by itself, what may have been let go of since the backup was begun. In the cluster that it was
+ * taken of these are the members that were there then; in any other, a member that was there from the foundation.
+ */
+
+export interface Outcome {
+  readonly written: number
+  readonly known: number
+  readonly held: number
+  readonly failed: number
+}
+
+interface Way {
+  readonly member: Member
+  readonly mark: HistoryMark | undefined
+}
+
+const BATCH_MS = 60_000
+/** Rows that were refused or did not reach enough owners are sent again, so often. */
+const TRIES = 5
+
+export class RestoreTarget {
+  readonly #members: Members
+  readonly #ways: readonly Way[]
+  /** A member vouches for what it lets pass; else every key is looked at as one that may have been deleted. */
+  readonly canTell: boolean
+  readonly #allowReaped: boolean
+  #turn = 0
+
+  private constructor(members: Members, ways: readonly Way[], canTell: boolean, allowReaped: boolean) {
+    this.#members = members
+    this.#ways = ways
+    this.canTell = canTell
+    this.#allowReaped = allowReaped
+  }
+
+  static async find(members: Members, manifest: Manifest, allowReaped: boolean): Promise<RestoreTarget> {
+    const ways = await Promise.all(
+      members.all.map(async (member) => {
+        const history = await members.history(member)
+        const noted = manifest.members.find(({ id }) => id === member.id)
+        // A data directory does not know the other members' rounds, so all of them count.
+        const isSameRun = history?.run !== undefined && history.run === noted?.run
+        const known = isSameRun ? { history: history.history, rounds: 0 } : (noted?.reapHistory ?? undefined)
+        const mark = known?.history === history?.history ? known : undefined
+        return { member, mark, isHere: history !== undefined, knowsAll: history?.fromFoundation === true }
+      }),
+    )
+    const here = ways.filter(({ isHere }) => isHere)
+    const able = here.filter(({ mark, knowsAll }) => mark !== undefined || knowsAll)
+    if (here.length === 0)
+      throw new Fault('no member of the cluster can be asked: see how they are with "rotunda status"')
+    return new RestoreTarget(members, able.length > 0 ? able : here, able.length > 0, allowReaped)
+  }
+
+  /** All of the block's rows are with a quorum of their owners, or were left out; else a Fault. */
+  async send({ count, rows }: Block): Promise<Outcome> {
+    let last: Outcome | undefined
+    for (let tries = 0; tries < TRIES; tries++) {
+      const { member, mark } = this.#ways[this.#turn++ % this.#ways.length]!
+      const answer = await this.#members.ask(member, {
+        method: 'POST',
+        path: '/v1/cluster/restore',
+        query: {
+          history: mark?.history,
+          rounds: mark?.rounds.toString(),
+          reaped: this.#allowReaped ? 'allow' : undefined,
+          timeout: String(BATCH_MS),
+        },
+        headers: { 'Content-Type': 'application/octet-stream' },
+        body: rows,
+        timeoutMs: BATCH_MS,
+      })
+      if (answer === undefined) continue
+      last = json<Outcome>(answer, this.#members.url, ['written', 'known', 'held', 'failed'])
+      if (last.failed === 0) return last
+    }
+    if (last === undefined)
+      throw new Fault('no member takes the rows: see how they are with "rotunda status"')
+    throw new Fault(
+      `${last.failed} of ${count} rows did not reach a quorum of their owners: see which nodes are up with "rotunda status"`,
+    )
+  }
+}
+
+/** How far a restore has come, beside the backup: stopped and begun again, it goes on. At its end the file goes. */
+
+/** An older one is not gone on with: what was there a day ago may have been lost since, and would not be restored again. */
+const LONGEST_MS = 24 * 3_600_000
+
+interface Kept {
+  readonly backup: string
+  readonly cluster: string
+  readonly allowReaped: boolean
+  readonly begunMs: number
+  /** Ranges that are done, and how many of their keys were left out. */
+  readonly done: Readonly<Record<string, number>>
+}
+
+export type RestoreOf = Pick<Kept, 'backup' | 'cluster' | 'allowReaped'>
+
+export class RestoreProgress {
+  readonly #path: string
+  readonly #of: RestoreOf
+  readonly #begunMs: number
+  readonly #done = new Map<number, number>()
+  #saving: Promise<void> = Promise.resolve()
+  /** Where nothing can be written beside the backup, the restore goes without. */
+  #isKept = true
+
+  private constructor(path: string, of: RestoreOf, kept: Kept | undefined) {
+    this.#path = path
+    this.#of = of
+    this.#begunMs = kept?.begunMs ?? Date.now()
+    for (const [range, held] of Object.entries(kept?.done ?? {})) this.#done.set(Number(range), held)
+  }
+
+  static async load(directory: string, of: RestoreOf): Promise<RestoreProgress> {
+    const path = join(directory, `restore-${of.cluster.slice(0, 16)}.progress`)
+    const kept = await readFile(path, 'utf8').then(parsed, () => undefined)
+    const isOurs =
+      kept?.backup === of.backup &&
+      kept.cluster === of.cluster &&
+      kept.allowReaped === of.allowReaped &&
+      Date.now() - kept.begunMs < LONGEST_MS
+    return new RestoreProgress(path, of, isOurs ? kept : undefined)
+  }
+
+  get size(): number {
+    return this.#done.size
+  }
+
+  /** Keys that were left out in this range; undefined: it is not done. */
+  heldOf(range: number): number | undefined {
+    return this.#done.get(range)
+  }
+
+  async done(range: number, held: number): Promise<void> {
+    this.#done.set(range, held)
+    this.#saving = this.#saving.then(() => this.#save())
+    await this.#saving
+  }
+
+  async end(): Promise<void> {
+    await this.#saving
+    await rm(this.#path, { force: true }).catch(() => {})
+  }
+
+  async #save(): Promise<void> {
+    if (!this.#isKept) return
+    const kept: Kept = { ...this.#of, begunMs: this.#begunMs, done: Object.fromEntries(this.#done) }
+    await replaceFile(this.#path, JSON.stringify(kept)).catch(() => {
+      this.#isKept = false
+    })
+  }
+}
+
+function parsed(text: string): Kept | undefined {
+  try {
+    return JSON.parse(text) as Kept
+  } catch {
+    return undefined
+  }
+}

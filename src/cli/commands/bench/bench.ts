@@ -1,0 +1,244 @@
+/** `rotunda bench`: loads a running cluster, and shows how fast it answers. */
+import { randomBytes } from 'node:crypto'
+import type { Client } from '../../../client/client.js'
+import { count } from '../../../findings/amounts.js'
+import { Room } from '../../concurrency.js'
+import { faultOf, listed, reach } from '../../remote/client.js'
+import type { Invocation } from '../../resolve.js'
+import { onStopSignals } from '../../stop-signal.js'
+import { complain, LiveLine, printJson, printLine, table } from '../../terminal.js'
+import { isLoopback } from '../../values.js'
+import { Histogram } from './histogram.js'
+import { Load, type Wish } from './load.js'
+
+const BUCKET = 'rotunda-bench'
+const TIMEOUT_MS = 5_000
+const EXIT_INTERRUPTED = 130
+/** Before and after measuring. */
+const AT_ONCE = 256
+/** Clocks differ, and what is under way at the end takes a while. */
+const LEFT_AFTER_MS = 600_000
+const OF_A_RUN = /^([0-9a-z]{8})-[0-9a-f]{8}\//
+
+export async function bench({ settings }: Invocation): Promise<number> {
+  const { url, seconds, inFlight, rate, keys, benchValueBytes: valueBytes } = settings
+  // Keys say until when they are in use: what is older was left by one that was killed.
+  const run = `${(Date.now() + seconds * 1_000).toString(36)}-${randomBytes(4).toString('hex')}/`
+  const keyOf = (number: number) => `${run}${number}`
+  const wish: Wish = {
+    bucket: BUCKET,
+    keyOf,
+    keys,
+    valueBytes,
+    reads: settings.reads / 100,
+    inFlight,
+    rate,
+    seconds,
+  }
+  const client = await reach(url, { timeoutMs: TIMEOUT_MS })
+  let load: Load | undefined
+  let isStopped = false
+  onStopSignals(
+    () => {
+      isStopped = true
+      load?.stop()
+    },
+    () => {
+      process.stderr.write('\n')
+      complain(
+        `stopped at once: keys stay in the bucket ${BUCKET}; the next bench after a while deletes them`,
+      )
+      process.exit(EXIT_INTERRUPTED)
+    },
+  )
+  try {
+    await fill(new Load(client, wish), wish, () => isStopped)
+    if (!isStopped) {
+      load = new Load(client, wish)
+      const idle = performance.eventLoopUtilization()
+      const line = new LiveLine(liveText(load, seconds))
+      await load.run().finally(() => line.end())
+      const busy = performance.eventLoopUtilization(idle).utilization
+      const circumstances = { busy, isLocal: isLoopback(url.hostname.replace(/^\[|\]$/g, '')) }
+      if (settings.json) await printJson(resultJson(load, wish, circumstances))
+      else await printLine(resultText(load, wish, circumstances))
+    }
+  } catch (error) {
+    throw faultOf(error)
+  } finally {
+    await cleanUp(client, run)
+    await client.close()
+  }
+  return load !== undefined && load.failures > 0 ? 1 : 0
+}
+
+/** Reads are to find something. One write at least shows whether there can be any. */
+async function fill(load: Load, { keys, keyOf, reads }: Wish, isStopped: () => boolean): Promise<void> {
+  await load.write(keyOf(0))
+  const wanted = reads === 0 ? 1 : keys
+  let written = 1
+  const line = new LiveLine(() => `first it writes ${count(wanted, 'key')}: ${written}`)
+  await each(
+    (function* () {
+      for (let number = 1; number < wanted && !isStopped(); number++) yield keyOf(number)
+    })(),
+    async (key) => {
+      await load.write(key)
+      written++
+    },
+  ).finally(() => line.end())
+}
+
+async function cleanUp(client: Client, run: string): Promise<void> {
+  let deleted = 0
+  const line = new LiveLine(() => `last it deletes its keys: ${deleted}`)
+  const decoder = new TextDecoder()
+  async function* own() {
+    for await (const bytes of listed(client, BUCKET)) {
+      const key = decoder.decode(bytes)
+      const untilMs = Number.parseInt(OF_A_RUN.exec(key)?.[1] ?? 'zzzzzzzzz', 36)
+      if (key.startsWith(run) || untilMs + LEFT_AFTER_MS < Date.now()) yield key
+    }
+  }
+  try {
+    await each(own(), async (key) => {
+      const fields = { op: 'delete', bucket: BUCKET, key, operation: client.operation() }
+      await client.call(fields, true, client.deadline({}))
+      deleted++
+    })
+  } catch (error) {
+    complain(
+      `keys stay in the bucket ${BUCKET}; the next bench after a while deletes them: ${(error as Error).message}`,
+    )
+  } finally {
+    line.end()
+  }
+}
+
+/** Throws the first error, once nothing is under way any more. */
+async function each(keys: Iterable<string> | AsyncIterable<string>, work: (key: string) => Promise<void>) {
+  const room = new Room(AT_ONCE, Number.POSITIVE_INFINITY)
+  let failed: { readonly error: unknown } | undefined
+  for await (const key of keys) {
+    if (failed !== undefined) break
+    await room.begin(0, () =>
+      work(key).catch((error) => {
+        failed ??= { error }
+      }),
+    )
+  }
+  await room.empty()
+  if (failed !== undefined) throw failed.error
+}
+
+/** What a bench has measured, for people and for programs, and what has to be known to judge it. */
+
+const SHOWN = { p50: 0.5, p90: 0.9, p99: 0.99, 'p99.9': 0.999 }
+/** Of one processor: beyond it this process is what is measured. */
+const BUSY = 0.85
+const WINDOW_MS = 1_000
+
+export interface Circumstances {
+  /** The share of the time in which this process computed. */
+  readonly busy: number
+  /** The cluster's address is one of this machine. */
+  readonly isLocal: boolean
+}
+
+/** The last second, for those who look on. */
+export function liveText(load: Load, seconds: number): () => string {
+  let [sinceMs, answered] = [performance.now(), 0]
+  let shown = ''
+  return () => {
+    const passedMs = performance.now() - sinceMs
+    if (passedMs >= WINDOW_MS) {
+      const rate = (1_000 * (load.answered - answered)) / passedMs
+      shown = `${number(rate)} requests/s, p99 so far ${ms(both(load).quantile(SHOWN.p99))}, ${load.failures} failed`
+      ;[sinceMs, answered] = [performance.now(), load.answered]
+    }
+    return `${Math.floor(load.seconds)} of ${seconds} s  ${shown}`
+  }
+}
+
+function both({ reads, writes }: Load): Histogram {
+  const all = new Histogram()
+  all.add(reads)
+  all.add(writes)
+  return all
+}
+
+function number(value: number): string {
+  return Math.round(value).toLocaleString('en-US')
+}
+
+function ms(valueUs: number): string {
+  return `${(valueUs / 1_000).toFixed(valueUs < 10_000 ? 2 : valueUs < 100_000 ? 1 : 0)} ms`
+}
+
+export function resultText(load: Load, wish: Wish, circumstances: Circumstances): string {
+  const kinds: [string, Histogram][] = [
+    ['reads', load.reads],
+    ['writes', load.writes],
+  ]
+  const rows = kinds
+    .filter(([, histogram]) => histogram.total > 0)
+    .map(([name, histogram]) => [
+      ...[name, number(histogram.total / load.seconds)],
+      ...[...Object.values(SHOWN).map((share) => histogram.quantile(share)), histogram.largestUs].map(ms),
+    ])
+  const codes = [...load.failed].map(([code, times]) => `${code} ${number(times)}`).join(', ')
+  const failed = load.failures === 0 ? [] : [`${number(load.failures)} failed: ${codes}`]
+  const below = [...failed, ...remarks(load, wish, circumstances)]
+  return [
+    `${number(load.answered)} requests in ${load.seconds.toFixed(1)} s, ${pace(wish)}`,
+    '',
+    table(['', 'PER SECOND', ...Object.keys(SHOWN), 'max'], rows),
+    ...(below.length === 0 ? [] : ['', ...below]),
+  ].join('\n')
+}
+
+function pace({ inFlight, rate }: Wish): string {
+  return rate === undefined ? `${inFlight} under way at a time` : `${number(rate)} due a second`
+}
+
+function remarks(load: Load, { rate, inFlight }: Wish, { busy, isLocal }: Circumstances): string[] {
+  const share = Math.round(100 * busy)
+  return [
+    ...(load.unsent > 0
+      ? [
+          `${number(load.unsent)} more were due and never sent: ${inFlight} under way do not reach ${rate} a second.`,
+        ]
+      : []),
+    ...(busy > BUSY
+      ? [`This process computed ${share} % of the time: the cluster may do more. Run several at once.`]
+      : []),
+    ...(isLocal
+      ? ['Client and node share this machine and its processors, and no network is between them.']
+      : []),
+  ]
+}
+
+export function resultJson(load: Load, wish: Wish, circumstances: Circumstances): object {
+  const of = (histogram: Histogram) => ({
+    count: histogram.total,
+    perSecond: rounded(histogram.total / load.seconds),
+    ms: Object.fromEntries([
+      ...Object.entries(SHOWN).map(([name, share]) => [name, histogram.quantile(share) / 1_000]),
+      ['max', histogram.largestUs / 1_000],
+    ]),
+  })
+  const { keys, valueBytes, inFlight, rate = null } = wish
+  return {
+    seconds: rounded(load.seconds),
+    ...{ keys, valueBytes, inFlight, rate },
+    reads: of(load.reads),
+    writes: of(load.writes),
+    failed: Object.fromEntries(load.failed),
+    unsent: load.unsent,
+    remarks: remarks(load, wish, circumstances),
+  }
+}
+
+function rounded(value: number): number {
+  return Number(value.toFixed(2))
+}

@@ -1,0 +1,148 @@
+/** Requests upon some keys for some time, by so many workers. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client } from '../../../client/client.js'
+import { RotundaError } from '../../../client/errors.js'
+import { Histogram } from './histogram.js'
+
+export interface Wish {
+  readonly bucket: string
+  /** Of the key with this number. */
+  readonly keyOf: (number: number) => string
+  readonly keys: number
+  readonly valueBytes: number
+  /** 0 to 1. */
+  readonly reads: number
+  readonly inFlight: number
+  /** Requests a second; undefined: a closed loop. */
+  readonly rate: number | undefined
+  readonly seconds: number
+}
+
+export class Load {
+  readonly reads = new Histogram()
+  readonly writes = new Histogram()
+  /** How many failed with which code. */
+  readonly failed = new Map<string, number>()
+  readonly #client: Client
+  readonly #wish: Wish
+  /** More than one value has, so that they differ. */
+  readonly #bytes: Uint8Array
+  readonly #pace: Pace
+
+  constructor(client: Client, wish: Wish) {
+    this.#client = client
+    this.#wish = wish
+    this.#bytes = randomText(wish.valueBytes + 4_096)
+    this.#pace = new Pace(wish.rate, wish.seconds * 1_000)
+  }
+
+  /** Resolves when all is answered. */
+  async run(): Promise<void> {
+    await Promise.all(Array.from({ length: this.#wish.inFlight }, () => this.#worker()))
+  }
+
+  /** What is under way is still answered. */
+  stop(): void {
+    this.#pace.endMs = Math.min(this.#pace.endMs, performance.now())
+  }
+
+  /** Of measuring, so far. */
+  get seconds(): number {
+    return (Math.min(performance.now(), this.#pace.endMs) - this.#pace.startMs) / 1_000
+  }
+
+  get answered(): number {
+    return this.reads.total + this.writes.total
+  }
+
+  get failures(): number {
+    return [...this.failed.values()].reduce((sum, count) => sum + count, 0)
+  }
+
+  /** Requests that were due and never sent. */
+  get unsent(): number {
+    const { rate } = this.#wish
+    return rate === undefined ? 0 : Math.max(0, Math.floor(rate * this.seconds) - this.#pace.due)
+  }
+
+  async #worker(): Promise<void> {
+    for (;;) {
+      const sinceMs = await this.#pace.next()
+      if (sinceMs === undefined) return
+      await this.#request(sinceMs)
+    }
+  }
+
+  async #request(sinceMs: number): Promise<void> {
+    const { reads, keys, bucket, keyOf } = this.#wish
+    const isRead = Math.random() < reads
+    const key = keyOf(Math.floor(Math.random() * keys))
+    try {
+      if (isRead) await this.#client.call({ op: 'get', bucket, key }, false, this.#client.deadline({}))
+      else await this.write(key)
+      const histogram = isRead ? this.reads : this.writes
+      histogram.record((performance.now() - sinceMs) * 1_000)
+    } catch (error) {
+      if (!(error instanceof RotundaError)) throw error
+      this.failed.set(error.code, (this.failed.get(error.code) ?? 0) + 1)
+    }
+  }
+
+  async write(key: string): Promise<void> {
+    const { bucket, valueBytes } = this.#wish
+    const at = Math.floor(Math.random() * (this.#bytes.length - valueBytes))
+    const value = this.#bytes.subarray(at, at + valueBytes)
+    const operation = this.#client.operation()
+    const fields = { op: 'put', bucket, key, value, replace: true, operation }
+    await this.#client.call(fields, true, this.#client.deadline({}))
+  }
+}
+
+/** Letters and digits, which a disk can pack by a quarter, as it packs what people store. */
+function randomText(length: number): Uint8Array {
+  const bytes = new Uint8Array(length)
+  for (let at = 0; at < length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536))
+  return bytes.map((byte) => 0x30 + (byte & 63))
+}
+
+/**
+ * When requests are sent: each one when the last one of its worker was answered (a closed loop), or, with a rate, when the next one is due. Where all workers wait for
+ * answers then, it is sent late, and its latency counts from when it was due: a system that stands still for a second is not spared the requests of that second
+ * ("coordinated omission", Gil Tene).
+ */
+
+/** A timer comes so late by itself. */
+const TIMER_MS = 2
+
+export class Pace {
+  readonly startMs = performance.now()
+  /** No request begins after it. */
+  endMs: number
+  /** Requests that were due so far and are, or were, under way. */
+  due = 0
+  readonly #rate: number | undefined
+
+  /** `rate`: requests a second; undefined: a closed loop. */
+  constructor(rate: number | undefined, durationMs: number) {
+    this.#rate = rate
+    this.endMs = this.startMs + durationMs
+  }
+
+  /** Waits for the next request; from when its latency counts, or undefined at the end. */
+  async next(): Promise<number | undefined> {
+    const sinceMs = this.#rate === undefined ? performance.now() : await this.#dueAt(this.#rate)
+    return sinceMs < this.endMs ? sinceMs : undefined
+  }
+
+  async #dueAt(rate: number): Promise<number> {
+    const dueMs = this.startMs + (1_000 * this.due) / rate
+    if (dueMs >= this.endMs || performance.now() >= this.endMs) return this.endMs
+    this.due++
+    const earlyMs = dueMs - performance.now()
+    if (earlyMs <= 0) return dueMs
+    await sleep(earlyMs)
+    const nowMs = performance.now()
+    return nowMs - dueMs <= TIMER_MS ? nowMs : dueMs
+  }
+}

@@ -1,0 +1,48 @@
+/** `rotunda clear BUCKET`: deletes all its keys, or those with a prefix. */
+
+import { faultOf, reach } from '../remote/client.js'
+import { Fault } from '../remote/http.js'
+import type { Invocation } from '../resolve.js'
+import { complain, LiveLine, oneLine, printJson, printLine } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+/** For one step: a cluster that is busy, or misses a node for a moment, is waited for. */
+const PATIENCE_MS = 30_000
+const EXIT_INTERRUPTED = 130
+
+export async function clear({ settings, operands }: Invocation): Promise<number> {
+  const [bucket] = operands as [string]
+  const { prefix } = settings
+  // A shell variable that is not set must not widen the clear to the whole bucket.
+  if (prefix === '') throw new UsageError('--prefix is empty; leave it out to delete all keys of the bucket')
+  const client = await reach(settings.url, { timeoutMs: settings.timeout ?? PATIENCE_MS })
+  let deleted = 0
+  const onProgress = (count: number): void => {
+    deleted = count
+  }
+  const amount = () => `${deleted.toLocaleString('en-US')} ${deleted === 1 ? 'key' : 'keys'}`
+  const line = new LiveLine(() => `${amount()} deleted`)
+  const interrupted = new AbortController()
+  const interrupt = () => interrupted.abort()
+  process.once('SIGINT', interrupt)
+  try {
+    await client
+      .bucket(bucket)
+      .clear({ prefix, onProgress, signal: interrupted.signal })
+      .finally(() => line.end())
+  } catch (error) {
+    const stopped = `stopped after at least ${amount()}; the same command deletes the rest`
+    if (interrupted.signal.aborted) {
+      complain(stopped)
+      return EXIT_INTERRUPTED
+    }
+    const fault = faultOf(error)
+    throw fault instanceof Fault && deleted > 0 ? new Fault(`${fault.message} (${stopped})`) : fault
+  } finally {
+    process.off('SIGINT', interrupt)
+    await client.close()
+  }
+  if (settings.json) await printJson({ deleted })
+  else await printLine(`Deleted ${amount()} of ${oneLine(bucket)}.`)
+  return 0
+}

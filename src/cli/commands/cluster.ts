@@ -1,0 +1,77 @@
+/** `rotunda cluster add`, `list`, `use` and `remove`: addresses by name, so that nobody types them. */
+import { resolve } from 'node:path'
+import { nearest } from '../nearest.js'
+import type { Invocation } from '../resolve.js'
+import { type Clusters, load, type Remembered, save } from '../saved-clusters.js'
+import { complain, printJson, printLine, table } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+export async function addCluster({ operands, settings, given }: Invocation): Promise<number> {
+  const [name] = operands as [string]
+  const { url, ca, cert, key, tokenFile } = settings
+  if (!given.has('url'))
+    throw new UsageError('cluster add needs --url, the address of any node of the cluster')
+  if (url.username !== '' || url.password !== '')
+    throw new UsageError('--url has a password in it, which would be kept in a file: leave it out')
+  const paths = { ca, cert, key, tokenFile }
+  const own: Remembered = {
+    url: url.href.replace(/\/$/, ''),
+    // They are meant from here, and asked for from anywhere.
+    ...Object.fromEntries(
+      Object.entries(paths).flatMap(([each, path]) => (path === undefined ? [] : [[each, resolve(path)]])),
+    ),
+  }
+  const { inUse, clusters } = load()
+  save({ inUse, clusters: { ...clusters, [name]: own } })
+  if (settings.json) await printJson({ name, ...own })
+  else
+    await printLine(
+      `${name} is ${own.url} from now on.\nAsk it with --cluster ${name}, or always after "rotunda cluster use ${name}".`,
+    )
+  return 0
+}
+
+export async function listClusters({ settings }: Invocation): Promise<number> {
+  const { inUse, clusters } = load()
+  const names = Object.keys(clusters).sort()
+  const rows = names.map((name) => {
+    const { url, tokenFile = '' } = clusters[name]!
+    return [name, url, tokenFile, name === inUse ? 'in use' : '']
+  })
+  if (settings.json)
+    await printJson(names.map((name) => ({ name, ...clusters[name], inUse: name === inUse })))
+  else if (rows.length > 0) await printLine(table(['NAME', 'URL', 'TOKEN FILE', ''], rows))
+  else complain('none is remembered: "rotunda cluster add NAME --url URL" adds one')
+  return 0
+}
+
+export async function useCluster({ operands, settings }: Invocation): Promise<number> {
+  const [name = null] = operands as [string?]
+  const { clusters } = load()
+  if (name !== null) demand(clusters, name)
+  save({ inUse: name, clusters })
+  const url = name === null ? null : clusters[name]!.url
+  if (settings.json) await printJson({ name, url })
+  else if (name === null) await printLine('Commands ask the usual address again, http://127.0.0.1:7400.')
+  else await printLine(`Commands ask ${name} from now on, ${url}; "rotunda cluster use" alone ends that.`)
+  return 0
+}
+
+export async function removeCluster({ operands, settings }: Invocation): Promise<number> {
+  const [name] = operands as [string]
+  const { inUse, clusters } = load()
+  demand(clusters, name)
+  const { [name]: removed, ...others } = clusters
+  save({ inUse: inUse === name ? null : inUse, clusters: others })
+  if (settings.json) await printJson({ name, ...removed })
+  else await printLine(`${name} is no longer remembered here. The cluster itself goes on.`)
+  return 0
+}
+
+function demand(clusters: Clusters['clusters'], name: string): void {
+  if (Object.hasOwn(clusters, name)) return
+  const known = Object.keys(clusters)
+  const hint =
+    known.length === 0 ? 'none is remembered' : `the nearest that is remembered is ${nearest(name, known)}`
+  throw new UsageError(`no cluster is called ${JSON.stringify(name)} here: ${hint}`)
+}

@@ -1,0 +1,508 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import type { ClusterJson } from '../../cluster-json.js'
+import { environmentVariable, setting } from '../../config.js'
+import { Output } from '../../io/output.js'
+import { readableLine } from '../../io/readable-line.js'
+import { ensureSecret } from '../../io/secret.js'
+import { VERSION } from '../../version.js'
+import { NODE_KINDS } from '../command-table.js'
+import { ask, Fault } from '../remote/http.js'
+import type { Invocation } from '../resolve.js'
+import { prepareDataDirectory, temporaryDirectory } from '../startup/data-directory.js'
+import { cannotListen, isPortFree, obstacle } from '../startup/listen.js'
+import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
+import { UsageError } from '../usage-error.js'
+import { hostPortText, isWildcard } from '../values.js'
+
+/** A reader who stands still gets so long for the last lines. */
+const LAST_LINES_MS = 1_000
+
+/** `rotunda dev`: a whole cluster on this machine, one process a node, until it is told to stop. */
+export async function dev(invocation: Invocation): Promise<number> {
+  const { data, nodes, port } = invocation.settings
+  if (port + nodes - 1 > 65_535) throw new UsageError(`--port ${port} leaves no room for ${nodes} nodes`)
+  const root = data === undefined ? temporaryDirectory() : resolve(data)
+  try {
+    if (data !== undefined) for (const warning of prepareDataDirectory(root)) say(warning)
+    return await runCluster(invocation, root)
+  } finally {
+    if (data === undefined) rmSync(root, { recursive: true, force: true, maxRetries: 3 })
+    await output.emptied(LAST_LINES_MS)
+  }
+}
+
+async function runCluster(invocation: Invocation, root: string): Promise<number> {
+  const { settings } = invocation
+  const stopped = new StopOrder()
+  const { nodes, port: firstPort, devListen: host } = settings
+  const plans = await planNodes({ root, nodes, firstPort, host })
+  const secretFile = ensureSecret(join(root, 'secret'))
+  const supervisor = new Supervisor({
+    plans,
+    flags: (plan) => nodeFlags(plan, plans, secretFile, invocation),
+    // The URL may hold a password, and all users of a machine can read a process's flags.
+    env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
+    level: settings.logLevel ?? 'warn',
+    say,
+  })
+  onStopSignals(
+    () => stopped.give(),
+    () => {
+      supervisor.kill()
+      if (settings.data === undefined) rmSync(root, { recursive: true, force: true, maxRetries: 3 })
+      process.exit(1)
+    },
+  )
+  if (settings.stopWithParent) onParentGone(() => stopped.give())
+  onNpmGone(() => stopped.give())
+  supervisor.onFailedStart = (fault) => stopped.give(fault)
+  announce(plans, root, settings.data === undefined)
+  supervisor.start()
+  await Promise.race([
+    untilReady(plans, stopped.signal, (what) => say(`Still waiting: ${what}.`)),
+    stopped.given,
+  ])
+  if (!stopped.signal.aborted) {
+    supervisor.running()
+    celebrate(plans, supervisor)
+  }
+  const fault = await stopped.given
+  if (fault === undefined) say('Stopping.')
+  await supervisor.stop()
+  if (settings.stopWithParent) process.stdin.destroy()
+  if (fault !== undefined) throw fault
+  return 0
+}
+
+/** The order to stop, from a signal or from a node that could not start. */
+class StopOrder {
+  readonly #controller = new AbortController()
+  readonly signal = this.#controller.signal
+  #resolve: (fault: Fault | undefined) => void = () => {}
+  /** Resolves with the fault that made stopping necessary, or undefined where someone asked for it. */
+  readonly given = new Promise<Fault | undefined>((resolve) => {
+    this.#resolve = resolve
+  })
+
+  give(fault?: Fault): void {
+    this.#resolve(fault)
+    this.#controller.abort()
+  }
+}
+
+/** All get the same list: they begin a cluster together where there is none, and one that lost its directory finds the others. */
+function nodeFlags(
+  plan: NodePlan,
+  plans: readonly NodePlan[],
+  secretFile: string,
+  { settings, given }: Invocation,
+): string[] {
+  const everybody = plans.map(({ peerPort }) => `${HOST}:${peerPort}`)
+  const isNew = plans.every(({ hasHistory }) => !hasHistory)
+  const passedOn = NODE_KINDS.filter((key) => given.has(key) && key !== 'mysqlUrl')
+  const host = settings.devListen
+  const flags: [string, string][] = [
+    ['name', plan.name],
+    ['data', plan.directory],
+    ['listen', hostPortText({ host, port: plan.port })],
+    ['advertise', hostPortText({ host: near(host), port: plan.port })],
+    ['peer-listen', `${HOST}:${plan.peerPort}`],
+    ['secret-file', secretFile],
+    ['log-level', settings.logLevel === 'debug' ? 'debug' : 'info'],
+    ['join', everybody.join()],
+    // A write that came before all have joined would keep the others out.
+    ...(isNew ? [['await-members', String(plans.length)] as [string, string]] : []),
+    // They talk over loopback, where nobody else can listen.
+    ...(given.has('peerLinks') ? [] : [['peer-links', 'clear'] as [string, string]]),
+    ...passedOn.map((key): [string, string] => [setting(key).flag, String(settings[key])]),
+  ]
+  return flags.map(([flag, value]) => `--${flag}=${value}`)
+}
+
+const output = new Output({ fd: 1, gap: (lines) => `(${lines} lines could not be written here.)\n` })
+
+function say(line: string): void {
+  output.write(`${line}\n`)
+}
+
+function announce(plans: readonly NodePlan[], root: string, temporary: boolean): void {
+  const where = temporary ? `${root}, removed at the end` : root
+  say(
+    `Rotunda ${VERSION}: ${plans.length} ${plans.length === 1 ? 'node' : 'nodes'} on this machine, data in ${where}`,
+  )
+  const absent = leftOut(root, plans.length)
+  if (absent.length > 0)
+    say(`Members of this directory that are not started, and count as down: ${absent.join(', ')}`)
+}
+
+function celebrate(plans: readonly NodePlan[], supervisor: Supervisor): void {
+  for (const plan of plans) say(`  ${plan.name}  ${plan.url}  pid ${supervisor.pid(plan)}`)
+  say(`Peer ports, for traffic between nodes: ${plans.map(({ peerPort }) => peerPort).join(', ')}`)
+  const tookSeconds = (performance.now() / 1000).toFixed(1)
+  say(`Ready to serve after ${tookSeconds} s. Ctrl-C stops it. Try:`)
+  const [first, last] = [plans[0]!, plans.at(-1)!]
+  say(`  curl -X PUT --data-binary 'hello' ${first.url}/v1/kv/demo/greeting`)
+  say(`  curl ${last.url}/v1/kv/demo/greeting`)
+}
+
+/** Where the nodes of a development cluster live: names, ports, directories. The same directory gives the same plan again. */
+
+/** Where the nodes talk to each other. */
+export const HOST = '127.0.0.1'
+/** How far above a node's port for clients its port for the other nodes is, if that one is free. */
+const PEER_PORT_DISTANCE = 100
+
+export interface NodePlan {
+  readonly name: string
+  readonly port: number
+  /** Where clients on this machine reach it. */
+  readonly url: string
+  readonly peerPort: number
+  readonly directory: string
+  /** Its directory was there before. */
+  readonly hasHistory: boolean
+}
+
+export interface Wish {
+  readonly root: string
+  readonly nodes: number
+  readonly firstPort: number
+  /** Where the nodes serve clients. */
+  readonly host: string
+}
+
+/** Throws Fault where a port for clients is taken: those are promised. Ports between nodes are chosen anew where taken. */
+export async function planNodes({ root, nodes, firstPort, host }: Wish): Promise<NodePlan[]> {
+  const remembered = readPeerPorts(root)
+  const taken = new Set(Array.from({ length: nodes }, (_, index) => firstPort + index))
+  const plans: NodePlan[] = []
+  for (let index = 0; index < nodes; index++) {
+    const name = `n${index + 1}`
+    const port = firstPort + index
+    const why = await obstacle(host, port)
+    if (why?.code === 'EADDRINUSE') {
+      throw new Fault(`port ${port} of ${host}, for ${name}, is taken: choose others with --port`)
+    }
+    if (why !== undefined) throw cannotListen('listen', { host, port }, why)
+    const peerPort = await choosePeerPort(remembered[index] ?? port + PEER_PORT_DISTANCE, taken)
+    taken.add(peerPort)
+    const directory = join(root, name)
+    const url = `http://${hostPortText({ host: near(host), port })}`
+    plans.push({ name, port, url, peerPort, directory, hasHistory: exists(directory) })
+  }
+  writePeerPorts(root, plans)
+  return plans
+}
+
+/** The address itself, and loopback for "all addresses". */
+export function near(host: string): string {
+  if (!isWildcard(host)) return host
+  return host === '0.0.0.0' ? HOST : '::1'
+}
+
+/** The wished port or the next free one above it. */
+async function choosePeerPort(wished: number, taken: ReadonlySet<number>): Promise<number> {
+  for (let port = wished; port <= 65_535; port++) {
+    if (!taken.has(port) && (await isPortFree(HOST, port))) return port
+  }
+  throw new Fault(`no port above ${wished} of ${HOST} is free for the nodes among themselves`)
+}
+
+/** Nodes of an earlier run with more of them: members still, and down now. */
+export function leftOut(root: string, nodes: number): string[] {
+  const names: string[] = []
+  for (let index = nodes; exists(join(root, `n${index + 1}`)); index++) names.push(`n${index + 1}`)
+  return names
+}
+
+function exists(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false }) !== undefined
+}
+
+/** A cluster whose nodes all came back at other addresses at once could not find itself again. */
+const MEMORY = 'dev.json'
+
+function readPeerPorts(root: string): readonly number[] {
+  try {
+    const { peerPorts } = JSON.parse(readFileSync(join(root, MEMORY), 'utf8')) as { peerPorts: unknown }
+    return Array.isArray(peerPorts) ? peerPorts.filter(isPort) : []
+  } catch {
+    return []
+  }
+}
+
+function isPort(value: unknown): value is number {
+  return Number.isInteger(value) && (value as number) > 0 && (value as number) <= 65_535
+}
+
+function writePeerPorts(root: string, plans: readonly NodePlan[]): void {
+  const content = { version: 1, peerPorts: plans.map(({ peerPort }) => peerPort) }
+  writeFileSync(join(root, MEMORY), `${JSON.stringify(content)}\n`, { mode: 0o600 })
+}
+
+/** When a development cluster serves: each node is ready and sees all the others up. */
+
+/** Short against the time a node takes to start, long against the cost of asking. */
+const ASK_EVERY_MS = 40
+
+/** A start that takes longer than this wants a word about what it waits for. */
+const WORD_EVERY_MS = 10_000
+
+/** Resolves once every one of these nodes is ready and sees all of them up, or when aborted. Rejects never. */
+export async function untilReady(
+  plans: readonly NodePlan[],
+  signal: AbortSignal,
+  stillWaiting: (what: string) => void,
+): Promise<void> {
+  const names = plans.map(({ name }) => name)
+  let waiting = [...plans]
+  let nextWordMs = performance.now() + WORD_EVERY_MS
+  while (waiting.length > 0 && !signal.aborted) {
+    const obstacles = await Promise.all(waiting.map((plan) => whyNotReady(plan, names)))
+    waiting = waiting.filter((_, index) => obstacles[index] !== undefined)
+    if (waiting.length === 0) return
+    if (performance.now() > nextWordMs) {
+      stillWaiting(obstacles.filter((each) => each !== undefined).join('; '))
+      nextWordMs = performance.now() + WORD_EVERY_MS
+    }
+    await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS))
+  }
+}
+
+/** Why the cluster does not serve yet, as far as this node can tell. */
+async function whyNotReady(
+  { name, url: address }: NodePlan,
+  names: readonly string[],
+): Promise<string | undefined> {
+  const url = new URL(address)
+  try {
+    const health = await ask(url, { method: 'GET', path: '/health/ready' })
+    if (health.status !== 200) {
+      const { reasons = [] } = JSON.parse(health.body.toString()) as { reasons?: string[] }
+      return `${name} is not ready${reasons.length === 0 ? '' : ` (${reasons.join(' ')})`}`
+    }
+    const cluster = await ask(url, { method: 'GET', path: '/v1/cluster' })
+    const { members } = JSON.parse(cluster.body.toString()) as ClusterJson
+    const up = members.filter(({ status, liveness }) => status === 'member' && /^(self|up)$/.test(liveness))
+    const unseen = names.filter((each) => !up.some((member) => member.name === each))
+    return unseen.length === 0 ? undefined : `${name} does not see ${unseen.join(', ')}`
+  } catch {
+    return `${name} does not answer`
+  }
+}
+
+/**
+ * Keeps the nodes of a development cluster running. A node that ends while the cluster first comes up ends the attempt: its
+ * own line says why. Later, a node that dies is started again after a moment, long enough to see that the others go on; one
+ * that dies again and again at once is left alone.
+ */
+
+/** Time to try a write or two without the node. */
+const COMES_BACK_MS = 5_000
+/** A node that lived at least this long did not die of its own start. */
+const LIVED_MS = 10_000
+const MOST_QUICK_DEATHS = 3
+
+export interface Supervised {
+  readonly plans: readonly NodePlan[]
+  readonly flags: (plan: NodePlan) => readonly string[]
+  /** Settings that must not show in the process list. */
+  readonly env: NodeJS.ProcessEnv
+  /** The least level of the nodes' log lines that is shown. */
+  readonly level: string
+  readonly say: (line: string) => void
+}
+
+const LEVELS = ['debug', 'info', 'warn', 'error']
+
+export class Supervisor {
+  readonly #options: Supervised
+  readonly #nodes = new Map<string, NodeProcess>()
+  readonly #quickDeaths = new Map<string, number>()
+  /** Names of nodes that are not up to serve, as far as they have said. */
+  readonly #away = new Set<string>()
+  readonly #comebacks = new Set<NodeJS.Timeout>()
+  #phase: 'starting' | 'running' | 'stopping' = 'starting'
+  /** Called when a node ends while the cluster comes up. */
+  onFailedStart: (fault: Fault) => void = () => {}
+
+  constructor(options: Supervised) {
+    this.#options = options
+  }
+
+  /** Starts all nodes; `running()` tells when they are up. */
+  start(): void {
+    for (const plan of this.#options.plans) this.#launch(plan)
+  }
+
+  running(): void {
+    this.#phase = 'running'
+  }
+
+  pid(plan: NodePlan): number | undefined {
+    return this.#nodes.get(plan.name)?.pid
+  }
+
+  async stop(): Promise<void> {
+    this.#phase = 'stopping'
+    for (const timer of this.#comebacks) clearTimeout(timer)
+    const stops = [...this.#nodes].map(async ([name, node]) => {
+      if (!(await node.stop())) this.#options.say(`${name} did not stop in time and was killed.`)
+    })
+    await Promise.all(stops)
+  }
+
+  kill(): void {
+    this.#phase = 'stopping'
+    for (const node of this.#nodes.values()) node.kill()
+  }
+
+  #launch(plan: NodePlan): void {
+    const { name } = plan
+    const node = new NodeProcess(this.#options.flags(plan), this.#options.env, {
+      logged: (line) => this.#logged(plan, line),
+      said: (line) => this.#options.say(`${name}: ${line}`),
+      ended: (how, code) => this.#ended(plan, node, how, code),
+    })
+    this.#nodes.set(name, node)
+    this.#away.add(name)
+  }
+
+  #logged(plan: NodePlan, { level, event, text }: LogLine): void {
+    if (event === 'ready') {
+      this.#away.delete(plan.name)
+      if (this.#phase === 'running') this.#cameBack(plan)
+    }
+    // Nodes look in vain for one that we know to be away. Telling that too would only worry.
+    const knownAnyway = event === 'dial-failed' && this.#away.size > 0
+    if (!knownAnyway && LEVELS.indexOf(level) >= LEVELS.indexOf(this.#options.level)) {
+      this.#options.say(readableLine(text).trimEnd())
+    }
+  }
+
+  #cameBack(plan: NodePlan): void {
+    this.#options.say(`${plan.name} is back: ${plan.url} (pid ${this.pid(plan)})`)
+  }
+
+  #ended(plan: NodePlan, node: NodeProcess, how: string, code: number | null): void {
+    const { name } = plan
+    this.#nodes.delete(name)
+    this.#away.add(name)
+    if (this.#phase === 'stopping') return
+    if (this.#phase === 'starting') return this.onFailedStart(new Fault(`${name} ${how}; it says why above`))
+    const livedMs = performance.now() - node.startedAtMs
+    const deaths = livedMs < LIVED_MS ? (this.#quickDeaths.get(name) ?? 0) + 1 : 1
+    this.#quickDeaths.set(name, deaths)
+    const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others go on.`
+    if (deaths > MOST_QUICK_DEATHS) {
+      this.#options.say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
+    } else {
+      this.#options.say(`${what} It starts again in ${COMES_BACK_MS / 1000} s.`)
+      this.#comeBackLater(plan)
+    }
+  }
+
+  #comeBackLater(plan: NodePlan): void {
+    const timer = setTimeout(() => {
+      this.#comebacks.delete(timer)
+      this.#launch(plan)
+    }, COMES_BACK_MS)
+    this.#comebacks.add(timer)
+  }
+}
+
+/** One node of a development cluster as a process of its own, and what it says. */
+
+const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
+
+/** A node ends its requests in flight within 10 s; past this it hangs. */
+const PATIENCE_MS = 15_000
+
+export interface LogLine {
+  readonly level: string
+  readonly event: string
+  /** The whole line, JSON. */
+  readonly text: string
+}
+
+export interface Ears {
+  logged(line: LogLine): void
+  /** A line that is not of the log: a crash, a fault. */
+  said(line: string): void
+  /** The process is gone, in words: "was killed by SIGKILL", "ended with exit code 1". Everything it said was told before. */
+  ended(how: string, code: number | null): void
+}
+
+export class NodeProcess {
+  readonly startedAtMs = performance.now()
+  readonly #child: ChildProcess
+  readonly #gone: Promise<void>
+
+  /** Starts `rotunda start` with these flags and variables. It stops when our end of its standard input closes, also when we are killed. */
+  constructor(flags: readonly string[], env: NodeJS.ProcessEnv, ears: Ears) {
+    this.#child = spawn(process.execPath, [LAUNCHER, 'start', ...flags, '--stop-with-parent'], {
+      stdio: ['pipe', 'pipe', 'pipe'],
+      env: { ...childEnvironment(process.env), ...env },
+      // Ctrl-C in the terminal is for us; we stop the nodes.
+      detached: process.platform !== 'win32',
+      windowsHide: true,
+    })
+    this.#child.stdin?.on('error', () => {})
+    createInterface({ input: this.#child.stdout! }).on('line', (line) => {
+      const parsed = parseLine(line)
+      if (parsed === undefined) ears.said(line)
+      else ears.logged(parsed)
+    })
+    createInterface({ input: this.#child.stderr! }).on('line', (line) => ears.said(line))
+    this.#gone = new Promise((resolve) => {
+      this.#child.once('error', (error) => {
+        ears.ended(`could not be started: ${error.message}`, null)
+        resolve()
+      })
+      this.#child.once('close', (code, signal) => {
+        ears.ended(signal === null ? `ended with exit code ${code}` : `was killed by ${signal}`, code)
+        resolve()
+      })
+    })
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid
+  }
+
+  /** Lets it end its requests in flight. True when it did so in time, false when it had to be killed. */
+  async stop(): Promise<boolean> {
+    this.#child.stdin?.end()
+    let timer: NodeJS.Timeout | undefined
+    const late = new Promise<boolean>((resolve) => {
+      timer = setTimeout(() => resolve(false), PATIENCE_MS)
+    })
+    const stopped = await Promise.race([this.#gone.then(() => true), late])
+    clearTimeout(timer)
+    if (!stopped) this.kill()
+    await this.#gone
+    return stopped
+  }
+
+  kill(): void {
+    this.#child.kill('SIGKILL')
+  }
+}
+
+/** Settings meant for us must not reach the nodes behind our back: they get theirs as flags. */
+function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !/^rotunda_/i.test(name)))
+}
+
+function parseLine(text: string): LogLine | undefined {
+  try {
+    const { level, event } = JSON.parse(text) as Record<string, unknown>
+    return typeof level === 'string' && typeof event === 'string' ? { level, event, text } : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,29 @@
+import { findingsOf, LOOKED_AT, notBegun } from '../../findings/checks.js'
+import { type Finding, URGENCIES } from '../../findings/finding.js'
+import { machinesOf, named } from '../../findings/members.js'
+import { lookBy } from '../remote/member-routes.js'
+import type { Invocation } from '../resolve.js'
+import { oneLine, printJson, printLine } from '../terminal.js'
+
+/** `rotunda doctor`: what is wrong with the cluster or soon will be, and what to do. Exit code 0 where nothing needs anybody. */
+export async function doctor({ settings }: Invocation): Promise<number> {
+  const look = await lookBy(settings.url, settings.timeout)
+  const findings = typeof look === 'string' ? [notBegun(look)] : findingsOf(look)
+  const members = typeof look === 'string' ? [] : machinesOf(look.members).map(([{ name }]) => name)
+  if (settings.json) await printJson({ members, lookedAt: LOOKED_AT, findings })
+  else if (findings.length === 0) await printLine(allIsWell(members))
+  else await printLine(findings.map(lines).join('\n'))
+  return findings.length === 0 ? 0 : 1
+}
+
+const WIDEST = Math.max(...URGENCIES.map(({ length }) => length)) + 2
+
+/** What members say may stand in it. */
+function lines({ urgency, problem, remedy }: Finding): string {
+  return `${urgency.padEnd(WIDEST)}${oneLine(problem)}\n${' '.repeat(WIDEST)}${oneLine(remedy)}`
+}
+
+function allIsWell(members: readonly string[]): string {
+  const whose = members.length === 1 ? '1 member' : `${members.length} members`
+  return `All is well with ${whose}: ${named(LOOKED_AT)}`
+}

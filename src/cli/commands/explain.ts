@@ -1,0 +1,44 @@
+/** `rotunda explain BUCKET KEY`: where a key lives, and what each of its nodes holds of it. */
+import { answerText, type Explained, lettered, verdict, versionText } from '../../findings/replicas.js'
+import { ask, json } from '../remote/http.js'
+import { shownKey } from '../remote/keys.js'
+import type { Invocation } from '../resolve.js'
+import { oneLine, printJson, printLine, table } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+export async function explain({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, key] = operands as [string, string]
+  const { url, timeout: timeoutMs } = settings
+  const path = `/v1/explain/${encoded(bucket)}/${encoded(key)}`
+  const answer = await ask(url, { method: 'GET', path, timeoutMs })
+  const explained = json<Explained>(answer, url, ['preferenceList', 'replicas'])
+  if (settings.json) await printJson(explained)
+  else await printLine(explainedText(shownKey(bucket, key), explained))
+  return 0
+}
+
+function encoded(text: string): string {
+  if (text !== '.' && text !== '..') return encodeURIComponent(text)
+  throw new UsageError('what is between here and the node takes dots alone for a part of the path')
+}
+
+function explainedText(key: string, { partition, preferenceList, replicas }: Explained): string {
+  const { versions, held } = lettered(replicas)
+  const owners = preferenceList.filter(({ owner }) => owner).map(({ name }) => name)
+  const rest = preferenceList.filter(({ owner }) => !owner).map(({ name }) => name)
+  const then = rest.length === 0 ? '' : `; fallbacks, where they are away: ${rest.join(', ')}`
+  const rows = replicas.map((replica, index) => [
+    replica.name,
+    replica.hint ? 'holds a hint' : owners.includes(replica.name) ? 'owner' : '',
+    replica.tookMs === null ? '' : `${replica.tookMs.toFixed(1)} ms`,
+    replica.answer === 'ok' ? held[index]!.join(' ') : oneLine(answerText(replica)),
+  ])
+  return [
+    `${key} is in partition ${partition}. Its owners are ${owners.join(', ')}${then}`,
+    '',
+    table(['NODE', 'AS', 'TOOK', 'HOLDS'], rows),
+    '',
+    ...versions.map(({ letter, version }) => `${letter}  ${oneLine(versionText(version))}`),
+    verdict(replicas, held),
+  ].join('\n')
+}

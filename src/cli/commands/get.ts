@@ -1,0 +1,63 @@
+import { type Answer, ask, Fault, isOfNode, json, refusal } from '../remote/http.js'
+import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
+import type { Invocation } from '../resolve.js'
+import { complain, personReads, print, printJson } from '../terminal.js'
+
+/** `rotunda get BUCKET KEY`: the value's bytes on standard output, or every version as JSON. */
+export async function get({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, key] = operands as [string, string]
+  const every = settings.versions || settings.json
+  const answer = await ask(settings.url, {
+    method: 'GET',
+    path: kvPath(bucket, key, settings.key64),
+    query: { r: settings.r, timeout: settings.timeout?.toString(), versions: every ? 'true' : undefined },
+    headers: { Accept: every ? 'application/json' : '*/*' },
+    timeoutMs: settings.timeout,
+  })
+  if (settings.showContext) showContext(answer)
+  const name = shownKey(bucket, key)
+  if (answer.status === 404 && isMissing(answer)) {
+    const typed = /^\w[\w.-]*$/.test(bucket) ? bucket : 'BUCKET'
+    const fault = new Fault(`nothing is stored at ${name}; "rotunda list ${typed}" shows what is in there`)
+    if (!every || !answer.body.includes('"versions"')) throw fault
+    await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
+    throw fault
+  }
+  if (every) await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
+  else if (answer.status === 200 && isOfNode(answer)) await printValue(answer)
+  else if (answer.status === 300) {
+    const { versions } = json<{ versions: unknown[] }>(answer, settings.url, ['versions'])
+    throw new Fault(severalVersions(versions, name))
+  } else throw refusal(answer, settings.url)
+  return 0
+}
+
+/** A node says so in its own form, and what it says of a key varies by Accept; anything else that answers 404 is no node, or none at this path. */
+function isMissing({ headers, body }: Answer): boolean {
+  const isOurs =
+    headers['content-type']?.startsWith('application/json') === true && body.includes('"NOT_FOUND"')
+  return isOurs && headers.vary?.toLowerCase().includes('accept') === true
+}
+
+function showContext({ headers }: Answer): void {
+  const context = headers['rotunda-context']
+  if (typeof context === 'string') process.stderr.write(`context: ${context}\n`)
+  else complain('this answer has no context: nothing was ever known of the key')
+}
+
+/** On a terminal the prompt should not follow the value on its last line, and a person is told when the value expires. */
+async function printValue(answer: Answer): Promise<void> {
+  const { body } = answer
+  await print(body)
+  if (!personReads()) return
+  if (body.at(-1) !== 0x0a) await print('\n')
+  const expiresAt = expiryOf(answer)
+  if (expiresAt !== undefined) process.stderr.write(`${expirySentence(expiresAt)}\n`)
+}
+
+function severalVersions(versions: readonly unknown[], name: string): string {
+  return (
+    `${name} has ${versions.length} siblings: see them with --versions, ` +
+    'then put the merged value with --context, or another one with --replace'
+  )
+}

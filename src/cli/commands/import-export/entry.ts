@@ -1,0 +1,264 @@
+/**
+ * A key with what it holds, and the line of JSON that says the same:
+ *
+ *     {"key":"alice","value":"milk","contentType":"text/plain"}     a text is the value's UTF-8
+ *     {"key":"bob","value":{"items":["milk"]}}                      anything else is stored as JSON, as it stands there
+ *     {"key64":"_w","value64":"AAE="}                               bytes that are no text
+ *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      concurrent versions
+ */
+import { isUtf8 } from 'node:buffer'
+import { plainJson } from '../../../io/plain-json.js'
+import { JsonMistake, parseJsonObject } from '../../json-object.js'
+import { complain } from '../../terminal.js'
+import { time } from '../../values.js'
+
+export interface Version {
+  readonly value: Uint8Array
+  /** Undefined: the usual one. */
+  readonly contentType?: string | undefined
+  readonly contentEncoding?: string | undefined
+  readonly meta?: Readonly<Record<string, string>> | undefined
+  /** ISO 8601. Undefined: the default of the bucket that it is imported into. */
+  readonly expiresAt?: string | undefined
+}
+
+export interface Entry {
+  readonly key: Uint8Array
+  /** One at least; several are concurrent. */
+  readonly versions: readonly Version[]
+}
+
+/** Why a line is no entry, for whoever wrote it. */
+export class NoEntry extends Error {
+  override name = 'NoEntry'
+}
+
+const JSON_TYPE = 'application/json'
+const USUAL_TYPE = 'application/octet-stream'
+
+/** Without its line end. */
+export function lineOf({ key, versions }: Entry): string {
+  const name = isUtf8(key) ? `"key":${text(key)}` : `"key64":"${Buffer.from(key).toString('base64url')}"`
+  // Nodes show concurrent versions in any order: the same ones make the same line.
+  const all = versions.map(fieldsOf).sort()
+  if (all.length === 1) return `{${name},${all[0]}}`
+  return `{${name},"versions":[${all.map((fields) => `{${fields}}`).join(',')}]}`
+}
+
+function text(bytes: Uint8Array): string {
+  return plainJson(JSON.stringify(Buffer.from(bytes).toString()))
+}
+
+function fieldsOf({
+  value,
+  contentType = USUAL_TYPE,
+  contentEncoding,
+  meta = {},
+  expiresAt,
+}: Version): string {
+  const document = contentType === JSON_TYPE ? documentIn(value) : undefined
+  const rest = {
+    ...(contentType !== USUAL_TYPE && document === undefined && { contentType }),
+    ...(contentEncoding !== undefined && { contentEncoding }),
+    ...(Object.keys(meta).length > 0 && { meta }),
+    expiresAt,
+  }
+  const others = plainJson(JSON.stringify(rest)).slice(1, -1)
+  return `${valueField(value, document)}${others === '' ? '' : `,${others}`}`
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: texts have none of these
+const NO_TEXT = /[\x00-\x08\x0e-\x1f]/
+
+function valueField(value: Uint8Array, document: string | undefined): string {
+  if (document !== undefined) return `"value":${document}`
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  if (isUtf8(bytes) && !NO_TEXT.test(bytes.toString())) return `"value":${text(bytes)}`
+  return `"value64":"${bytes.toString('base64')}"`
+}
+
+/** JSON that can stand in the line as it is, byte for byte. A text is none: as a value it would mean itself. */
+function documentIn(value: Uint8Array): string | undefined {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  if (!isUtf8(bytes)) return undefined
+  const json = bytes.toString()
+  if (!/^[^\s"]/.test(json) || /\s$|[\r\n]/.test(json) || plainJson(json) !== json) return undefined
+  try {
+    JSON.parse(json)
+    return json
+  } catch {
+    return undefined
+  }
+}
+
+const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta', 'expiresAt']
+const VALUES = ['value', 'value64']
+const OF_VERSION = [...VALUES, ...ATTRIBUTES]
+const OF_ENTRY = ['key', 'key64', 'versions', ...OF_VERSION]
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** Throws NoEntry. */
+export function entryIn(line: string): Entry {
+  const fields = parsed(line)
+  const key = bytesOf(fields, 'key', 'key64')
+  if (typeof key !== 'string' && !(key instanceof Uint8Array))
+    throw new NoEntry(`its key is ${JSON.stringify(key)}: write it as a text, "${String(key)}"`)
+  if (key.length === 0) throw new NoEntry('its key is empty')
+  const { versions } = fields
+  if (versions === undefined) {
+    refuseUnknown(fields, OF_ENTRY)
+    return { key: Buffer.from(key), versions: [versionIn(fields, () => sourceOf(line, 'value'))] }
+  }
+  const isList = Array.isArray(versions) && versions.length > 0
+  if (!isList) throw new NoEntry('its versions are no list of some')
+  refuseUnknown(fields, ['key', 'key64', 'versions'])
+  const sources = elementsOf(sourceOf(line, 'versions'))
+  return {
+    key: Buffer.from(key),
+    versions: versions.map((version: unknown, index) => {
+      if (!isObject(version)) throw new NoEntry('one of its versions is no object')
+      refuseUnknown(version, OF_VERSION)
+      return versionIn(version, () => sourceOf(sources[index]!, 'value'))
+    }),
+  }
+}
+
+function isObject(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function parsed(line: string): Fields {
+  let value: unknown
+  try {
+    value = JSON.parse(line)
+  } catch {
+    throw new NoEntry(mistakeIn(line))
+  }
+  if (isObject(value)) return value
+  throw new NoEntry('it is no JSON object such as {"key": "a", "value": "b"}')
+}
+
+/** What this reader says is the same on every version of Node. */
+function mistakeIn(line: string): string {
+  if (/\}\s*\r\s*\{/.test(line))
+    return 'lines end in CR alone here, as on old Macs; write them anew with LF: tr "\\r" "\\n" <FILE >NEW'
+  const isObjects = line.trimStart().startsWith('{')
+  if (!isObjects) return 'it is no JSON object such as {"key": "a", "value": "b"}'
+  try {
+    parseJsonObject(line)
+    return 'it is no JSON'
+  } catch (error) {
+    if (!(error instanceof JsonMistake)) throw error
+    return `it is no JSON (column ${error.at + 1}): ${error.message.replace('the file ends', 'the line ends')}`
+  }
+}
+
+function refuseUnknown(fields: Fields, known: readonly string[]): void {
+  const unknown = Object.keys(fields).find((name) => !known.includes(name))
+  if (unknown !== undefined)
+    throw new NoEntry(
+      `nothing is known of its field ${JSON.stringify(unknown.slice(0, 40))}; there are ${known.join(', ')}`,
+    )
+}
+
+/** The text, or the bytes of the field that has them in base64, in either alphabet. */
+function bytesOf(fields: Fields, name: string, name64: string): unknown {
+  const [plain, encoded] = [fields[name], fields[name64]]
+  if (plain === undefined && encoded === undefined) throw new NoEntry(`it has no ${name}`)
+  if (plain !== undefined && encoded !== undefined) throw new NoEntry(`it has both ${name} and ${name64}`)
+  if (encoded === undefined) {
+    if (typeof plain === 'string' && /\p{Surrogate}/u.test(plain))
+      throw new NoEntry(`its ${name} has half of a surrogate pair, which has no bytes`)
+    return plain
+  }
+  if (typeof encoded !== 'string' || !/^[\w+/-]*={0,2}$/.test(encoded))
+    throw new NoEntry(`its ${name64} is no base64`)
+  return Buffer.from(encoded, 'base64')
+}
+
+function versionIn(fields: Fields, source: () => string): Version {
+  const given = bytesOf(fields, 'value', 'value64')
+  const isBytes = given instanceof Uint8Array
+  const isJson = !isBytes && typeof given !== 'string'
+  const value = isBytes ? given : Buffer.from(isJson ? source() : given)
+  const { contentType = isJson ? JSON_TYPE : undefined, contentEncoding, meta } = fields
+  for (const [name, text] of Object.entries({ contentType, contentEncoding }))
+    if (text !== undefined && typeof text !== 'string') throw new NoEntry(`its ${name} is no text`)
+  if (
+    meta !== undefined &&
+    !(isObject(meta) && Object.values(meta).every((text) => typeof text === 'string'))
+  )
+    throw new NoEntry('its meta is no object of texts')
+  return { value, contentType, contentEncoding, meta, ...expiryIn(fields) } as Version
+}
+
+function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
+  if (expiresAt === undefined || expiresAt === null) return {}
+  try {
+    return { expiresAt: time(typeof expiresAt === 'string' ? expiresAt : JSON.stringify(expiresAt)) }
+  } catch (error) {
+    throw new NoEntry(`its expiresAt ${(error as Error).message}`)
+  }
+}
+
+/** How the value of a member stands in the text of an object: numbers may be more exact there than any that JavaScript has. The text is known to be JSON. */
+function sourceOf(object: string, name: string): string {
+  const parts = elementsOf(object)
+  // Of two with the same name the last one counts, as for JSON.parse.
+  const found = parts.findLast((part) => JSON.parse(part.slice(0, endOfText(part))) === name)!
+  return found.slice(found.indexOf(':', endOfText(found)) + 1).trim()
+}
+
+/** The text of each element of a list, or of each member of an object with its name. */
+function elementsOf(json: string): string[] {
+  const whole = json.trim()
+  const found: string[] = []
+  let depth = 0
+  let start = 1
+  for (let at = 0; at < whole.length; at++) {
+    const char = whole[at]
+    if (char === '"') at = endOfText(whole, at) - 1
+    else if (char === '{' || char === '[') depth++
+    else if (char === '}' || char === ']') depth--
+    if ((char === ',' && depth === 1) || depth === 0) {
+      found.push(whole.slice(start, at).trim())
+      start = at + 1
+    }
+  }
+  return found
+}
+
+/** Behind the closing quote of the text that begins at `start`. */
+function endOfText(json: string, start = json.indexOf('"')): number {
+  for (let at = start + 1; ; at++) {
+    if (json[at] === '\\') at++
+    else if (json[at] === '"') return at + 1
+  }
+}
+
+/** What an import or an export had to leave out, each with its reason: the first ones by name, the others by their number. */
+
+const MOST_TOLD = 20
+
+export interface Left {
+  /** A line, a file or a key. */
+  readonly what: string
+  readonly reason: string
+}
+
+export class LeftOut {
+  readonly told: Left[] = []
+  count = 0
+
+  add(what: string, reason: string): void {
+    this.count++
+    if (this.told.length < MOST_TOLD) this.told.push({ what, reason })
+  }
+
+  complain(): void {
+    for (const { what, reason } of this.told) complain(`${what}: ${reason}`)
+    const more = this.count - this.told.length
+    if (more > 0) complain(`and ${more} more`)
+  }
+}

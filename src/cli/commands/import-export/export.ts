@@ -1,0 +1,126 @@
+/** `rotunda export BUCKET FILE|DIR|-`: what its keys hold, as lines of JSON or as files. */
+
+import type { Client } from '../../../client/client.js'
+import { bytesText, duration } from '../../../findings/amounts.js'
+import { limits } from '../../../limits.js'
+import { faultOf, listed, reach } from '../../remote/client.js'
+import type { Invocation } from '../../resolve.js'
+import { complain, jsonText, LiveLine, oneLine, print } from '../../terminal.js'
+import { type Entry, LeftOut, NoEntry } from './entry.js'
+import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
+
+/** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
+const PATIENCE_MS = 30_000
+const EXIT_INTERRUPTED = 130
+
+export async function exportEntries({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, to] = operands as [string, string]
+  const client = await reach(settings.url, { timeoutMs: PATIENCE_MS })
+  const sink = (await isDirectoryMeant(to)) ? await toDirectory(to) : await toLines(to)
+  const reader = new Reader(client, bucket, sink)
+  const begunMs = performance.now()
+  const seconds = () => (performance.now() - begunMs) / 1_000
+  const line = new LiveLine(() => progress(reader, seconds()))
+  const stopped = () => {
+    line.end()
+    sink.abandon()
+    complain('stopped: what was exported is not whole')
+    process.exit(EXIT_INTERRUPTED)
+  }
+  process.once('SIGINT', stopped)
+  try {
+    await reader.read(settings.prefix)
+    await sink.end()
+  } catch (error) {
+    sink.abandon()
+    throw faultOf(error)
+  } finally {
+    process.off('SIGINT', stopped)
+    line.end()
+    await client.close()
+  }
+  const { keys, bytes, leftOut } = reader
+  leftOut.complain()
+  if (keys + leftOut.count === 0)
+    complain(`no key is in ${bucket}${settings.prefix ? ' that begins so' : ''}`)
+  const told = settings.json
+    ? jsonText({
+        ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },
+        seconds: Number(seconds().toFixed(3)),
+      })
+    : summaryText(bucket, to, reader, seconds())
+  // Standard output may be what was exported.
+  if (to !== '-') await print(`${told}\n`)
+  else if (settings.json || process.stderr.isTTY) process.stderr.write(`${told}\n`)
+  return leftOut.count === 0 ? 0 : 1
+}
+
+function progress({ keys, bytes }: Reader, seconds: number): string {
+  const rate = Math.round(keys / seconds).toLocaleString('en-US')
+  return `${keys.toLocaleString('en-US')} keys, ${bytesText(bytes)}, ${rate} keys/s`
+}
+
+function summaryText(bucket: string, to: string, { keys, bytes, leftOut }: Reader, seconds: number): string {
+  const amount = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'} (${bytesText(bytes)})`
+  const where = to === '-' ? '' : ` into ${oneLine(to)}`
+  const exported = `Exported ${amount} of ${oneLine(bucket)}${where}, in ${duration(seconds)}`
+  return leftOut.count === 0 ? exported : `${exported}; ${leftOut.count.toLocaleString('en-US')} not exported`
+}
+
+/** Reads the keys of a bucket, many at a time, and gives them on in their order. */
+
+const MOST_AT_ONCE = 256
+/** Values that are read ahead take about so much, as far as the last ones tell. */
+const BYTES_AT_ONCE = 32 * 1024 * 1024
+
+export class Reader {
+  readonly #client: Client
+  readonly #bucket: string
+  readonly #sink: Sink
+  readonly leftOut = new LeftOut()
+  keys = 0
+  bytes = 0
+  /** Nothing is known of them at first. */
+  #largestBytes: number = limits.valueBytes
+
+  constructor(client: Client, bucket: string, sink: Sink) {
+    this.#client = client
+    this.#bucket = bucket
+    this.#sink = sink
+  }
+
+  /** Throws what a call of the client was refused with. */
+  async read(prefix: string | undefined): Promise<void> {
+    const ahead: Promise<() => Promise<void>>[] = []
+    for await (const key of listed(this.#client, this.#bucket, prefix)) {
+      ahead.push(this.#made(key))
+      while (ahead.length >= Math.min(MOST_AT_ONCE, BYTES_AT_ONCE / this.#largestBytes))
+        await (await ahead.shift()!)()
+    }
+    for (const made of ahead) await (await made)()
+  }
+
+  /** What is left to do when its turn comes. It never rejects: nobody may be waiting yet. */
+  async #made(key: Uint8Array): Promise<() => Promise<void>> {
+    try {
+      const fields = { op: 'get', bucket: this.#bucket, key }
+      const reply = await this.#client.call(fields, false, this.#client.deadline({}))
+      const { versions = [] } = reply as Partial<Entry>
+      // Deleted since it was listed.
+      if (versions.length === 0) return async () => {}
+      const bytes = versions.reduce((sum, { value }) => sum + value.length, 0)
+      this.#largestBytes = Math.max(bytes, this.#largestBytes * 0.99, 1)
+      const made = await this.#sink.make({ key, versions })
+      return async () => {
+        await this.#sink.take(made)
+        this.keys++
+        this.bytes += bytes
+      }
+    } catch (error) {
+      return async () => {
+        if (!(error instanceof NoEntry)) throw error
+        this.leftOut.add(Buffer.from(key).toString(), error.message)
+      }
+    }
+  }
+}

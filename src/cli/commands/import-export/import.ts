@@ -1,0 +1,342 @@
+/** `rotunda import BUCKET FILE|DIR|-`: stores what lines of JSON or the files of a directory say. */
+
+import { isUtf8 } from 'node:buffer'
+import { setMaxListeners } from 'node:events'
+import { createReadStream } from 'node:fs'
+import { readdir, readFile, stat } from 'node:fs/promises'
+import type { Client } from '../../../client/client.js'
+import { RotundaError } from '../../../client/errors.js'
+import { bytesText, count, duration } from '../../../findings/amounts.js'
+import { whyUnreadable } from '../../../io/text-file.js'
+import { limits } from '../../../limits.js'
+import { Room } from '../../concurrency.js'
+import { faultOf, reach } from '../../remote/client.js'
+import { Fault } from '../../remote/http.js'
+import type { Invocation } from '../../resolve.js'
+import { complain, LiveLine, oneLine, printJson, printLine } from '../../terminal.js'
+import { load as backupIn } from '../backup/manifest.js'
+import { type Entry, entryIn, LeftOut, NoEntry } from './entry.js'
+import { linesOf } from './lines.js'
+
+/** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
+const PATIENCE_MS = 30_000
+const EXIT_INTERRUPTED = 130
+
+interface Source {
+  readonly items: AsyncIterable<Item>
+  /** How much of it was read, from 0 to 1, where that is known. */
+  readonly share: () => number | undefined
+}
+
+export async function importEntries({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, from] = operands as [string, string]
+  const source = await sourceOf(from)
+  const client = await reach(settings.url, { timeoutMs: PATIENCE_MS })
+  const begunMs = performance.now()
+  const writer = new Writer(client, bucket)
+  const seconds = () => (performance.now() - begunMs) / 1_000
+  const line = new LiveLine(() => progress(writer, source.share(), seconds()))
+  const stopped = () => {
+    line.end()
+    complain(`stopped: ${count(writer.keys, 'key')} stored; the same command again stores them all`)
+    process.exit(EXIT_INTERRUPTED)
+  }
+  process.once('SIGINT', stopped)
+  try {
+    await writer.store(placed(source.items, settings))
+  } catch (error) {
+    if (!(error instanceof Fault) || writer.keys === 0) throw error
+    throw new Fault(
+      `${error.message}; ${count(writer.keys, 'key')} stored before: begin it again for the others`,
+    )
+  } finally {
+    process.off('SIGINT', stopped)
+    line.end()
+    await client.close()
+  }
+  const { keys, bytes, leftOut } = writer
+  leftOut.complain()
+  if (writer.expired > 0)
+    complain(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
+  if (keys + leftOut.count === 0) complain(`nothing is in ${from}${settings.prefix ? ' that begins so' : ''}`)
+  const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
+  if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
+  else await printLine(summaryText(bucket, writer, seconds()))
+  return leftOut.count === 0 ? 0 : 1
+}
+
+function progress({ keys, bytes }: Writer, share: number | undefined, seconds: number): string {
+  const rate = Math.round(keys / seconds).toLocaleString('en-US')
+  const left =
+    share === undefined || share < 0.01 ? '' : `, ${duration((seconds * (1 - share)) / share)} left`
+  const part = share === undefined ? '' : `${Math.floor(100 * share)} %  `
+  return `${part}${keys.toLocaleString('en-US')} keys, ${bytesText(bytes)}, ${rate} keys/s${left}`
+}
+
+function summaryText(bucket: string, { keys, bytes, leftOut }: Writer, seconds: number): string {
+  const stored = `Stored ${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'} (${bytesText(bytes)}) in ${oneLine(bucket)}, in ${duration(seconds)}`
+  return leftOut.count === 0 ? stored : `${stored}; ${leftOut.count.toLocaleString('en-US')} not stored`
+}
+
+async function sourceOf(from: string): Promise<Source> {
+  if (from === '-') {
+    if (process.stdin.isTTY) process.stderr.write('Type lines of JSON; end them with Ctrl-D.\n')
+    return { items: itemsOfLines(process.stdin, 'standard input'), share: () => undefined }
+  }
+  const there = await stat(from).catch((error) => {
+    throw new Fault(`${from} ${whyUnreadable(error)}`)
+  })
+  if (there.isDirectory()) {
+    if ((await backupIn(from).catch(() => undefined)) !== undefined)
+      throw new Fault(`${from} is a backup: "rotunda restore" brings it back, with all its buckets`)
+    return { items: itemsOfFiles(from), share: () => undefined }
+  }
+  const stream = createReadStream(from, { highWaterMark: 256 * 1024 })
+  const share = () =>
+    there.isFile() && there.size > 0 ? Math.min(1, stream.bytesRead / there.size) : undefined
+  return { items: itemsOfLines(stream, from), share }
+}
+
+async function* itemsOfLines(stream: AsyncIterable<Buffer>, name: string): AsyncGenerator<Item> {
+  for await (const { number, text } of linesOf(stream, name)) {
+    if (number === 1 && text?.trimStart().startsWith('['))
+      throw new Fault(
+        `${name} holds a list, and it takes one JSON object a line: jq -c '.[]' FILE | rotunda import BUCKET -`,
+      )
+    if (text?.trim() !== '') yield itemOf(`line ${number}`, text)
+  }
+}
+
+function itemOf(place: string, text: string | undefined): Item {
+  if (text === undefined) return { place, reason: 'it is not in UTF-8' }
+  try {
+    const entry = entryIn(text)
+    return { place, key: entry.key, bytes: text.length, entry: () => entry }
+  } catch (error) {
+    if (!(error instanceof NoEntry)) throw error
+    return { place, reason: error.message }
+  }
+}
+
+async function* itemsOfFiles(from: string): AsyncGenerator<Item> {
+  const directory = Buffer.from(from)
+  for await (const { path, bytes, reason } of filesIn(directory)) {
+    const place = path.toString()
+    if (reason !== undefined) yield { place, reason }
+    else yield { place, key: path, bytes, entry: () => entryOf(directory, path) }
+  }
+}
+
+/** Those that begin with --prefix, each below --under. */
+async function* placed(
+  items: AsyncIterable<Item>,
+  { prefix = '', under = '' }: Invocation['settings'],
+): AsyncGenerator<Item> {
+  const [begins, before] = [Buffer.from(prefix), Buffer.from(under)]
+  for await (const item of items) {
+    if (item.reason !== undefined) yield item
+    else if (begins.equals(item.key.subarray(0, begins.length)))
+      yield {
+        ...item,
+        entry: async () => ({ ...(await item.entry()), key: Buffer.concat([before, item.key]) }),
+      }
+  }
+}
+
+/** Puts entries into a bucket, many at a time. */
+
+/** Writes under way, and bytes of their values: enough that no node waits for the one that asks. */
+const AT_ONCE = 256
+const BYTES_AT_ONCE = 32 * 1024 * 1024
+
+/** What the same key and value would always be answered with: the others go on. */
+const OF_ONE = new Set(['BAD_KEY', 'BAD_PARAM', 'TOO_LARGE', 'TOO_MANY_SIBLINGS'])
+const OF_ALL = new Set(['UNAUTHENTICATED', 'FORBIDDEN'])
+/** So many others without one success between them, and nothing is to be hoped for. */
+const HOPELESS = 64
+
+/** Something to be stored, or why it is not. */
+export type Item = {
+  /** Where it stands, for whoever looks for it: "line 3", or the path of a file. */
+  readonly place: string
+} & (
+  | { readonly reason: string }
+  | {
+      readonly key: Uint8Array
+      /** About what it takes in memory. */
+      readonly bytes: number
+      readonly entry: () => Entry | Promise<Entry>
+      readonly reason?: undefined
+    }
+)
+
+export class Writer {
+  readonly #client: Client
+  readonly #bucket: string
+  readonly #room = new Room(AT_ONCE, BYTES_AT_ONCE)
+  /** The last write of each key that is under way. */
+  readonly #last = new Map<string, Promise<void>>()
+  readonly leftOut = new LeftOut()
+  keys = 0
+  bytes = 0
+  /** Stored keys whose expiry has passed: no read shows them. */
+  expired = 0
+  #failedInARow = 0
+  #trouble: Error | undefined
+  /** Ends what is under way, too: it would only wait for the same. */
+  readonly #ended = new AbortController()
+
+  constructor(client: Client, bucket: string) {
+    this.#client = client
+    this.#bucket = bucket
+    setMaxListeners(AT_ONCE, this.#ended.signal)
+  }
+
+  /** Throws what would befall all others, too. */
+  async store(items: AsyncIterable<Item>): Promise<void> {
+    try {
+      for await (const item of items) {
+        if (this.#trouble !== undefined) break
+        if (item.reason !== undefined) this.leftOut.add(item.place, item.reason)
+        else await this.#room.begin(item.bytes, () => this.#inTurn(item))
+      }
+    } finally {
+      await this.#room.empty()
+    }
+    if (this.#trouble !== undefined) throw faultOf(this.#trouble)
+  }
+
+  /** After the one before it of the same key: at the same moment neither would replace the other. */
+  async #inTurn(item: Exclude<Item, { reason: string }>): Promise<void> {
+    const name = Buffer.from(item.key).toString('latin1')
+    const before = this.#last.get(name)
+    const own = before === undefined ? this.#store(item) : before.then(() => this.#store(item))
+    this.#last.set(name, own)
+    await own
+    if (this.#last.get(name) === own) this.#last.delete(name)
+  }
+
+  async #store({ place, entry }: Exclude<Item, { reason: string }>): Promise<void> {
+    try {
+      const { key, versions } = await entry()
+      // The first one takes the place of what is there; the others replace nothing, and stay beside it.
+      for (const [index, version] of versions.entries()) await this.#put(key, version, index === 0)
+      this.keys++
+      if (versions.every(({ expiresAt }) => expiresAt !== undefined && Date.parse(expiresAt) <= Date.now()))
+        this.expired++
+      this.bytes += versions.reduce((sum, { value }) => sum + value.length, 0)
+      this.#failedInARow = 0
+    } catch (error) {
+      this.#failed(place, error as Error)
+    }
+  }
+
+  async #put(key: Uint8Array, version: Entry['versions'][number], replace: boolean): Promise<void> {
+    const operation = this.#client.operation()
+    const fields = { op: 'put', bucket: this.#bucket, key, ...version, replace, operation }
+    await this.#client.call(fields, true, this.#client.deadline({ signal: this.#ended.signal }))
+  }
+
+  #failed(place: string, error: Error): void {
+    if (this.#trouble !== undefined) return
+    if (!(error instanceof RotundaError)) {
+      // A file that has gone since, or may not be read. Anything else is a bug.
+      if ('syscall' in error) this.leftOut.add(place, `it ${whyUnreadable(error as NodeJS.ErrnoException)}`)
+      else this.#end(error)
+      return
+    }
+    this.leftOut.add(place, error.message)
+    if (OF_ONE.has(error.code)) return
+    this.#failedInARow++
+    if (OF_ALL.has(error.code) || this.#failedInARow >= HOPELESS) this.#end(error)
+  }
+
+  #end(trouble: Error): void {
+    this.#trouble = trouble
+    this.#ended.abort()
+  }
+}
+
+/** The files below a directory as entries: the path is the key, the content the value. */
+
+export interface Found {
+  /** From the directory on, with slashes. */
+  readonly path: Buffer
+  /** Why it is none that can be stored. */
+  readonly reason?: string
+  readonly bytes: number
+}
+
+const SLASH = Buffer.from('/')
+
+/** In the order of their names. Names are bytes: not all of them are text. */
+export async function* filesIn(directory: Buffer, below = Buffer.alloc(0)): AsyncGenerator<Found> {
+  const entries = await readdir(below.length === 0 ? directory : Buffer.concat([directory, SLASH, below]), {
+    encoding: 'buffer',
+    withFileTypes: true,
+  })
+  entries.sort((one, other) => Buffer.compare(one.name, other.name))
+  for (const entry of entries) {
+    const path = below.length === 0 ? entry.name : Buffer.concat([below, SLASH, entry.name])
+    if (entry.isDirectory()) yield* filesIn(directory, path)
+    else yield await found(directory, path, entry.isSymbolicLink())
+  }
+}
+
+async function found(directory: Buffer, path: Buffer, isLink: boolean): Promise<Found> {
+  try {
+    const there = await stat(Buffer.concat([directory, SLASH, path]))
+    const { size: bytes } = there
+    if (there.isDirectory())
+      return { path, bytes, reason: 'it is a link to a directory, and those are not followed' }
+    if (!there.isFile()) return { path, bytes, reason: 'it is no file' }
+    if (bytes <= limits.valueBytesCeiling) return { path, bytes }
+    return {
+      path,
+      bytes,
+      reason: `it has ${bytes} bytes, and no value has more than ${limits.valueBytesCeiling}`,
+    }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const leadsNowhere = isLink && (code === 'ENOENT' || code === 'ELOOP')
+    const reason = leadsNowhere ? 'it is a link that leads nowhere' : `it ${whyUnreadable(error as Error)}`
+    return { path, bytes: 0, reason }
+  }
+}
+
+/** Those that browsers show are told as what they are; nodes let no page among them run anything (their Content-Security-Policy). */
+const TYPES: Readonly<Record<string, string>> = {
+  css: 'text/css',
+  csv: 'text/csv',
+  gif: 'image/gif',
+  html: 'text/html',
+  ico: 'image/x-icon',
+  jpeg: 'image/jpeg',
+  jpg: 'image/jpeg',
+  js: 'text/javascript',
+  json: 'application/json',
+  md: 'text/markdown',
+  mjs: 'text/javascript',
+  pdf: 'application/pdf',
+  png: 'image/png',
+  svg: 'image/svg+xml',
+  txt: 'text/plain',
+  wasm: 'application/wasm',
+  webp: 'image/webp',
+  woff2: 'font/woff2',
+  xml: 'application/xml',
+}
+
+export async function entryOf(directory: Buffer, path: Buffer): Promise<Entry> {
+  const value = await readFile(Buffer.concat([directory, SLASH, path]))
+  return { key: path, versions: [{ value, contentType: typeOf(path.toString(), value) }] }
+}
+
+/** By the extension. What is said to be text or JSON must be UTF-8: another code page would be shown as something else. */
+function typeOf(path: string, value: Buffer): string | undefined {
+  const extension = /\.([a-z0-9]+)$/i.exec(path)?.[1]?.toLowerCase() ?? ''
+  const type = Object.hasOwn(TYPES, extension) ? TYPES[extension]! : undefined
+  const isText = type?.startsWith('text/') === true
+  if ((isText || type === 'application/json') && !isUtf8(value)) return undefined
+  return isText ? `${type}; charset=utf-8` : type
+}

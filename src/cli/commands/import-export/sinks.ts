@@ -1,0 +1,218 @@
+import { isUtf8 } from 'node:buffer'
+import { rmSync } from 'node:fs'
+import { lstat, mkdir, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createGzip } from 'node:zlib'
+import { Fault } from '../../remote/http.js'
+import { naming } from '../../surroundings.js'
+import { print } from '../../terminal.js'
+import { type Entry, lineOf, NoEntry } from './entry.js'
+
+/** Where the entries of an export go. */
+export interface Sink {
+  /** For several entries at a time; what it gives is taken in the order of the keys. Throws NoEntry for one that cannot be there. */
+  readonly make: (entry: Entry) => Promise<string>
+  readonly take: (made: string) => Promise<void>
+  readonly end: () => Promise<void>
+  /** Takes back what is half done. */
+  readonly abandon: () => void
+}
+
+/** Lines of JSON into a file, which is there under its name when it is whole, or to standard output. */
+
+const BATCH_LENGTH = 64 * 1024
+
+export async function toLines(to: string): Promise<Sink> {
+  const write = to === '-' ? { write: print, end: async () => {}, abandon: () => {} } : await file(to)
+  let batch = ''
+  const flush = async () => {
+    const full = batch
+    batch = ''
+    if (full !== '') await write.write(full)
+  }
+  return {
+    make: async (entry) => `${lineOf(entry)}\n`,
+    async take(line) {
+      batch += line
+      if (batch.length >= BATCH_LENGTH) await flush()
+    },
+    async end() {
+      await flush()
+      await write.end()
+    },
+    abandon: write.abandon,
+  }
+}
+
+async function file(to: string) {
+  const there = await stat(to).catch(() => undefined)
+  // A pipe or a device is written to as it is.
+  const isPlace = there !== undefined && !there.isFile()
+  const target = there === undefined ? to : await realpath(to)
+  const partial = isPlace ? target : `${target}.partial`
+  const handle = await open(partial, 'w').catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'ENOENT' ? new Fault(`the directory of ${to} does not exist`) : error
+  })
+  const stream = handle.createWriteStream()
+  const input = /\.gz$/i.test(to) ? createGzip() : new PassThrough()
+  const done = pipeline(input, stream).catch((error) => {
+    throw naming(error, to)
+  })
+  // A write that waits for room is never called back once the pipeline has failed.
+  let failWrite: ((error: unknown) => void) | undefined
+  done.catch((error) => failWrite?.(error))
+  return {
+    write: (text: string) =>
+      new Promise<void>((resolve, reject) => {
+        failWrite = reject
+        input.write(text, (error) => resolve(error ? done : undefined))
+      }),
+    async end() {
+      input.end()
+      await done
+      if (!isPlace) await rename(partial, target)
+    },
+    abandon() {
+      if (!isPlace) rmSync(partial, { force: true })
+    },
+  }
+}
+
+/**
+ * Each key as a file below a directory. Keys may be anything; what is written never leaves the directory, and no key takes another one's file: a key whose name the file
+ * system does not take as it is, is none of these files, and is said.
+ */
+
+/** One that is there, or whose name says so. */
+export async function isDirectoryMeant(to: string): Promise<boolean> {
+  if (to === '-') return false
+  return /[/\\]$/.test(to) || (await stat(to).catch(() => undefined))?.isDirectory() === true
+}
+
+const LONGEST_NAME_BYTES = 255
+/** Devices and signs that Windows keeps for itself, and ends that it drops. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is refused
+const NOT_ON_WINDOWS = /[\x00-\x1f<>:"|?*\\]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i
+
+/** The parts of the path that the key names. Throws NoEntry for one that is no path below a directory. */
+export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.platform): string[] {
+  const parts = isUtf8(key) ? Buffer.from(key).toString().split('/') : []
+  const fits = (part: string) =>
+    !['', '.', '..'].includes(part) &&
+    Buffer.byteLength(part) <= LONGEST_NAME_BYTES &&
+    !part.includes('\0') &&
+    !(platform === 'win32' && NOT_ON_WINDOWS.test(part))
+  if (parts.length > 0 && parts.every(fits)) return parts
+  throw new NoEntry('it cannot be the name of a file; a FILE instead of a directory takes every key')
+}
+
+export async function toDirectory(to: string): Promise<Sink> {
+  await mkdir(to, { recursive: true })
+  const files = new Files(await realpath(to))
+  return {
+    async make({ key, versions }) {
+      await files.write(partsOf(key), versions)
+      return ''
+    },
+    take: async () => {},
+    end: async () => {},
+    abandon: () => {},
+  }
+}
+
+/** Directories that were made and looked at lately: keys come in order. */
+const MOST_KNOWN = 1_000
+
+class Files {
+  readonly #root: string
+  readonly #known = new Map<string, Promise<string>>()
+
+  constructor(root: string) {
+    this.#root = root
+  }
+
+  async write(parts: readonly string[], versions: Entry['versions']): Promise<void> {
+    if (versions.length > 1)
+      throw new NoEntry(
+        `it has ${versions.length} siblings, and a file holds one; a FILE instead of a directory takes them all`,
+      )
+    const name = parts.at(-1)!
+    const path = join(await this.#directory(parts.slice(0, -1)), name)
+    const { value } = versions[0]!
+    try {
+      // Through no link, and in nobody's place.
+      await create(path, value)
+    } catch (error) {
+      if (!isThere(error)) throw asNoEntry(error)
+      await this.#makeWay(path, name)
+      await create(path, value)
+    }
+  }
+
+  /** Takes away the file that an earlier export has left. */
+  async #makeWay(path: string, name: string): Promise<void> {
+    const there = await lstat(path)
+    if (there.isDirectory()) throw new NoEntry('a directory has its name, for keys that go on behind a slash')
+    if (!there.isFile()) throw new NoEntry('something that is no file has its name')
+    await this.#isSame(path, name)
+    await rm(path)
+  }
+
+  #directory(parts: readonly string[]): Promise<string> {
+    if (parts.length === 0) return Promise.resolve(this.#root)
+    const name = parts.join('/')
+    const known = this.#known.get(name)
+    if (known !== undefined) return known
+    if (this.#known.size >= MOST_KNOWN) this.#known.clear()
+    const made = this.#made(parts)
+    this.#known.set(name, made)
+    return made
+  }
+
+  /** One after the other: a link on the way could lead elsewhere. */
+  async #made(parts: readonly string[]): Promise<string> {
+    const name = parts.at(-1)!
+    const path = join(await this.#directory(parts.slice(0, -1)), name)
+    try {
+      await mkdir(path)
+    } catch (error) {
+      if (!isThere(error)) throw asNoEntry(error)
+      if (!(await lstat(path)).isDirectory())
+        throw new NoEntry(`${JSON.stringify(parts.join('/'))} is no directory, but a file or a link`)
+      await this.#isSame(path, name)
+    }
+    return path
+  }
+
+  /** Some file systems take A for a. */
+  async #isSame(path: string, name: string): Promise<void> {
+    const known = basename(await realpath(path))
+    if (known !== name)
+      throw new NoEntry(`${JSON.stringify(known)} is there, and the file system does not tell them apart`)
+  }
+}
+
+/** Writes a new file, and leaves no part of it if the disk is full. */
+async function create(path: string, value: Uint8Array): Promise<void> {
+  try {
+    await writeFile(path, value, { flag: 'wx' })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall !== 'open') await rm(path, { force: true })
+    throw naming(error, path)
+  }
+}
+
+function isThere(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'EEXIST'
+}
+
+/** What this name meets, and others do not. */
+function asNoEntry(error: unknown): unknown {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENAMETOOLONG' || code === 'EILSEQ' || code === 'EINVAL'
+    ? new NoEntry('its name is too long for the file system, or has signs that it does not take')
+    : error
+}

@@ -1,0 +1,132 @@
+/** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { plainJson } from '../../io/plain-json.js'
+import { limits } from '../../limits.js'
+import { type Answer, ask, codeOf, Fault, json, type Question } from '../remote/http.js'
+import { base64, bucketPath, checked64 } from '../remote/keys.js'
+import type { Invocation } from '../resolve.js'
+import { complain, personReads, print } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+/** A key as nodes tell it: text, or the bytes of one that is none. */
+type Key = string | { readonly key64: string }
+
+type BucketName = string | { readonly bucket64: string }
+
+type Settings = Invocation['settings']
+
+interface Listing<Item> {
+  /** The member of a page that holds the items. */
+  readonly member: 'keys' | 'buckets'
+  readonly path: string
+  readonly query: Question['query']
+  /** The `limit` to ask for when this many items are still wanted. */
+  readonly pageSize: (wanted: number) => number
+  readonly shown: (item: Item) => string
+  readonly whenEmpty: string
+}
+
+export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
+  if (bucket === undefined) await printAll(bucketListing(settings), settings)
+  else await printAll(keyListing(bucket, settings), settings)
+  return 0
+}
+
+function keyListing(bucket: string, { json: asJson, key64, prefix, conflicts }: Settings): Listing<Key> {
+  const begins = prefix === undefined ? undefined : key64 ? checked64(prefix, '--prefix') : base64(prefix)
+  const inJson = (key: Key) => plainJson(JSON.stringify(key64 ? { key64: bytesOf(key) } : key))
+  return {
+    member: 'keys',
+    path: bucketPath(bucket),
+    query: { prefix: begins, conflicts: conflicts ? 'true' : undefined },
+    // A search for conflicts examines this many keys, however few it finds.
+    pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
+    shown: asJson ? inJson : key64 ? bytesOf : lineOf,
+    whenEmpty: `no key ${conflicts ? 'with siblings ' : ''}is in ${bucket}${prefix ? ' that begins so' : ''}`,
+  }
+}
+
+function bucketListing({ json: asJson, key64, prefix, conflicts }: Settings): Listing<BucketName> {
+  if (key64 || conflicts)
+    throw new UsageError(`--${key64 ? 'key64' : 'conflicts'} needs a BUCKET; "rotunda list" shows them`)
+  return {
+    member: 'buckets',
+    path: '/v1/buckets',
+    query: { prefix },
+    pageSize: (wanted) => Math.min(wanted, limits.listPageBuckets),
+    shown: (name) =>
+      asJson || typeof name !== 'string' || UNPRINTABLE.test(name) ? plainJson(JSON.stringify(name)) : name,
+    whenEmpty: `no bucket that you may read holds keys${prefix ? ' and begins so' : ''}`,
+  }
+}
+
+async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promise<void> {
+  const opening = `{"${listing.member}": [`
+  let isEmpty = true
+  for await (const items of pages(listing, settings)) {
+    const entries = items.map(listing.shown)
+    await print(
+      settings.json ? `${isEmpty ? opening : ','}\n${entries.join(',\n')}` : `${entries.join('\n')}\n`,
+    )
+    isEmpty = false
+  }
+  if (settings.json) await print(isEmpty ? `${opening}]}\n` : '\n]}\n')
+  else if (isEmpty && personReads()) complain(listing.whenEmpty)
+}
+
+/** Each with an item at least. */
+async function* pages<Item>(
+  listing: Listing<Item>,
+  { url, limit, timeout }: Settings,
+): AsyncGenerator<readonly Item[]> {
+  const { member, path, pageSize } = listing
+  const { Agent } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  const agent = new Agent({ keepAlive: true })
+  let left = limit ?? Number.POSITIVE_INFINITY
+  let cursor: string | undefined
+  try {
+    do {
+      const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
+      const answer = await patiently(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
+      if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
+        throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
+      const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [
+        member,
+        'cursor',
+      ])
+      const items = page[member].slice(0, left)
+      if (items.length > 0) yield items
+      left -= items.length
+      cursor = page.cursor ?? undefined
+    } while (cursor !== undefined && left > 0)
+  } finally {
+    agent.destroy()
+  }
+}
+
+const TRIES = 6
+const FIRST_PAUSE_MS = 100
+
+/** One page among thousands that comes at a bad moment does not end them all. */
+async function patiently(url: URL, question: Question): Promise<Answer> {
+  for (let attempt = 1; ; attempt++) {
+    const answer = await ask(url, question)
+    if ((answer.status !== 503 && answer.status !== 504) || attempt === TRIES) return answer
+    await sleep(FIRST_PAUSE_MS * 2 ** (attempt - 1))
+  }
+}
+
+function bytesOf(key: Key): string {
+  return typeof key === 'string' ? base64(key) : key.key64
+}
+
+/** What breaks a line, turns one around on a terminal, or is not seen at its ends. */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u
+const MARKED = '--key64 '
+
+/** The key as it is typed after `rotunda get BUCKET`: text as it is, and what is none, or cannot stand in a line, as --key64 and its bytes. */
+function lineOf(key: Key): string {
+  if (typeof key === 'string' && !UNPRINTABLE.test(key) && !key.startsWith(MARKED)) return key
+  const bytes = bytesOf(key)
+  return `${MARKED}${bytes.startsWith('-') ? '-- ' : ''}${bytes}`
+}

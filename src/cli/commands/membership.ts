@@ -1,0 +1,197 @@
+/** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record what is to become of a member. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ClusterJson, MemberJson } from '../../cluster-json.js'
+import { machineName } from '../../core-names.js'
+import { count } from '../../findings/amounts.js'
+import { named } from '../../findings/members.js'
+import { urlOf } from '../../findings/presence.js'
+import { type Answer, ask, Fault, json } from '../remote/http.js'
+import { look, untilMoved } from '../remote/rebalance-progress.js'
+import type { Invocation } from '../resolve.js'
+import { printJson, printLine } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+/** What a node answers to every kind of change. */
+export interface Changed {
+  readonly recorded: true
+  readonly moving: number
+  readonly q: number
+  readonly n: number
+}
+
+const DONE: Readonly<Record<string, string>> = {
+  leave: 'is leaving: its partitions are transferred to other members, and then it stops',
+  remove: 'is removed, for ever',
+  weight: 'has another weight',
+  zone: 'has another zone',
+}
+
+async function change(kind: string, invocation: Invocation, further: object): Promise<number> {
+  const [member] = invocation.operands as [string]
+  return record(kind, invocation, { member, ...further }, () => `${member} ${DONE[kind]}.`)
+}
+
+/** Asks the node that --url names to record a change; `told` puts into words what has become of it. */
+export async function record(
+  kind: string,
+  { settings, operands }: Invocation,
+  wanted: object,
+  told: (changed: Changed) => string,
+): Promise<number> {
+  const { url, timeout: timeoutMs } = settings
+  const body = Buffer.from(JSON.stringify(wanted))
+  const answer = await ask(url, {
+    method: 'POST',
+    path: `/v1/cluster/${kind}`,
+    query: { timeout: timeoutMs?.toString() },
+    body,
+    timeoutMs,
+  })
+  const changed = json<Changed>(answer, url, ['recorded', 'moving'])
+  if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
+  const recordedBy = answer.headers['rotunda-member'] as string | undefined
+  if (settings.wait && kind === 'leave') await untilLeft(operands[0]!, recordedBy, settings)
+  else if (settings.wait) await untilMoved(url, recordedBy, timeoutMs, settings.json)
+  if (settings.json) await printJson(changed)
+  return 0
+}
+
+function movingText(moving: number): string {
+  if (moving === 0) return 'No partition moves.'
+  return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} on the way to other owners; "rotunda status" shows how far they are.`
+}
+
+export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
+
+export const removeMember = (invocation: Invocation): Promise<number> =>
+  change('remove', invocation, forced(invocation))
+
+/** Earlier builds refuse the field, so it is only sent when it is set. */
+function forced({ settings }: Invocation): { force?: true } {
+  return settings.force ? { force: true } : {}
+}
+
+export function replaceMember(invocation: Invocation): Promise<number> {
+  const [member, by] = invocation.operands as [string, string]
+  const start = `start that with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
+  const told = () => `${member} is replaced, for ever. Its place waits for ${by}: ${start}.`
+  return record('replace', invocation, { member, by, ...forced(invocation) }, told)
+}
+
+export async function weight(invocation: Invocation): Promise<number> {
+  const [, text] = invocation.operands as [string, string]
+  const number = Number(text)
+  if (text.trim() === '' || !(number > 0 && Number.isFinite(number)))
+    throw new UsageError(`WEIGHT is a number above 0, not ${text}`)
+  return change('weight', invocation, { weight: number })
+}
+
+export async function zone(invocation: Invocation): Promise<number> {
+  const [, name] = invocation.operands as [string, string]
+  return change('zone', invocation, { zone: name })
+}
+
+/**
+ * `rotunda leave --wait`. When no partition moves any more, the member still replays its hints and checks each row with its new owners. Its
+ * directory may only be deleted after that, so the command waits until the process has stopped.
+ */
+
+const LOOK_MS = 250
+const LINE_MS = 5_000
+const PROBE_MS = 2_000
+/** From the closing of its client port, which comes last, to the end of the process. */
+const EXIT_MS = 600
+/** From having left to the end of a process that cannot be watched from here. */
+const UNWATCHED_MS = 3_000
+const LONGEST_STOP_MS = 60_000
+
+/** `member`: a name or id. Throws Fault if the cluster cannot be asked, or the process does not stop. */
+export async function untilLeft(
+  member: string,
+  recordedBy: string | undefined,
+  { url, timeout, json: isSilent }: Invocation['settings'],
+): Promise<void> {
+  const tell = (line: string) => (isSilent ? undefined : printLine(line))
+  const read = (answer: Answer) => json<ClusterJson>(answer, url, ['self', 'members'])
+  let cluster = read(await look(url, recordedBy, timeout))
+  const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
+  const leaver = meant.find(({ status }) => status === 'leaving') ?? meant.at(-1)
+  if (leaver === undefined) return untilMoved(url, recordedBy, timeout, isSilent)
+  const { name } = leaver
+  const processes = cluster.members
+    .filter((one) => one === leaver || (machineName(one.name) === name && one.status === 'leaving'))
+    .map(({ id }) => id)
+  const isWatched = (await probe(leaver)) === 'running'
+  // The leaving node stops answering before all is done.
+  const isAsked = processes.includes(cluster.self)
+  const other = isAsked ? await otherMember(cluster) : undefined
+  const asked = other ?? url
+  await untilMoved(asked, recordedBy, timeout, isSilent)
+
+  for (let toldMs = performance.now(); ; await sleep(LOOK_MS)) {
+    try {
+      cluster = read(await look(asked, leaver.id, timeout))
+    } catch (error) {
+      if (!(error instanceof Fault) || !isAsked || other !== undefined) throw error
+      return tell(`${name} no longer answers. Keep its directory until another member shows it as removed.`)
+    }
+    if (cluster.members.every(({ id, status }) => !processes.includes(id) || status === 'removed')) break
+    if (performance.now() - toldMs < LINE_MS) continue
+    toldMs = performance.now()
+    await tell(`${name} ${lastWork(cluster, leaver)}: keep its directory.`)
+  }
+
+  const untilMs = performance.now() + LONGEST_STOP_MS
+  while (isWatched && (await probe(leaver)) !== 'gone') {
+    if (performance.now() > untilMs)
+      throw new Fault(`${name} has left the cluster, but its process has not stopped: read its log`)
+    await sleep(LOOK_MS)
+  }
+  await sleep(isWatched && processes.length === 1 ? EXIT_MS : UNWATCHED_MS)
+  await tell(
+    isWatched
+      ? `${name} has left and stopped. Its directory can be deleted.`
+      : `${name} has left. Its directory can be deleted once its process has ended, which cannot be seen from here.`,
+  )
+}
+
+function lastWork({ self, members, pendingHints }: ClusterJson, leaver: MemberJson): string {
+  const away = members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness))
+  if (away.some(({ id }) => id === leaver.id)) return 'cannot be reached, and has not finished leaving'
+  const work =
+    self === leaver.id && pendingHints > 0
+      ? `still has ${count(pendingHints, 'hint')} to replay`
+      : 'is still checking its rows with their new owners'
+  return away.length === 0 ? work : `${work}, and cannot reach ${named(away.map(({ name }) => name))}`
+}
+
+/** The address of a staying member that answers here, of the first few. */
+async function otherMember({ members }: ClusterJson): Promise<URL | undefined> {
+  const staying = members
+    .filter(
+      ({ name, status, liveness }) => status === 'member' && liveness === 'up' && machineName(name) === name,
+    )
+    .slice(0, 3)
+  const found = staying[(await Promise.all(staying.map(probe))).indexOf('running')]
+  return found && new URL(urlOf(found))
+}
+
+/** Asks at the member's own address. */
+async function probe(member: MemberJson): Promise<'running' | 'silent' | 'gone'> {
+  if (!URL.canParse(urlOf(member))) return 'gone'
+  const askedMs = performance.now()
+  try {
+    const { status, headers } = await ask(new URL(urlOf(member)), {
+      method: 'GET',
+      path: '/v1/cluster',
+      withinMs: PROBE_MS,
+    })
+    if (status !== 200) return status === 503 ? 'silent' : 'gone'
+    // Version 0.1.0 does not say who answers.
+    return (headers['rotunda-member'] ?? member.id) === member.id ? 'running' : 'gone'
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error
+    return performance.now() - askedMs > PROBE_MS / 2 ? 'silent' : 'gone'
+  }
+}

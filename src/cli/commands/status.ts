@@ -1,0 +1,205 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ClusterJson, MemberJson, RingJson } from '../../cluster-json.js'
+import { isCoreName } from '../../core-names.js'
+import { clocks } from '../../findings/agreement.js'
+import { count } from '../../findings/amounts.js'
+import { machinesOf, named, sharedAddresses } from '../../findings/members.js'
+import { Arrivals, type Arrived, moveLines } from '../../findings/rebalance.js'
+import { ask, Fault, json } from '../remote/http.js'
+import { lookBy, Ways } from '../remote/member-routes.js'
+import { bytesAwaited } from '../remote/rebalance-progress.js'
+import type { Invocation } from '../resolve.js'
+import { CLEAR, jsonText, oneLine, personReads, print, printLine, table } from '../terminal.js'
+
+type Settings = Invocation['settings']
+
+const WATCH_MS = 2_000
+/** Other members get this long to tell their time. */
+const CLOCK_MS = 500
+/** The pace of a move is measured over two such pauses. */
+const PACE_MS = 750
+
+/** `rotunda status`: the members as one node sees them. */
+export async function status({ settings }: Invocation): Promise<number> {
+  if (settings.watch) return await watch(settings)
+  await printLine(await statusNow(settings))
+  return 0
+}
+
+/** A node that does not answer for a while is no reason to stop looking. */
+async function watch(settings: Settings): Promise<never> {
+  for (;;) {
+    const text = await statusNow(settings).catch((error: Error) => `rotunda: ${oneLine(error.message)}`)
+    const time = new Date().toISOString().slice(11, 19)
+    if (settings.json) await printLine(text)
+    else if (personReads()) await print(`${CLEAR}${time} UTC  ${text}\n`)
+    else await printLine(`${time} UTC  ${text}\n`)
+    await sleep(WATCH_MS)
+  }
+}
+
+async function statusNow({
+  url,
+  cluster: name,
+  timeout: timeoutMs,
+  json: asJson,
+}: Settings): Promise<string> {
+  const answers = await Promise.all([
+    ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }),
+    ask(url, { method: 'GET', path: '/v1/cluster/ring', timeoutMs }),
+  ])
+  const cluster = json<ClusterJson>(answers[0], url, ['members', 'q'])
+  if (asJson) return jsonText(cluster)
+  // Whoever has several must see which one this is.
+  const which = name === undefined ? '' : `${name} at ${url.origin}\n`
+  if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
+  const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
+  const [arrived, wrongClocks] = await Promise.all([
+    measureMove(url, cluster, timeoutMs).catch(ignoreFault),
+    clockLines(url, cluster).catch(ignoreFault),
+  ])
+  return which + statusText(cluster, owned, arrived, wrongClocks ?? [])
+}
+
+/** The table is worth showing without the lines that take further requests. */
+function ignoreFault(error: unknown): undefined {
+  if (!(error instanceof Fault)) throw error
+  return undefined
+}
+
+/** Large partitions all arrive at the very end, so the pace is measured in bytes. */
+async function measureMove(
+  url: URL,
+  first: ClusterJson,
+  timeoutMs: number | undefined,
+): Promise<Arrived | undefined> {
+  const [arrivals, ways] = [new Arrivals(), new Ways(url)]
+  const look = async (cluster: ClusterJson) =>
+    arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
+  await look(first)
+  for (let pauses = 0; pauses < 2 && arrivals.arrived !== undefined; pauses++) {
+    await sleep(PACE_MS)
+    await look(
+      json<ClusterJson>(await ask(url, { method: 'GET', path: '/v1/cluster', timeoutMs }), url, ['members']),
+    )
+  }
+  return arrivals.arrived
+}
+
+async function clockLines(url: URL, { condition }: ClusterJson): Promise<string[]> {
+  if (condition == null) return []
+  const look = await lookBy(url, CLOCK_MS)
+  return typeof look === 'string' ? [] : clocks(look).map(({ problem }) => problem)
+}
+
+/** For each member's id the number of partitions that it holds a copy of. */
+function copiesOwned({ members, partitions }: RingJson): Map<string, number> {
+  const counts = members.map(() => 0)
+  for (const ofPartition of partitions) for (const index of ofPartition) counts[index]!++
+  return new Map(members.map(({ id }, index) => [id, counts[index]!]))
+}
+
+function statusText(
+  cluster: ClusterJson,
+  owned: ReadonlyMap<string, number>,
+  arrived: Arrived | undefined,
+  wrongClocks: readonly string[],
+): string {
+  const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
+  const asked = members.find(({ id }) => id === self)
+  const machines = machinesOf(members)
+  const hasCores = machines.some((cores) => cores.length > 1)
+  const rows = machines.map((cores) => {
+    const [member] = cores
+    return [
+      member.name,
+      member.address,
+      member.zone,
+      member.weight,
+      ...(hasCores ? [cores.length] : []),
+      member.replacedBy === undefined ? statusOf(cores) : `replaced by ${member.replacedBy}`,
+      conditionOf(cores),
+      cores.reduce((sum, { id }) => sum + (owned.get(id) ?? 0), 0),
+    ]
+  })
+  const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
+  const work = [
+    pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
+    ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
+    transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
+    // A node of an earlier build says nothing of them.
+    reapingStoppedBy?.length > 0 &&
+      `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(({ name, reason }) => `${name} (${reason})`).join(', ')}`,
+  ]
+  // Nodes of earlier builds say nothing of them.
+  const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)
+  const lines = [
+    `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
+    ...work.filter((each) => each !== false),
+    ...heldBack(cluster),
+    ...sharedAddresses(members).map(
+      ({ names, address }) =>
+        `${named(names)} tell clients the same address, ${address}: give each its own with --advertise`,
+    ),
+    ...refused,
+    ...wrongClocks,
+    ...(cluster.condition?.exposure ?? []).map((sentence) => `unsafe: ${sentence}`),
+    '',
+    table(
+      [
+        'NAME',
+        'ADDRESS',
+        'ZONE',
+        'WEIGHT',
+        ...(hasCores ? ['CORES'] : []),
+        'STATUS',
+        'LIVENESS',
+        'PARTITIONS',
+      ],
+      rows,
+    ),
+  ]
+  return lines.join('\n')
+}
+
+/** Those that were removed stay in the table, so that nobody looks for them, and are no members. */
+function memberCount(members: readonly MemberJson[]): string {
+  const isMember = ({ name, status }: MemberJson) => status !== 'removed' && !isCoreName(name)
+  return count(members.filter(isMember).length, 'member')
+}
+
+function inUse({ versions }: ClusterJson): string {
+  return versions === undefined ? '' : `, wire ${versions.wire}, storage ${versions.storage}`
+}
+
+/** Because of whom the members do not use what others of them speak already. */
+function heldBack({ members, versions }: ClusterJson): string[] {
+  if (versions === undefined) return []
+  // A machine that has not come yet has no address, and has said nothing.
+  const present = members.filter(({ status, address }) => status !== 'removed' && address !== '')
+  const wait = (what: 'wire' | 'storage') => {
+    const highest = (member: MemberJson) => member.speaks?.[what][1] ?? 1
+    const best = Math.max(...present.map(highest))
+    const behind = present.filter((member) => highest(member) < best).map(({ name }) => name)
+    if (behind.length === 0) return []
+    const verb = behind.length === 1 ? 'speaks' : 'speak'
+    return [`${what} version ${best} waits for ${behind.join(', ')}, who ${verb} ${versions[what]} at most`]
+  }
+  return [...wait('wire'), ...wait('storage')]
+}
+
+/** Where one of its processes is on its way, so is the member. */
+function statusOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
+  return (cores.find(({ status }) => status !== 'member') ?? cores[0]).status
+}
+
+function conditionOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
+  const conditions = new Set(cores.map(condition))
+  if (conditions.size === 1) return condition(cores[0])
+  return cores.map((core) => `${core.name} ${condition(core)}`).join(', ')
+}
+
+function condition({ liveness, incomplete }: MemberJson): string {
+  const word = liveness === 'self' ? 'up' : liveness
+  return incomplete ? `${word}, rebuilding` : word
+}

@@ -1,0 +1,175 @@
+/** `rotunda token create`, `list` and `revoke`. */
+import { randomBytes } from 'node:crypto'
+import { fstatSync, rmSync, writeFileSync } from 'node:fs'
+import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
+import { type Grant, parseScope } from '../../protocol/membership/tokens.js'
+import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
+import { hasToken, isReadableByAll } from '../remote/credentials.js'
+import { ask, json } from '../remote/http.js'
+import type { Invocation } from '../resolve.js'
+import { complain, printJson, printLine, table } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+interface Token {
+  readonly id: string
+  readonly name: string
+  readonly scopes: readonly string[]
+  readonly madeAt: string
+  readonly endsAt: string | null
+  /** Earlier builds do not say it. */
+  readonly byCertificate?: boolean
+}
+
+interface MadeToken extends Token {
+  readonly demanded: boolean
+}
+
+const PATH = '/v1/tokens'
+const TOKEN_BYTES = 32
+
+/** The token is made here, and only its hash leaves this machine: what is overheard on the way is worth nothing. */
+export async function createToken(invocation: Invocation): Promise<number> {
+  const { scope: scopes, byCertificate, out, json: asJson } = invocation.settings
+  if (scopes.length === 0)
+    throw new UsageError(
+      'token create needs --scope: read, write, admin or status, or read:PREFIX for some buckets',
+    )
+  if (byCertificate && out !== undefined)
+    throw new UsageError('--by-certificate makes no token, so there is nothing to write to --out')
+  const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}`
+  // The file comes first: a token that cannot be saved must not take its name in the cluster.
+  if (out !== undefined) saveToken(out, token)
+  const made = await register(invocation, token).catch((error: unknown) => {
+    if (out !== undefined) rmSync(out, { force: true })
+    throw error
+  })
+  const printsToken = !byCertificate && out === undefined
+  const allows = scopesInWords(made.scopes)
+  if (asJson) await printJson(printsToken ? { ...made, token } : made)
+  else if (byCertificate)
+    await printLine(`Certificates with the name ${made.name} have the scopes ${made.scopes.join(' ')}.`)
+  else await printLine(printsToken ? token : `The token is in ${out}.`)
+  if (!asJson) complain(`${made.name} ${allows}`)
+  if (printsToken && isReadableByAll(fstatSync(process.stdout.fd)))
+    complain(
+      'others may read the file that the token went to: run chmod 600 on it, or use --out FILE next time',
+    )
+  if (!made.demanded)
+    complain(
+      'until this node is started with --require-auth, it also serves requests without a token, all but those about tokens',
+    )
+  return 0
+}
+
+/** Never overwrites: an existing file may hold the only copy of another token. */
+function saveToken(path: string, token: string): void {
+  try {
+    writeFileSync(path, `${token}\n`, { mode: 0o600, flag: 'wx', flush: true })
+  } catch (error) {
+    const { code, syscall, message } = error as NodeJS.ErrnoException
+    if (syscall !== 'open') rmSync(path, { force: true })
+    const why = code === 'EEXIST' ? 'exists already' : `cannot be written (${message.split(',')[0]})`
+    throw new UsageError(`--out: the file ${path} ${why}; no token was made`)
+  }
+}
+
+async function register({ operands, settings, given }: Invocation, token: string): Promise<MadeToken> {
+  const [name] = operands as [string]
+  const { url, timeout: timeoutMs, scope: scopes, ends, secretFile, byCertificate } = settings
+  const wanted = {
+    ...{ name, scopes, hash: hashOf(token) },
+    ...(ends !== undefined && { endsAt: ends }),
+    // Then nobody ever has the token.
+    ...(byCertificate && { byCertificate }),
+  }
+  const body = Buffer.from(JSON.stringify(wanted))
+  const path = `${PATH}${timeoutMs === undefined ? '' : `?timeout=${timeoutMs}`}`
+  const isGiven = given.has('secretFile')
+  const secret = isGiven || !hasToken() ? secretIn(isGiven ? secretFile : undefined) : undefined
+  const Authorization =
+    secret && `Rotunda-Secret ${proofOf(Buffer.from(secret), 'POST', path, body).toString('base64url')}`
+  const headers = secret === undefined ? {} : { Authorization }
+  const query = { timeout: timeoutMs?.toString() }
+  const answer = await ask(url, { method: 'POST', path: PATH, query, headers, body, timeoutMs })
+  return json<MadeToken>(answer, url, ['id', 'demanded'])
+}
+
+/** Its first line: the one that signs. */
+function secretIn(file: string | undefined): string | undefined {
+  const path = file ?? userSecretPath()
+  try {
+    return path === undefined ? undefined : readSecret(path).keys[0]
+  } catch (error) {
+    if (!(error instanceof SecretError)) throw error
+    // This user's own secret was not asked for by anybody.
+    if (file === undefined) return undefined
+    throw new UsageError(error.message)
+  }
+}
+
+export async function listTokens({ settings }: Invocation): Promise<number> {
+  const { url, timeout: timeoutMs } = settings
+  const answer = await ask(url, { method: 'GET', path: PATH, timeoutMs })
+  const { tokens } = json<{ readonly tokens: readonly Token[] }>(answer, url, ['tokens'])
+  const rows = tokens.map(({ id, name, scopes, madeAt, endsAt, byCertificate = false }) => [
+    ...[id, name, byCertificate ? 'certificate' : 'token', scopes.join(' '), day(madeAt)],
+    endsAt === null ? 'never' : day(endsAt),
+    scopesInWords(scopes),
+  ])
+  if (settings.json) await printJson(tokens)
+  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'ENDS', 'ACCESS'], rows))
+  return 0
+}
+
+function day(time: string): string {
+  return time.slice(0, 'YYYY-MM-DDThh:mm'.length).replace('T', ' ')
+}
+
+export async function revokeToken({ operands, settings }: Invocation): Promise<number> {
+  const [token] = operands as [string]
+  const { url, timeout: timeoutMs } = settings
+  const body = Buffer.from(JSON.stringify({ token }))
+  const query = { timeout: timeoutMs?.toString() }
+  const answer = await ask(url, { method: 'POST', path: `${PATH}/revoke`, query, body, timeoutMs })
+  const revoked = json<Token>(answer, url, ['id', 'name'])
+  if (settings.json) await printJson(revoked)
+  else await printLine(`${revoked.name} is revoked, for ever.`)
+  return 0
+}
+
+/** Says what a token may do. `read,write:shop-` is easily misread: a prefix belongs to one scope only. */
+
+const VERBS = [
+  ['admin', 'reads, writes and configures'],
+  ['read', 'reads'],
+  ['write', 'writes'],
+] as const
+
+/** For example "reads all buckets; writes those that begin with shop-". */
+export function scopesInWords(scopes: readonly string[]): string {
+  const grants = [...new Set(scopes)].flatMap((text) => parseScope(text) ?? [])
+  if (grants.some(({ scope, prefix }) => scope === 'admin' && prefix === ''))
+    return 'reads and writes all buckets; changes the cluster and its tokens'
+  const clauses: string[] = []
+  for (const [scope, verb] of VERBS) {
+    const ofScope = grants.filter((grant) => grant.scope === scope)
+    if (ofScope.length > 0)
+      clauses.push(`${verb} ${bucketsInWords(ofScope, clauses.length === 0 ? 'buckets' : 'those')}`)
+  }
+  return clauses.join('; ') || 'sees status and metrics only'
+}
+
+function bucketsInWords(grants: readonly Grant[], noun: string): string {
+  if (grants.some(({ prefix }) => prefix === '')) return 'all buckets'
+  const names = grants.filter(({ exact }) => exact).map(shown)
+  const prefixes = grants.filter(({ exact }) => !exact).map(shown)
+  const parts: string[] = []
+  if (names.length > 0) parts.push(`the ${names.length === 1 ? 'bucket' : 'buckets'} ${names.join(', ')}`)
+  if (prefixes.length > 0) parts.push(`${noun} that begin with ${prefixes.join(' or ')}`)
+  return parts.join(' and ')
+}
+
+/** Quotes show a stray space, and that `*` is no wildcard. */
+function shown({ prefix }: Grant): string {
+  return /^[\p{L}\p{N}_./:-]+$/u.test(prefix) ? prefix : JSON.stringify(prefix)
+}

@@ -1,0 +1,34 @@
+import { NOTHING_AT_PATH } from '../../errors.js'
+import { ask, codeOf, Fault, refusal } from '../remote/http.js'
+import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
+import type { Invocation } from '../resolve.js'
+import { personReads, printJson, printLine } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+
+/** `rotunda touch BUCKET KEY --ttl TIME`: extends the life of a value. */
+export async function touch({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, key] = operands as [string, string]
+  const { ttl, url } = settings
+  if (ttl === undefined) throw new UsageError('touch needs --ttl, such as --ttl 30m')
+  if (ttl === 'none')
+    throw new UsageError('touch cannot remove an expiry: put the value again with --ttl none')
+  const answer = await ask(url, {
+    method: 'PATCH',
+    path: kvPath(bucket, key, settings.key64),
+    query: { ttl: String(ttl), w: settings.w, timeout: settings.timeout?.toString() },
+    timeoutMs: settings.timeout,
+  })
+  const name = shownKey(bucket, key)
+  if (codeOf(answer) === 'NOT_FOUND' && !answer.body.includes(NOTHING_AT_PATH))
+    throw new Fault(`nothing is stored at ${name}, or it has expired`)
+  if (codeOf(answer) === 'METHOD_NOT_ALLOWED')
+    throw new Fault(`${url.origin} runs a version without expiry: upgrade all members first`)
+  if (answer.status !== 204 || answer.headers['rotunda-api'] === undefined) throw refusal(answer, url)
+  const expiresAt = expiryOf(answer)
+  if (settings.json) await printJson({ expiresAt: expiresAt ?? null })
+  else if (personReads())
+    await printLine(
+      `Touched ${name}. ${expiresAt === undefined ? 'It never expires.' : expirySentence(expiresAt)}`,
+    )
+  return 0
+}

@@ -1,0 +1,250 @@
+/** One HTTP request to a node, for the commands that ask one; nothing is kept open, nothing is tried twice. */
+import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../errors.js'
+import { limits } from '../../limits.js'
+import { VERSION } from '../../version.js'
+import { UsageError } from '../usage-error.js'
+import { credentials, trusted } from './credentials.js'
+
+/** The command could not be carried out: one line on standard error, exit code 1. */
+export class Fault extends Error {
+  override name = 'Fault'
+}
+
+export interface Question {
+  readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
+  /** Below the URL's own path, with its leading slash. */
+  readonly path: string
+  readonly query?: Readonly<Record<string, string | undefined>>
+  readonly headers?: Readonly<Record<string, string | undefined>>
+  readonly body?: Uint8Array
+  /** The node's own deadline; some more is allowed for the way. Default: limits.defaultTimeoutMs. */
+  readonly timeoutMs?: number | undefined
+  /** The whole answer must be here by then, whatever the node's deadline is. */
+  readonly withinMs?: number
+  /** Keeps connections between questions; without it each has its own. */
+  readonly agent?: Agent
+}
+
+export interface Answer {
+  readonly status: number
+  readonly headers: IncomingHttpHeaders
+  readonly body: Buffer
+}
+
+/** The way there and back, and a node that is slow to notice its own deadline. */
+const WAY_MS = 5_000
+/** All siblings of a key in base64, twice over. */
+const LONGEST_ANSWER_BYTES = 4 * limits.siblingBytes
+
+export async function ask(url: URL, question: Question): Promise<Answer> {
+  const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  const allowedMs = question.withinMs ?? (question.timeoutMs ?? limits.defaultTimeoutMs) + WAY_MS
+  const signal = AbortSignal.timeout(allowedMs)
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const sent = request(address(url, question), {
+        method: question.method,
+        headers: headers(question),
+        agent: question.agent ?? false,
+        ...trusted(),
+        signal,
+        maxHeaderSize: 2 * limits.headBytes,
+      })
+      sent.once('response', resolve)
+      sent.once('error', reject)
+      sent.end(question.body)
+    })
+    return { status: response.statusCode ?? 0, headers: response.headers, body: await wholeBody(response) }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const why = signal.aborted
+      ? `${url.origin} did not answer within ${allowedMs} ms: is a node of Rotunda there, and up?`
+      : unreachable(url, error)
+    // Anything else comes before the request is on its way.
+    const isOpen = question.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
+    throw new Fault(isOpen ? `${why} What was asked may have been done all the same.` : why)
+  }
+}
+
+function address(url: URL, { path, query = {} }: Question): URL {
+  // Assigning to pathname would resolve `..` in keys; those go through /v1/kv64 (see keys.ts), so that nothing is swallowed here.
+  const full = new URL(`${url.origin}${url.pathname.replace(/\/$/, '')}${path}`)
+  for (const [name, value] of Object.entries(query))
+    if (value !== undefined) full.searchParams.set(name, value)
+  full.username = url.username
+  full.password = url.password
+  return full
+}
+
+function headers({ method, headers: own = {}, body }: Question): Record<string, string> {
+  const all: Record<string, string> = { 'User-Agent': `rotunda/${VERSION}`, ...credentials() }
+  for (const [name, value] of Object.entries(own)) if (value !== undefined) all[name] = value
+  if (method === 'PUT' || method === 'POST') all['Content-Length'] = String(body?.length ?? 0)
+  return all
+}
+
+async function wholeBody(response: IncomingMessage): Promise<Buffer> {
+  const parts: Buffer[] = []
+  let bytes = 0
+  for await (const part of response as AsyncIterable<Buffer>) {
+    bytes += part.length
+    if (bytes > LONGEST_ANSWER_BYTES)
+      throw new Error(`the answer is longer than ${LONGEST_ANSWER_BYTES} bytes`)
+    parts.push(part)
+  }
+  return Buffer.concat(parts)
+}
+
+/** Why no answer came from a URL, and what to do about it, in one line. */
+export function unreachable(url: URL, error: unknown): string {
+  const { code = '', message } = error as NodeJS.ErrnoException
+  const { origin, hostname } = url
+  switch (code) {
+    case 'ECONNREFUSED':
+      return url.port === ''
+        ? `nothing listens at ${origin}, and --url names no port: nodes take 7400 unless they are told otherwise`
+        : `nothing listens at ${origin}: start a cluster with "rotunda dev", or name a node with --url or ROTUNDA_URL`
+    case 'ENOTFOUND':
+    case 'EAI_AGAIN':
+      return `the host ${hostname} is not known here: check --url or ROTUNDA_URL`
+    case 'EHOSTUNREACH':
+    case 'ENETUNREACH':
+    case 'ETIMEDOUT':
+      return `no way leads from here to ${origin} (${code}): check --url, the network and its firewalls`
+    case 'ECONNRESET':
+    case 'EPIPE':
+      return `${origin} broke off the connection: is it a node of Rotunda, and still up?`
+    case 'EPROTO':
+      return url.protocol === 'https:'
+        ? `${origin} does not speak TLS: write http:// in --url`
+        : `${origin} cannot be asked: ${message}`
+    case 'DEPTH_ZERO_SELF_SIGNED_CERT':
+    case 'SELF_SIGNED_CERT_IN_CHAIN':
+    case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
+    case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
+      return `the certificate of ${origin} is not trusted here: name the file of its authority with --ca, or in NODE_EXTRA_CA_CERTS`
+    case 'ERR_TLS_CERT_ALTNAME_INVALID':
+      return `the certificate of ${origin} is for other names than ${hostname}: call the node by one of them in --url`
+    case 'CERT_HAS_EXPIRED':
+      return `the certificate of ${origin} has ended: renew it, and the node takes the new one by itself`
+    default:
+      return code.startsWith('HPE_')
+        ? `what listens at ${origin} does not speak HTTP: check the port in --url`
+        : `${origin} cannot be asked: ${message || code || 'unknown reason'}`
+  }
+}
+
+/** From a node's answer that is no success to the line that a person reads. */
+
+interface ErrorBody {
+  readonly code: string
+  readonly message: string
+  readonly [number: string]: unknown
+}
+
+/** What a person can do next, where the node's own sentence does not say it. */
+const NEXT: Partial<Record<ErrorCode, string>> = {
+  UNAUTHENTICATED:
+    'name a file with one by --token-file, or set ROTUNDA_TOKEN; "rotunda token create" makes the first with --secret-file',
+  NOT_FOUND: 'see who is there with "rotunda status"',
+  QUORUM_UNMET: 'see which nodes are up with "rotunda status"',
+  NOT_READY: 'see how things are with "rotunda status"',
+  OVERLOADED: 'try again in a moment',
+  BAD_CONTEXT: 'read the key again and use the context of that answer',
+  TOO_MANY_SIBLINGS: 'see them with "rotunda get --versions"',
+  TIMEOUT: 'read the key to see, or allow more with --timeout',
+}
+
+/** The same sentence for an error that the client library met. */
+export function withAdvice(code: string, message: string): string {
+  const next = nextOf(code, message)
+  return `${code}: ${message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
+}
+
+function nextOf(code: string, message: string): string | undefined {
+  if (message.includes('"rotunda doctor"')) return undefined
+  // More time would not have helped.
+  if (code === 'TIMEOUT' && message.includes('connection to it was lost')) return 'read the key to see'
+  return NEXT[code as ErrorCode]
+}
+
+/** A token would not help. The other sentences about certificates say what does. */
+function nextOfCertificate(message: string): string | undefined {
+  return /none was shown/.test(message) ? 'show one with --cert FILE and --key FILE' : undefined
+}
+
+/** The error to throw for an answer outside of what the command expects. */
+export function refusal(answer: Answer, url: URL): Error {
+  const error = errorBody(answer)
+  if (error === undefined) return noNode(answer, url)
+  if (isOfNoPath(error, url)) return noPath(url)
+  const { code, message } = error
+  // It has its numbers and its advice, and ends with a command to copy.
+  if (message.endsWith(' --force')) return new Fault(`${code}: ${message}`)
+  const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
+  const facts =
+    numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
+  const next = /certificate/.test(message) ? nextOfCertificate(message) : nextOf(code, message)
+  const told = `${message.replace(/\.$/, '')}${facts}`
+  const line = `${code}: ${told}${next === undefined ? '.' : `; ${next}`}`
+  return answer.status === 400 ? new UsageError(line) : new Fault(line)
+}
+
+/** What nodes say of a key that is there, or that was written, always has a context; other servers say 200 and 204 too. */
+export function isOfNode({ headers }: Answer): boolean {
+  return headers['rotunda-context'] !== undefined
+}
+
+/** Something else answers there, or a node to other nodes. */
+function noNode({ status }: Answer, { origin }: URL): Fault {
+  return new Fault(
+    `${origin} does not answer like a node of Rotunda (HTTP ${status}): check --url; nodes serve clients where --listen says, at port 7400 by default`,
+  )
+}
+
+/** Below a wrong path a command meets nothing, or what is taken for a key. */
+function isOfNoPath({ code, message }: ErrorBody, { pathname }: URL): boolean {
+  if (code === 'NOT_FOUND') return message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence
+  return /\/v1(\/|$)/.test(pathname) && (code === 'BAD_KEY' || code === 'METHOD_NOT_ALLOWED')
+}
+
+function noPath({ origin, pathname }: URL): Fault {
+  const [before] = pathname.split(/\/v1(?:\/|$)/) as [string]
+  const meant = before === pathname ? '' : ` (${origin}${before})`
+  return new Fault(
+    `nothing of Rotunda's is at ${origin}${pathname}: check --url, which ends where /v1 begins${meant}`,
+  )
+}
+
+/** The code of an answer that is an error of a node. */
+export function codeOf(answer: Answer): string | undefined {
+  return answer.status < 400 ? undefined : errorBody(answer)?.code
+}
+
+function errorBody({ headers, body }: Answer): ErrorBody | undefined {
+  if (!headers['content-type']?.startsWith('application/json')) return undefined
+  const error = (parse(body) as { error?: Partial<ErrorBody> } | undefined)?.error
+  return typeof error?.code === 'string' && typeof error.message === 'string'
+    ? (error as ErrorBody)
+    : undefined
+}
+
+function parse(body: Buffer): unknown {
+  try {
+    return JSON.parse(body.toString()) ?? undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** What was asked for, or for a key of which only deletions are left, those. */
+const SHOWING = [200, 300, 404]
+
+/** The JSON object of a successful answer, which has at least these members. */
+export function json<T extends object>(answer: Answer, url: URL, members: readonly (keyof T)[]): T {
+  const content = SHOWING.includes(answer.status) ? parse(answer.body) : undefined
+  const fits = typeof content === 'object' && content !== null && members.every((name) => name in content)
+  if (!fits) throw refusal(answer, url)
+  return content as T
+}

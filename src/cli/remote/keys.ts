@@ -1,0 +1,60 @@
+/** Where a key is on a node, and how it is shown and typed. Keys are bytes: those that are no text are spelled in base64url, and --key64 says so. */
+
+import type { Settings } from '../../config.js'
+import { timeText } from '../../findings/replicas.js'
+import { plainJson } from '../../io/plain-json.js'
+import { personReads, printJson, printLine } from '../terminal.js'
+import { UsageError } from '../usage-error.js'
+import { type Answer, isOfNode, refusal } from './http.js'
+
+/** The path of a key. `.` and `..`, which URL parsers on the way swallow, go in base64url. */
+export function kvPath(bucket: string, key: string, isKey64 = false): string {
+  if (isKey64) return `${bucketPath(bucket)}/${checked64(key, 'KEY')}`
+  const swallowed = [bucket, key].some((part) => part === '.' || part === '..')
+  if (swallowed) return `${bucketPath(bucket)}/${base64(key)}`
+  try {
+    return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
+  } catch {
+    throw new UsageError('bucket and key must be text that UTF-8 can express')
+  }
+}
+
+/** The path of a bucket's listing, whose prefixes are in base64url. */
+export function bucketPath(bucket: string): string {
+  return `/v1/kv64/${base64(bucket)}`
+}
+
+export function checked64(text: string, name: string): string {
+  if (/^[\w-]*$/.test(text)) return text
+  throw new UsageError(
+    `with --key64 ${name} is base64url (letters, digits, - and _), not ${JSON.stringify(text)}`,
+  )
+}
+
+export function base64(text: string): string {
+  return Buffer.from(text).toString('base64url')
+}
+
+/** A key as it can be shown in a line: with no control characters, whatever it holds. */
+export function shownKey(bucket: string, key: string): string {
+  const path = `${bucket}/${key}`
+  return /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]+$/u.test(path) ? path : plainJson(JSON.stringify(path))
+}
+
+/** What put and delete print once the write is acknowledged: nothing for programs, unless they ask for the context. */
+export async function reportWrite(answer: Answer, settings: Settings, sentence: string): Promise<void> {
+  if (answer.status !== 204 || !isOfNode(answer)) throw refusal(answer, settings.url)
+  const context = answer.headers['rotunda-context']
+  if (settings.json) await printJson({ context: context ?? null })
+  else if (settings.showContext) await printLine(String(context ?? ''))
+  else if (personReads()) await printLine(sentence)
+}
+
+/** In ISO 8601; undefined if the value never expires. */
+export function expiryOf({ headers }: Answer): string | undefined {
+  return headers['rotunda-expires']?.toString()
+}
+
+export function expirySentence(expiresAt: string): string {
+  return `It expires ${timeText(expiresAt)}.`
+}

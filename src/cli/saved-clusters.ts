@@ -1,0 +1,79 @@
+/** The clusters that this user has given names: `clusters.json` in the configuration directory. It holds no secret, only where one is. */
+import { randomBytes } from 'node:crypto'
+import { renameSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { makeDirectory } from '../io/files.js'
+import { configurationDirectory } from '../io/secret.js'
+import { readTextFile, TextFileError } from '../io/text-file.js'
+import { UsageError } from './usage-error.js'
+
+/** What is kept of a cluster, as the flags of the same names take it. */
+export const KEPT = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const
+
+export type Remembered = { readonly url: string } & {
+  readonly [Key in (typeof KEPT)[number]]?: string
+}
+
+export interface Clusters {
+  /** Who is asked where nobody is named; null: the usual address. */
+  readonly inUse: string | null
+  readonly clusters: Readonly<Record<string, Remembered>>
+}
+
+const LONGEST_FILE_BYTES = 1024 * 1024
+const NONE: Clusters = { inUse: null, clusters: {} }
+
+/** Undefined where this user has no place for it. */
+export function clustersPath(env: NodeJS.ProcessEnv = process.env): string | undefined {
+  const directory = configurationDirectory(env)
+  return directory === undefined ? undefined : join(directory, 'clusters.json')
+}
+
+/** Throws UsageError for a file that is damaged: one that is silently left out would have another cluster asked. */
+export function load(path = clustersPath(), readBytes?: (path: string) => Uint8Array): Clusters {
+  if (path === undefined) return NONE
+  let text: string
+  try {
+    text = readTextFile(path, LONGEST_FILE_BYTES, readBytes)
+  } catch (error) {
+    if (!(error instanceof TextFileError)) throw error
+    const { code } = (error.cause as NodeJS.ErrnoException) ?? {}
+    if (code === 'ENOENT' || code === 'ENOTDIR') return NONE
+    throw new UsageError(`the file of remembered clusters, ${path}, ${error.message}`)
+  }
+  const found = parsed(text)
+  if (found !== undefined) return found
+  throw new UsageError(
+    `the file of remembered clusters, ${path}, is damaged: remove it, and add them again with "rotunda cluster add"`,
+  )
+}
+
+function parsed(text: string): Clusters | undefined {
+  try {
+    const { inUse, clusters } = JSON.parse(text) as Clusters
+    const isWhole =
+      (inUse === null || Object.hasOwn(clusters, inUse)) &&
+      Object.values(clusters).every(
+        (each) =>
+          typeof each.url === 'string' &&
+          KEPT.every((key) => each[key] === undefined || typeof each[key] === 'string'),
+      )
+    return isWhole ? { inUse, clusters } : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** For this user alone, and all at once. */
+export function save(clusters: Clusters, path = clustersPath()): void {
+  if (path === undefined)
+    throw new UsageError('this user has no configuration directory: name one in XDG_CONFIG_HOME')
+  makeDirectory(dirname(path))
+  const draft = `${path}.${randomBytes(4).toString('hex')}`
+  writeFileSync(draft, `${JSON.stringify(clusters, undefined, 2)}\n`, {
+    mode: 0o600,
+    flag: 'wx',
+    flush: true,
+  })
+  renameSync(draft, path)
+}

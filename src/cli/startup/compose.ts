@@ -1,0 +1,192 @@
+/** One node put together from its parts: real ports below, the HTTP edge above. Nothing else knows all of them. */
+import { statSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { coreAddress } from '../../core-address.js'
+import { type FileShares, shareFiles } from '../../findings/file-shares.js'
+import { AuditLog } from '../../io/audit-log.js'
+import { RenewedCertificate } from '../../io/certificate.js'
+import { eventLoopScheduler, systemClock } from '../../io/clock.js'
+import { systemHost } from '../../io/host.js'
+import { WsNetwork } from '../../io/network/ws-network.js'
+import { systemRandom } from '../../io/random.js'
+import { memoryShares, processMemory } from '../../io/resources.js'
+import type { Secret } from '../../io/secret.js'
+import type { HandoffMessage } from '../../io/socket-handoff.js'
+import { crc32c, openFilesLimit } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import { RotundaNode } from '../../node/node.js'
+import type { NodeOptions, NodePorts, StartFailure } from '../../node/options.js'
+import type { Log } from '../../ports/log.js'
+import type { SocketHandoff } from '../../ports/network.js'
+import { type Api, createApi } from '../../server/api.js'
+import { VERSION } from '../../version.js'
+import { clientAddressText } from '../../wire/client-address.js'
+import { hostPortText } from '../values.js'
+import type { CoreProcesses } from './core-processes.js'
+import { exposure, type NodeConfig } from './node-config.js'
+import { storagePorts } from './storage.js'
+
+export interface ComposedNode {
+  readonly node: RotundaNode
+  readonly api: Api
+  readonly audit: AuditLog
+  /** A connection that reached the first process of this member. */
+  take(socket: Socket, door: HandoffMessage['door']): void
+}
+
+/** The member that the node belongs to. */
+export interface Sharing {
+  /** They share what the machine has and what the operator allows. */
+  readonly processes: number
+  /** The others, where this process looks after them. */
+  readonly cores?: Pick<CoreProcesses, 'areThere' | 'socketHandoff' | 'metrics'> | undefined
+}
+
+/** Makes the node of its parts. A test cluster puts its faults between the two. */
+export type MakeNode = (ports: NodePorts, options: NodeOptions, config: NodeConfig) => RotundaNode
+
+const ALONE: Sharing = { processes: 1 }
+
+/** The last lines of the audit log get so long: its disk may stand still. */
+const LAST_ACTS_MS = 1_000
+
+export async function composeNode(
+  config: NodeConfig,
+  secret: Secret,
+  log: Log,
+  { processes, cores }: Sharing = ALONE,
+  makeNode: MakeNode = (ports, options) => new RotundaNode(ports, options),
+): Promise<ComposedNode> {
+  const files = filesFor(log)
+  const secrets = secret.keys.map((key) => Buffer.from(key))
+  const memory = processMemory(processes)
+  const shares = memoryShares(memory)
+  const share = (whole: number) => Math.ceil(whole / processes)
+  const cacheBytes =
+    config.cacheBytes === undefined ? shares.cacheBytes(config.engine) : share(config.cacheBytes)
+  const { floorBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
+  const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
+  const audit = auditOf(config, secret, log)
+  const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
+  const ports: NodePorts = {
+    audit,
+    clock: systemClock,
+    random: systemRandom,
+    scheduler: eventLoopScheduler,
+    log,
+    machine: systemHost,
+    certificate,
+    network,
+    ...storage,
+  }
+  const options: NodeOptions = {
+    name: config.name,
+    address: clientAddressText({
+      address: coreAddress(hostPortText(config.advertise), config.core),
+      tls: config.tls !== undefined,
+    }),
+    peerAddress: coreAddress(hostPortText(config.peerAdvertise), config.core),
+    zone: config.zone,
+    weight: config.weight,
+    join: config.join.map(hostPortText),
+    newCluster: config.newCluster,
+    awaitMembers: config.awaitMembers,
+    ...(config.cores !== undefined && { cores: config.cores }),
+    ...(config.place !== undefined && { place: config.place }),
+    ...(config.n !== undefined && { n: config.n }),
+    ...(config.partitions !== undefined && { partitions: config.partitions }),
+    hearMembersMs: limits.hearMembersMs,
+    durability: config.durability,
+    freeSpaceFloorBytes: floorBytes,
+    cacheBytes,
+    hintBytes: share(config.hintBytes),
+    tombstoneBytes: shares.tombstoneBytes,
+    transfers: config.transfers,
+    ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
+    reapHistory: true,
+    tokens: true,
+    exposure: exposure(config),
+    build: VERSION,
+  }
+  const node = makeNode(ports, options, config)
+  const api = createApi({
+    database: node,
+    clock: systemClock,
+    random: systemRandom,
+    log,
+    audit,
+    secrets,
+    allowedHosts: [config.advertise.host, ...config.allowHosts],
+    allowedOrigins: config.allowOrigins,
+    requireAuth: config.requireAuth,
+    requireClientCertificate: config.requireClientCertificate,
+    certificate,
+    version: VERSION,
+    nodeName: config.name,
+    sharing: {
+      number: config.core ?? 1,
+      get hasOthers() {
+        return config.core !== undefined || cores?.areThere === true
+      },
+      socketHandoff: cores?.socketHandoff('clients'),
+      metricsOfOthers: cores && (() => cores.metrics()),
+    },
+    valueBytes: config.valueBytes,
+    bounds: {
+      keepAliveMs: config.keepAliveMs,
+      clientConnections: files.clients,
+      requestBytesInFlight: shares.requestBytes,
+      responseBytesInFlight: shares.responseBytes,
+    },
+  })
+  return {
+    ...{ node, api, audit },
+    take: (socket, door) => (door === 'clients' ? api : network).take(socket),
+  }
+}
+
+function networkOf(
+  config: NodeConfig,
+  secrets: readonly Uint8Array[],
+  log: Log,
+  socketHandoff: SocketHandoff<Socket> | undefined,
+): WsNetwork {
+  return new WsNetwork({
+    host: config.peerListen.host,
+    port: config.peerListen.port,
+    secrets,
+    links: config.peerLinks,
+    socketHandoff,
+    checksum: crc32c,
+    clock: systemClock,
+    random: systemRandom,
+    log,
+  })
+}
+
+/** Its first line says how the node was told to start. The secret is told apart from an earlier one by the time of its file. */
+function auditOf(config: NodeConfig, { path, keys }: Secret, log: Log): AuditLog {
+  const { name: node, join, place, newCluster, requireAuth } = config
+  const audit = new AuditLog({ path: config.auditLog, node, log })
+  const secretChanged = statSync(path, { throwIfNoEntry: false })?.mtime.toISOString()
+  const cluster = { join: join.map(hostPortText), replace: place?.of, newCluster }
+  const what = { build: VERSION, ...cluster, requireAuth, secretKeys: keys.length, secretChanged }
+  audit.record({ act: 'start', by: null, from: null, what, outcome: 'done' })
+  return audit
+}
+
+export async function endAudit(audit: AuditLog, failure: StartFailure | undefined): Promise<void> {
+  const what = failure && { reason: failure.message }
+  audit.record({ act: 'stop', by: null, from: null, what, outcome: 'done' })
+  await audit.close(LAST_ACTS_MS)
+}
+
+function filesFor(log: Log): FileShares {
+  const openFiles = openFilesLimit()
+  const files = shareFiles(openFiles)
+  if (files.clients < limits.clientConnectionsFew) {
+    const advice = 'raise the number of open files: ulimit -n, or LimitNOFILE of a systemd unit'
+    log.warn('few-files', { openFiles, clientConnections: files.clients, advice })
+  }
+  return files
+}

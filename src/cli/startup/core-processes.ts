@@ -1,0 +1,303 @@
+/**
+ * The further processes of a member that uses several cores: one for each that the cluster knows, as long as it knows it. One that dies is started again after a moment; one
+ * whose partitions have gone to others ends by itself, and its directory is set aside. Connections that are for one of them come in here and are handed over.
+ */
+import { type ChildProcess, fork } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { asksForValue, coreAsked } from '../../core-address.js'
+import { coreName, coreNumber } from '../../core-names.js'
+import { usableCores } from '../../io/resources.js'
+import { HandoffChannel, type HandoffMessage } from '../../io/socket-handoff.js'
+import type { Log } from '../../ports/log.js'
+import type { SocketHandoff } from '../../ports/network.js'
+import type { CoreMetrics } from '../../server/state.js'
+import { isLoopback } from '../values.js'
+import { hasData } from './data-directory.js'
+import type { NodeConfig } from './node-config.js'
+
+const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
+const FIRST_PAUSE_MS = 500
+const LONGEST_PAUSE_MS = 30_000
+/** One that lived at least this long did not die of its own start. */
+const LIVED_MS = 60_000
+
+/** The first and only message to such a process. */
+export interface CoreOrder {
+  readonly config: NodeConfig
+  /** That share the machine. */
+  readonly processes: number
+}
+
+/**
+ * What such a process says: that it takes connections which are for it; that it can answer any client; its metrics, when it is asked; and before it ends, if it does not come back, that it
+ * has left.
+ */
+export type CoreWord = 'serving' | 'ready' | 'left' | { readonly metrics: Families }
+
+type Families = CoreMetrics['families'] | undefined
+
+/** Asks for them. */
+export const METRICS_WANTED = 'metrics'
+
+/** One that was told to stop and goes on for longer hangs, or its disk does. */
+const STOP_MS = 15_000
+
+/** One that hangs must not hide the others. */
+const METRICS_MS = 1_000
+
+export interface CoreProcessesParts {
+  /** Of the member. */
+  readonly config: NodeConfig
+  readonly log: Log
+  readonly processes: number
+}
+
+interface Core {
+  readonly number: number
+  child: ChildProcess | undefined
+  passage: HandoffChannel | undefined
+  startedMs: number
+  pauseMs: number
+  timer: NodeJS.Timeout | undefined
+  state: 'away' | Extract<CoreWord, string>
+  /** It has been asked for its metrics. */
+  metrics: Promise<Families> | undefined
+  tellMetrics: (families: Families) => void
+}
+
+export class CoreProcesses {
+  readonly #parts: CoreProcessesParts
+  readonly #cores = new Map<string, Core>()
+  #wanted: readonly string[] = []
+  #turn = 0
+  #isStopping = false
+  #ended: () => void = () => {}
+
+  constructor(parts: CoreProcessesParts) {
+    this.#parts = parts
+  }
+
+  /** `names`: of all further processes that the cluster knows. */
+  want(names: readonly string[]): void {
+    this.#wanted = names
+    for (const name of names) if (!this.#cores.has(name)) this.#add(name)
+  }
+
+  get areThere(): boolean {
+    return this.#cores.size > 0
+  }
+
+  /** Connections of this kind go to the process that they name. Those of clients that ask for a value and name none go to all in turns. */
+  socketHandoff(door: HandoffMessage['door']): SocketHandoff<Socket> {
+    return (begun) => {
+      if (this.#cores.size === 0) return undefined
+      const asked = coreAsked(begun)
+      const isForAny = asked === undefined && door === 'clients' && asksForValue(begun)
+      const wanted = isForAny ? this.#next() : asked
+      const core = [...this.#cores.values()].find(({ number }) => number === wanted)
+      if (core === undefined || !(isForAny ? isReady(core) : isServing(core))) return undefined
+      return (socket) => core.passage?.take(socket, { door, begun })
+    }
+  }
+
+  /** Of those that answer in time. */
+  async metrics(): Promise<readonly CoreMetrics[]> {
+    const there = [...this.#cores.values()].filter(isServing)
+    const all = there.map(async (core): Promise<CoreMetrics[]> => {
+      const late = sleep(METRICS_MS, undefined, { ref: false })
+      const families = await Promise.race([metricsOf(core), late])
+      return families === undefined ? [] : [{ core: core.number, families }]
+    })
+    return (await Promise.all(all)).flat()
+  }
+
+  /** From 1, which is this process. */
+  #next(): number {
+    this.#turn = (this.#turn + 1) % (this.#cores.size + 1)
+    return this.#turn + 1
+  }
+
+  /** Tells all of them to stop; resolves when none is left. */
+  stop(): Promise<void> {
+    this.#isStopping = true
+    for (const core of this.#cores.values()) {
+      const { child, timer } = core
+      core.state = 'away'
+      clearTimeout(timer)
+      if (child?.connected === true) child.disconnect()
+    }
+    const late = setTimeout(() => this.#killHanging(), STOP_MS)
+    return this.gone().finally(() => clearTimeout(late))
+  }
+
+  #killHanging(): void {
+    for (const [core, { child }] of this.#cores)
+      if (child !== undefined) this.#parts.log.warn('core-killed', { core })
+    this.kill()
+  }
+
+  /** Resolves when none is left. */
+  gone(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#ended = () => {
+        if ([...this.#cores.values()].every(({ child }) => child === undefined)) resolve()
+      }
+      this.#ended()
+    })
+  }
+
+  kill(): void {
+    this.#isStopping = true
+    for (const { child } of this.#cores.values()) child?.kill('SIGKILL')
+  }
+
+  #add(name: string): void {
+    const number = coreNumber(name)
+    const core: Core = {
+      number,
+      child: undefined,
+      passage: undefined,
+      startedMs: 0,
+      pauseMs: FIRST_PAUSE_MS,
+      timer: undefined,
+      state: 'away',
+      metrics: undefined,
+      tellMetrics: () => {},
+    }
+    this.#cores.set(name, core)
+    this.#start(name, core)
+  }
+
+  #start(name: string, core: Core): void {
+    if (this.#isStopping) return
+    const { config, processes } = this.#parts
+    // Ctrl-C in the terminal is for the first process, which stops the others.
+    const child = fork(LAUNCHER, ['core', name], {
+      detached: process.platform !== 'win32',
+      serialization: 'advanced',
+    })
+    const passage = new HandoffChannel(child)
+    core.child = child
+    core.passage = passage
+    core.startedMs = performance.now()
+    const order: CoreOrder = { config: coreConfig(config, core.number), processes }
+    child.on('message', (word: CoreWord) => {
+      if (typeof word === 'object') core.tellMetrics(word.metrics)
+      else if (!this.#isStopping) core.state = word
+    })
+    child.on('error', () => {})
+    child.once('close', () => passage.close())
+    child.once('exit', (code, signal) => this.#exited(name, core, signal ?? `exit code ${code}`))
+    child.send(order, () => {})
+  }
+
+  #exited(name: string, core: Core, how: string): void {
+    const hasLeft = core.state === 'left'
+    core.child = undefined
+    core.state = 'away'
+    core.tellMetrics(undefined)
+    if (hasLeft) this.#cores.delete(name)
+    this.#ended()
+    if (this.#isStopping) return
+    // The member may have been given another process under the name of one that left.
+    if (hasLeft) return this.want(this.#wanted)
+    if (performance.now() - core.startedMs > LIVED_MS) core.pauseMs = FIRST_PAUSE_MS
+    this.#parts.log.warn('core-ended', { core: name, how, againInMs: core.pauseMs })
+    core.timer = setTimeout(() => this.#start(name, core), core.pauseMs)
+    core.pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * core.pauseMs)
+  }
+}
+
+function isServing({ state }: Core): boolean {
+  return state === 'serving' || state === 'ready'
+}
+
+function isReady({ state, passage }: Core): boolean {
+  return state === 'ready' && passage?.hangs === false
+}
+
+/** Asked once, whoever waits: one that hangs is asked no more. */
+function metricsOf(core: Core): Promise<Families> {
+  core.metrics ??= new Promise<Families>((resolve) => {
+    core.tellMetrics = (families) => {
+      core.metrics = undefined
+      resolve(families)
+    }
+    core.child?.send(METRICS_WANTED, () => {})
+  })
+  return core.metrics
+}
+
+/** How many processes a member is made of, and what each is started with. */
+
+const DIRECTORY = /^core-(\d+)$/
+
+/** As many as the member is to have, or has had here: they share what the machine has. */
+export function processesOf({ cores, dataDirectory }: NodeConfig): number {
+  return Math.max(cores ?? 1, ...coreNumbers(dataDirectory))
+}
+
+/** In the data directory: the number that a new node took by itself. It may be started again before it is a member, and only members remember theirs. */
+const TAKEN = 'cores'
+
+/**
+ * A new member takes all cores that there are. One whose peers are on loopback shares them with those, and one that was here before keeps what it was given; so does a new machine
+ * in the place of a dead one.
+ */
+export function withCores(config: NodeConfig): NodeConfig {
+  const { cores, place, peerListen, dataDirectory } = config
+  const record = join(dataDirectory, TAKEN)
+  if (cores !== undefined) rmSync(record, { force: true })
+  if (cores !== undefined || place !== undefined || isLoopback(peerListen.host)) return config
+  if (!hasData(dataDirectory)) writeFileSync(record, `${usableCores()}\n`)
+  const taken = takenIn(record)
+  return taken > 0 ? { ...config, cores: taken } : config
+}
+
+/** 0: none, as in directories of earlier builds. */
+function takenIn(record: string): number {
+  try {
+    return Number.parseInt(readFileSync(record, 'utf8'), 10)
+  } catch {
+    return 0
+  }
+}
+
+function coreNumbers(dataDirectory: string): number[] {
+  try {
+    // One that has handed everything over leaves its directory without an engine's files.
+    const inUse = readdirSync(dataDirectory).filter((name) => existsSync(join(dataDirectory, name, 'engine')))
+    return inUse.flatMap((name) => Number(DIRECTORY.exec(name)?.[1] ?? []))
+  } catch {
+    return []
+  }
+}
+
+/**
+ * What process number 2, 3 … of a member is started with. It has a directory of its own within the member's, and is reached through the first process, by which it also joins. Nobody needs to
+ * know where it listens itself.
+ */
+export function coreConfig(config: NodeConfig, number: number): NodeConfig {
+  const { listen, peerAdvertise } = config
+  const own = { host: isLoopback(listen.host) ? listen.host : '127.0.0.1', port: 0 }
+  return {
+    ...config,
+    name: coreName(config.name, number),
+    core: number,
+    dataDirectory: join(config.dataDirectory, `core-${number}`),
+    listen: own,
+    peerListen: own,
+    allowHosts: [...config.allowHosts, listen.host],
+    join: [peerAdvertise, ...config.join],
+    newCluster: false,
+    place: undefined,
+    cores: undefined,
+    // The first process stops it when it has done so itself.
+    drainMs: 0,
+    stopWithParent: false,
+  }
+}

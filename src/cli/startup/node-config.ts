@@ -1,0 +1,204 @@
+/** From settings to what one node is started with: what is required, what follows from what, what is not safe. */
+import { networkInterfaces } from 'node:os'
+import { resolve } from 'node:path'
+import type { CertificateFiles } from '../../io/certificate.js'
+import type { ReplacedMember } from '../../node/options.js'
+import type { EngineName } from '../../ports/engine.js'
+import { HELLO_TEXT_BYTES } from '../../wire/handshake.js'
+import type { Invocation } from '../resolve.js'
+import { UsageError } from '../usage-error.js'
+import { type HostPort, isLoopback, isWildcard } from '../values.js'
+import type { MysqlSettings } from './storage.js'
+
+export interface NodeConfig {
+  readonly name: string
+  /** Absolute. */
+  readonly dataDirectory: string
+  readonly listen: HostPort
+  readonly peerListen: HostPort
+  readonly peerLinks: 'encrypted' | 'clear'
+  /** What clients and other nodes are told. A port of 0 = the one that is listened on. */
+  readonly advertise: HostPort
+  readonly peerAdvertise: HostPort
+  /** Further names by which clients may call it, without ports. */
+  readonly allowHosts: readonly string[]
+  /** Origins whose web pages may connect; `*` for all. */
+  readonly allowOrigins: readonly string[]
+  /** Clients speak TLS. Absolute paths. */
+  readonly tls: CertificateFiles | undefined
+  /** Clients are served only with a good certificate; `tls` names the authorities. */
+  readonly requireClientCertificate: boolean
+  /** Clients are served only with a valid API token. */
+  readonly requireAuth: boolean
+  /** Absolute. */
+  readonly auditLog: string | undefined
+  readonly keepAliveMs: number
+  /** How long it goes on serving when it is told to stop. */
+  readonly drainMs: number
+  readonly join: readonly HostPort[]
+  readonly newCluster: boolean
+  /** The place of a dead member that the node is to take. */
+  readonly place: ReplacedMember | undefined
+  readonly zone: string
+  readonly awaitMembers: number
+  readonly weight: number
+  /** Its number where it is a further process of its member. */
+  readonly core?: number
+  /** Processes that it is to be made of; undefined: as many as it is. */
+  readonly cores: number | undefined
+  readonly secretFile: string | undefined
+  readonly engine: EngineName
+  /** With the engine `mysql`, and only then. */
+  readonly mysql: MysqlSettings | undefined
+  readonly durability: 'fsync' | 'os' | 'buffered' | 'memory'
+  readonly n: number | undefined
+  readonly partitions: number | undefined
+  readonly valueBytes: number
+  readonly cacheBytes: number | undefined
+  readonly hintBytes: number
+  readonly transferRate: number | undefined
+  readonly transfers: number
+  readonly freeSpaceFloorBytes: number
+  readonly logLevel: 'debug' | 'info' | 'warn' | 'error'
+  readonly stopWithParent: boolean
+  /** Nobody on another machine reaches this node. */
+  readonly loopbackOnly: boolean
+}
+
+/** Throws UsageError. */
+export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'given'>): NodeConfig {
+  const { listen, peerListen, secretFile } = settings
+  const { name, data } = required({ name: settings.name, data: settings.data })
+  if (listen.port !== 0 && listen.host === peerListen.host && listen.port === peerListen.port) {
+    throw new UsageError('--listen and --peer-listen name the same address; each needs a port of its own')
+  }
+  return Object.freeze({
+    name,
+    dataDirectory: resolve(data),
+    listen,
+    peerListen,
+    peerLinks: settings.peerLinks,
+    advertise: told(settings.advertise, 'advertise') ?? reachable(listen, 'advertise'),
+    peerAdvertise: fittingHandshake(
+      told(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
+    ),
+    allowHosts: settings.allowHost,
+    allowOrigins: settings.allowOrigin,
+    tls: tlsOf(settings, given),
+    requireClientCertificate: settings.tlsClientCa !== undefined && settings.tlsClientAuth === 'required',
+    requireAuth: settings.requireAuth,
+    auditLog: settings.auditLog === undefined ? undefined : resolve(settings.auditLog),
+    keepAliveMs: settings.keepAlive * 1000,
+    drainMs: settings.drain * 1000,
+    join: settings.join,
+    newCluster: settings.newCluster,
+    place: placeOf(settings, given),
+    awaitMembers: settings.awaitMembers,
+    zone: settings.zone,
+    weight: settings.weight,
+    cores: settings.cores,
+    secretFile: secretFile === undefined ? undefined : resolve(secretFile),
+    engine: settings.engine,
+    mysql: mysqlOf(settings),
+    durability: settings.durability,
+    n: settings.n,
+    partitions: settings.partitions,
+    valueBytes: settings.valueBytes,
+    cacheBytes: settings.cacheBytes,
+    hintBytes: settings.hintBytes,
+    transferRate: settings.transferRate,
+    transfers: settings.transfers,
+    freeSpaceFloorBytes: settings.freeSpaceFloor,
+    logLevel: settings.logLevel ?? 'info',
+    stopWithParent: settings.stopWithParent,
+    loopbackOnly: isLoopback(listen.host) && isLoopback(peerListen.host),
+  })
+}
+
+function tlsOf(
+  { tlsCert, tlsKey, tlsClientCa }: Invocation['settings'],
+  given: Invocation['given'],
+): CertificateFiles | undefined {
+  if (given.has('tlsClientAuth') && tlsClientCa === undefined)
+    throw new UsageError('--tls-client-auth needs --tls-client-ca FILE, the authorities of the clients')
+  if (tlsClientCa !== undefined && tlsCert === undefined)
+    throw new UsageError('--tls-client-ca needs TLS: give --tls-cert and --tls-key as well')
+  if (tlsCert === undefined && tlsKey === undefined) return undefined
+  if (tlsCert === undefined)
+    throw new UsageError('--tls-key needs --tls-cert FILE, the certificate to which the key belongs')
+  if (tlsKey === undefined)
+    throw new UsageError('--tls-cert needs --tls-key FILE, the key of the certificate')
+  const clientAuthorities = tlsClientCa === undefined ? undefined : resolve(tlsClientCa)
+  return { certificate: resolve(tlsCert), key: resolve(tlsKey), clientAuthorities }
+}
+
+function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['settings']) {
+  if (engine === 'mysql' && mysqlUrl === undefined)
+    throw new UsageError('--engine mysql needs --mysql-url mysql://USER@HOST:3306/DATABASE')
+  if (engine !== 'mysql' && mysqlUrl !== undefined)
+    throw new UsageError(`--mysql-url is for --engine mysql, and this is ${engine}`)
+  if (mysqlUrl === undefined) return undefined
+  const absolute = (file: string | undefined) => (file === undefined ? undefined : resolve(file))
+  return { url: mysqlUrl, passwordFile: absolute(mysqlPasswordFile), ca: absolute(mysqlCa) }
+}
+
+/** A machine that is no like of the dead one says so. */
+function placeOf(settings: Invocation['settings'], given: Invocation['given']): ReplacedMember | undefined {
+  const { replace, join, newCluster } = settings
+  if (replace === undefined) return undefined
+  if (newCluster) throw new UsageError('--replace takes a place in a cluster, and --new-cluster begins one')
+  if (join.length === 0)
+    throw new UsageError('--replace needs --join HOST:PORT: whom to ask for the place of that member')
+  return { of: replace, weight: !given.has('weight'), zone: !given.has('zone') }
+}
+
+function required(wanted: { name: string | undefined; data: string | undefined }) {
+  const { name, data } = wanted
+  if (name === undefined) throw new UsageError('start needs --name NAME, unique in its cluster')
+  if (data === undefined) throw new UsageError('start needs --data DIR, where the node keeps its data')
+  return { name, data }
+}
+
+/** What others are told, as the operator says it; on another machine "all addresses" would be that machine's own. */
+function told(address: HostPort | undefined, flag: string): HostPort | undefined {
+  if (address !== undefined && isWildcard(address.host))
+    throw new UsageError(
+      `--${flag} is what others connect to: it needs an address of this machine, not ${address.host}`,
+    )
+  return address
+}
+
+/** The handshake carries the address with its port and the number of a process. */
+function fittingHandshake(address: HostPort): HostPort {
+  const most = HELLO_TEXT_BYTES - ':65535/999'.length
+  if (address.host.length <= most) return address
+  throw new UsageError(`--peer-advertise needs a host name of at most ${most} characters`)
+}
+
+/** Others cannot connect to "all addresses": the machine's only one will do, and among several somebody must choose. */
+function reachable(listen: HostPort, flag: string): HostPort {
+  if (!isWildcard(listen.host)) return listen
+  const addresses = Object.values(networkInterfaces())
+    .flatMap((each) => each ?? [])
+    .filter(({ family, internal }) => family === 'IPv4' && !internal)
+  if (addresses.length === 1) return { host: addresses[0]!.address, port: listen.port }
+  throw new UsageError(
+    `with ${listen.host} others need to be told an address: give it with --${flag} HOST:PORT`,
+  )
+}
+
+/** What others on the network can do to this node or its clients, in sentences: for its log, and for `rotunda status` and `doctor`. */
+export function exposure({
+  listen,
+  tls,
+  requireAuth,
+  requireClientCertificate,
+}: Pick<NodeConfig, 'listen' | 'tls' | 'requireAuth' | 'requireClientCertificate'>): string[] {
+  if (isLoopback(listen.host)) return []
+  const anybody = 'whoever reaches --listen can read and write: demand API tokens with --require-auth'
+  const clear = 'clients are served in the clear, and whoever is on their way can read along: see --tls-cert'
+  return [
+    ...(requireAuth || requireClientCertificate ? [] : [anybody]),
+    ...(tls === undefined ? [clear] : []),
+  ]
+}

@@ -1,0 +1,119 @@
+/** The life of one node's process: put together, started, told to stop, or unable to go on. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { coreAddress } from '../../core-address.js'
+import type { ProcessLog } from '../../io/log.js'
+import type { Secret } from '../../io/secret.js'
+import { limits } from '../../limits.js'
+import type { StartFailure } from '../../node/options.js'
+import type { Api } from '../../server/api.js'
+import { VERSION } from '../../version.js'
+import { Fault } from '../remote/http.js'
+import { UsageError } from '../usage-error.js'
+import { hostPort, hostPortText } from '../values.js'
+import { type ComposedNode, composeNode, endAudit } from './compose.js'
+import type { CoreProcesses } from './core-processes.js'
+import { giveUp } from './fatal-exit.js'
+import { checkPeerListen, listen } from './listen.js'
+import type { NodeConfig } from './node-config.js'
+import { setAside } from './storage.js'
+
+/** A stop that takes longer than this hangs: requests in flight get half of it, the rest is fast. */
+const LONGEST_STOP_MS = 20_000
+
+type End = 'asked' | StartFailure
+
+export interface Run {
+  readonly config: NodeConfig
+  readonly secret: Secret
+  readonly log: ProcessLog
+  readonly asked: Promise<'asked'>
+  /** That share the machine. */
+  readonly processes: number
+  /** The others of this member, where it is this one that looks after them. */
+  readonly cores: CoreProcesses | undefined
+  readonly serves: ((node: ComposedNode) => void) | undefined
+}
+
+/**
+ * Runs the node until `asked` resolves, then stops it. Throws Fault or UsageError where it cannot start or go on. A directory that
+ * turns out to be an old copy is set aside, and the node goes on with an empty one, which the other members fill.
+ */
+export async function runNode(run: Run): Promise<'asked' | 'left'> {
+  const { config, log } = run
+  const end = await runOnce(run)
+  if (end === 'asked') return end
+  switch (end.kind) {
+    case 'config':
+      throw new UsageError(end.message)
+    case 'removed':
+      throw new Fault(end.message.replace('--data DIR', () => `--data ${config.dataDirectory}`))
+    case 'fault':
+    case 'stuck':
+      throw new Fault(end.message)
+    case 'superseded': {
+      const directory = await setAside(config, Date.now())
+      const advice = `it may hold writes that the cluster lacks: "rotunda backup --data ${directory} OUT" reads them, and "rotunda restore OUT" merges them`
+      log.warn('set-aside', { reason: end.message, directory, advice })
+      return runNode({ ...run, config: { ...config, join: end.join?.map(hostPort) ?? config.join } })
+    }
+    case 'left':
+      return 'left'
+    default:
+      return end.kind satisfies never
+  }
+}
+
+async function runOnce({ config, secret, log, asked, processes, cores, serves }: Run): Promise<End> {
+  await checkPeerListen(config.peerListen)
+  const composed = await composeNode(config, secret, log, { processes, cores })
+  const { node, api } = composed
+  node.onCores = (names) => cores?.want(names)
+  const broken = new Promise<End>((resolve) => {
+    node.onFatal = resolve
+  })
+  await listen(api, config.listen)
+  const started = new Promise<StartFailure | undefined>((resolve) => node.start(resolve))
+  serves?.(composed)
+  const early = await Promise.race([started, broken, asked])
+  if (early === undefined) log.info('ready', readyFields(config))
+  const end = early ?? (await Promise.race([broken, asked.then(() => drain(api, config, log))]))
+  if (end === 'asked') log.info('stopping')
+  else if (end.kind === 'left') log.info('stopping', { reason: end.message })
+  else log.error('stopping', { reason: end.message })
+  // No new requests, those in flight finish, then the node closes. Where its storage is stuck neither can.
+  const late = setTimeout(() => giveUp(log, 'gave-up', 'stopping takes too long; giving up'), LONGEST_STOP_MS)
+  const isStuck = end !== 'asked' && end.kind === 'stuck'
+  const stopNode = () => new Promise<void>((resolve) => node.stop(resolve))
+  // A node that has left serves nothing any more. Its port closes last, which tells `leave --wait` that its directory is free.
+  const hasLeft = end !== 'asked' && end.kind === 'left'
+  if (hasLeft) await stopNode()
+  await composed.api.close(isStuck ? limits.closeDrainMs : undefined)
+  if (isStuck) giveUp(log, 'gave-up', end.message)
+  if (!hasLeft) await stopNode()
+  await endAudit(composed.audit, end === 'asked' ? undefined : end)
+  clearTimeout(late)
+  log.info('stopped')
+  return end
+}
+
+/** Told to stop, the node goes on for as long as it was configured to, and balancers hear that it will. */
+async function drain(api: Api, { drainMs }: NodeConfig, log: ProcessLog): Promise<'asked'> {
+  if (drainMs === 0) return 'asked'
+  api.drain()
+  log.info('draining', { seconds: drainMs / 1000 })
+  return sleep(drainMs, 'asked', { ref: false })
+}
+
+function readyFields(config: NodeConfig): Record<string, unknown> {
+  const { core, peerAdvertise, advertise, tls } = config
+  const listen = core === undefined ? config.listen : advertise
+  return {
+    url: `${tls === undefined ? 'http' : 'https'}://${coreAddress(hostPortText(listen), core)}`,
+    ...(hostPortText(advertise) !== hostPortText(listen) && { advertised: hostPortText(advertise) }),
+    peer: coreAddress(hostPortText(peerAdvertise), core),
+    version: VERSION,
+    pid: process.pid,
+    afterMs: Math.round(performance.now()),
+  }
+}

@@ -1,0 +1,179 @@
+/** What a node stores its rows with. Only the engine that is used is loaded. */
+
+import { X509Certificate } from 'node:crypto'
+import { mkdirSync, readdirSync, renameSync } from 'node:fs'
+import { join } from 'node:path'
+import type { MysqlServer } from '../../io/engines/mysql-session.js'
+import type { MysqlTable } from '../../io/engines/mysql-table.js'
+import { makeDirectory, syncDirectoryNow } from '../../io/files.js'
+import { memoryEngineBytes, type ProcessMemory } from '../../io/resources.js'
+import { readTextFile, TextFileError } from '../../io/text-file.js'
+import { limits } from '../../limits.js'
+import type { SideFile, Space } from '../../ports/disk.js'
+import type { Engine } from '../../ports/engine.js'
+import { partsOf } from '../mysql-url.js'
+import { Fault } from '../remote/http.js'
+import { UsageError } from '../usage-error.js'
+import { claimDirectory } from './data-directory.js'
+import type { NodeConfig } from './node-config.js'
+
+export interface StoragePorts {
+  readonly engine: Engine
+  readonly sideFile: SideFile
+  readonly space: Space
+  /** Below it rows are refused. */
+  readonly floorBytes: number
+}
+
+/** Of the room of an engine in memory: what would be little for a disk may be all of it. */
+const MEMORY_FLOOR = 1 / 8
+
+/** `tables`: how many files an engine may keep open. Throws Fault where the directory is another engine's, or the engine's package is missing. */
+export async function storagePorts(
+  config: NodeConfig,
+  tables: number,
+  cacheBytes: number,
+  memory: ProcessMemory,
+): Promise<StoragePorts> {
+  const { engine, dataDirectory, freeSpaceFloorBytes: floorBytes } = config
+  // It leaves the directory alone, whatever lies there.
+  if (engine === 'memory') return inMemory(memory, cacheBytes)
+  makeDirectory(dataDirectory)
+  claimDirectory(dataDirectory, engine)
+  switch (engine) {
+    case 'rocksdb': {
+      const { RocksdbEngine } = await import('../../io/engines/rocksdb.js')
+      const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), { maxOpenFiles: tables })
+      return { engine: rocksdb, ...(await onDisk(dataDirectory)), floorBytes }
+    }
+    case 'lmdb': {
+      const { loadLmdb } = await import('../../io/engines/lmdb.js')
+      await loadLmdb().catch(missing)
+      const { LmdbEngine } = await import('../../io/engines/lmdb.js')
+      const { LmdbSpace } = await import('../../io/engines/lmdb.js')
+      const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
+      const { sideFile, space } = await onDisk(dataDirectory)
+      return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), floorBytes }
+    }
+    case 'log': {
+      const { LogEngine } = await import('../../io/engines/log.js')
+      return {
+        engine: new LogEngine(join(dataDirectory, 'rows')),
+        ...(await onDisk(dataDirectory)),
+        floorBytes,
+      }
+    }
+    case 'mysql': {
+      const { loadMysql } = await import('../../io/engines/mysql-session.js')
+      await loadMysql().catch(missing)
+      const { MysqlEngine } = await import('../../io/engines/mysql.js')
+      const mysql = new MysqlEngine(mysqlTable(config))
+      const { sideFile } = await onDisk(dataDirectory)
+      return { engine: mysql, sideFile, space: mysql, floorBytes }
+    }
+    default:
+      return engine satisfies never
+  }
+}
+
+/** The package of an engine is not there. */
+function missing({ message }: Error): never {
+  throw new Fault(message)
+}
+
+/** The table is named like the node. */
+export function mysqlTable({ name, mysql, durability }: NodeConfig): MysqlTable {
+  return { server: mysqlServer(mysql!), table: name, durable: durability !== 'os' }
+}
+
+async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<StoragePorts> {
+  const { MemoryEngine, MemorySideFile } = await import('../../io/engines/memory.js')
+  const bytes = memoryEngineBytes(ofProcess, cacheBytes)
+  const memory = new MemoryEngine(bytes)
+  const floorBytes = Math.floor(bytes * MEMORY_FLOOR)
+  return { engine: memory, sideFile: new MemorySideFile(), space: memory, floorBytes }
+}
+
+async function onDisk(dataDirectory: string): Promise<{ sideFile: SideFile; space: Space }> {
+  const { DiskSideFile } = await import('../../io/side-file.js')
+  const { DiskSpace } = await import('../../io/space.js')
+  return {
+    sideFile: new DiskSideFile(join(dataDirectory, 'boots')),
+    space: new DiskSpace(join(dataDirectory, 'reserve'), limits.storageReserveBytes),
+  }
+}
+
+/** How a node reaches its MySQL server: what the URL says, and the files with the password and the authorities. */
+
+export interface MysqlSettings {
+  readonly url: string
+  readonly passwordFile: string | undefined
+  readonly ca: string | undefined
+}
+
+const LONGEST_PASSWORD_BYTES = 1024
+const LONGEST_AUTHORITIES_BYTES = 4 * 1024 * 1024
+
+/** Throws UsageError. */
+export function mysqlServer({ url, passwordFile, ca }: MysqlSettings): MysqlServer {
+  const parts = partsOf(url)!
+  const password = passwordFile && textOf('--mysql-password-file', passwordFile, LONGEST_PASSWORD_BYTES)
+  const authorities = ca && authoritiesIn(ca)
+  return {
+    ...parts,
+    ...(password !== undefined && { password: password.replace(/\r?\n$/, '') }),
+    ...(authorities && { authorities }),
+  }
+}
+
+function authoritiesIn(path: string): Buffer {
+  const text = textOf('--mysql-ca', path, LONGEST_AUTHORITIES_BYTES)
+  try {
+    new X509Certificate(text)
+  } catch {
+    throw new UsageError(`--mysql-ca: the file ${path} holds no certificate in PEM`)
+  }
+  return Buffer.from(text)
+}
+
+function textOf(flag: string, path: string, mostBytes: number): string {
+  try {
+    return readTextFile(path, mostBytes)
+  } catch (error) {
+    if (!(error instanceof TextFileError)) throw error
+    throw new UsageError(`${flag}: the file ${path} ${error.message}`)
+  }
+}
+
+/** A data directory that must not be used any more is never deleted: it may hold the last copy of something. */
+
+/** What a node keeps of itself; the secret stays where it is. */
+const NODE_FILES = ['rows', 'rows-damaged', 'boots', 'reserve', 'engine', 'cores']
+
+/** Moves the node's files into a directory beside them, named for the moment, and gives that directory's path. A table of a server's is renamed. */
+export async function setAside(config: NodeConfig, wallMs: number): Promise<string> {
+  if (config.engine === 'mysql') {
+    const { setTableAside } = await import('../../io/engines/mysql-table.js')
+    await setTableAside(mysqlTable(config), wallMs)
+  }
+  return setFilesAside(config.dataDirectory, wallMs)
+}
+
+/** When a directory of this name was set aside; undefined for other names. */
+export function setAsideAtMs(name: string): number | undefined {
+  const [, hour, minute, second, ms] = /^set-aside-(.+T\d\d)-(\d\d)-(\d\d)-(\d+)Z$/.exec(name) ?? []
+  return hour === undefined ? undefined : Date.parse(`${hour}:${minute}:${second}.${ms}Z`)
+}
+
+function setFilesAside(dataDirectory: string, wallMs: number): string {
+  const stamp = new Date(wallMs).toISOString().replace(/[:.]/g, '-')
+  const aside = join(dataDirectory, `set-aside-${stamp}`)
+  mkdirSync(aside, { mode: 0o700 })
+  const present = new Set(readdirSync(dataDirectory))
+  for (const name of NODE_FILES.filter((each) => present.has(each))) {
+    renameSync(join(dataDirectory, name), join(aside, name))
+  }
+  syncDirectoryNow(aside)
+  syncDirectoryNow(dataDirectory)
+  return aside
+}

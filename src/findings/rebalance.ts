@@ -1,0 +1,122 @@
+/** How many bytes of moving partitions have arrived at their new owners, and how fast they come. */
+import type { MoveJson } from '../cluster-json.js'
+import { bytesText, count, duration } from './amounts.js'
+
+/** The pace is taken over so long, and not before there have been looks for so long. */
+const WINDOW_MS = 10_000
+const LEAST_MS = 1_000
+
+export interface Arrived {
+  readonly bytes: number
+  readonly of: number
+  /** Lately; 0: nothing arrives, or nobody knows yet. */
+  readonly perSecond: number
+  readonly leftSeconds: number | undefined
+}
+
+/** What a member says of a move. Earlier builds say nothing of bytes. */
+export type MovedBytes = Pick<MoveJson, 'bytesMoving' | 'bytesArrived'> | null | undefined
+
+/** Undefined: no member can tell. A joining node does not know the size of its share, so another member's estimate is used. */
+export function bytesToArrive(own: MovedBytes, others: readonly MovedBytes[]): number | undefined {
+  const moves = [own, ...others]
+  const total = moves.find((move) => move?.bytesMoving != null)?.bytesMoving
+  if (own == null || total == null) return undefined
+  return Math.max(0, total - moves.reduce((sum, move) => sum + (move?.bytesArrived ?? 0), 0))
+}
+
+export class Arrivals {
+  /** As it was reckoned when it was looked at first, or later when more came to it. */
+  #total = 0
+  #looks: { readonly atMs: number; readonly awaited: number }[] = []
+
+  look(nowMs: number, awaited: number | undefined): void {
+    if (awaited === undefined) return
+    this.#total = Math.max(this.#total, awaited)
+    this.#looks.push({ atMs: nowMs, awaited })
+    while (nowMs - this.#looks[0]!.atMs > WINDOW_MS) this.#looks.shift()
+  }
+
+  /** Undefined: nobody can tell. */
+  get arrived(): Arrived | undefined {
+    const [first, last] = [this.#looks[0], this.#looks.at(-1)]
+    if (first === undefined || last === undefined) return undefined
+    const passedMs = last.atMs - first.atMs
+    const perSecond =
+      passedMs < LEAST_MS ? 0 : Math.max(0, ((first.awaited - last.awaited) * 1_000) / passedMs)
+    const leftSeconds = perSecond > 0 ? last.awaited / perSecond : undefined
+    return { bytes: this.#total - last.awaited, of: this.#total, perSecond, leftSeconds }
+  }
+}
+
+/** Members named in one line; of more it is said how many. */
+const NAMED = 3
+
+/** What has still to arrive, where all members were asked; else how much it is as a whole. */
+function size({ bytesMoving }: MoveJson, arrived: Arrived | undefined): string {
+  const bytes = arrived === undefined ? bytesMoving : arrived.of - arrived.bytes
+  return bytes == null ? '' : `, about ${bytesText(bytes)}`
+}
+
+function rateText({ perSecond, leftSeconds }: MoveJson, arrived: Arrived | undefined): string {
+  if (arrived?.leftSeconds !== undefined)
+    return `; ${bytesText(arrived.perSecond)} a second, some ${duration(arrived.leftSeconds)} left`
+  if (perSecond === null) return ''
+  if (leftSeconds === null) return '; time left unknown'
+  return `; ${perSecond.toFixed(1)} a second, some ${duration(leftSeconds)} left`
+}
+
+/** How far the present change is, and what to do where it stands still. */
+export function moveLines(move: MoveJson, arrived?: Arrived): string[] {
+  const { partitions, left } = move
+  const head = `${left} of ${count(partitions, 'partition')} still on the way to other owners`
+  return [`${head}${size(move, arrived)}${rateText(move, arrived)}`, ...standstill(move)]
+}
+
+/** One line for each member that is away and has something to do first. */
+function standstill({ waitsFor }: MoveJson): string[] {
+  const away = waitsFor.filter(({ isThere }) => !isThere)
+  const lines = away.slice(0, NAMED).map(({ name, task, partitions }) => {
+    const what = `${count(partitions, 'partition')} wait${partitions === 1 ? 's' : ''} for ${name}, which cannot be reached`
+    // Only the doctor sees enough of the cluster to speak of a removal.
+    return `${what}${task === 'receive' ? '' : ' and has to transfer them'}: start it, or ask "rotunda doctor"`
+  })
+  return away.length > NAMED ? [...lines, `… and for ${away.length - NAMED} more`] : lines
+}
+
+/** How far partitions are on their way to other owners, for a bar and in one line beside it. */
+
+/** In bytes where they are known; never all of it, for the end is when nothing moves any more. */
+export function shareMoved({ partitions, left }: MoveJson, arrived: Arrived | undefined): number {
+  const ofPartitions = partitions === 0 ? 0 : (partitions - left) / partitions
+  const ofBytes = arrived === undefined || arrived.of === 0 ? 0 : arrived.bytes / arrived.of
+  return Math.min(0.99, Math.max(ofPartitions, ofBytes))
+}
+
+export function barText(move: MoveJson, arrived: Arrived | undefined): string {
+  const { partitions, left, waitsFor } = move
+  const head = `${partitions - left} of ${partitions} partitions`
+  const away = [...new Set(waitsFor.filter(({ isThere }) => !isThere).map(({ name }) => name))]
+  const isKnown = arrived !== undefined && arrived.of > 0
+  const bytes = isKnown ? `, ${shorter(bytesText(arrived.bytes), bytesText(arrived.of))}` : ''
+  if (away.length === 0) return `${head}${bytes}, ${isKnown ? pace(arrived) : pacePartitions(move)}`
+  const more = away.length === 1 ? ', which is away' : ` and ${away.length - 1} more, which are away`
+  return `${head}${bytes}; waits for ${away[0]}${more}`
+}
+
+/** `1.2 of 3.4 MB`, where both have the same unit. */
+function shorter(part: string, whole: string): string {
+  const [number, unit] = part.split(' ')
+  return whole.endsWith(` ${unit}`) ? `${number} of ${whole}` : `${part} of ${whole}`
+}
+
+function pace({ bytes, of, perSecond, leftSeconds }: Arrived): string {
+  if (bytes >= 0.99 * of) return 'the last cutovers are being acknowledged'
+  if (leftSeconds === undefined) return 'time left unknown'
+  return `${bytesText(perSecond)}/s, ${duration(leftSeconds)} left`
+}
+
+function pacePartitions({ perSecond, leftSeconds }: MoveJson): string {
+  if (perSecond === null || leftSeconds === null) return 'time left unknown'
+  return `${perSecond.toFixed(1)} a second, ${duration(leftSeconds)} left`
+}

@@ -1,0 +1,226 @@
+/** What the machines let their nodes have. */
+
+import type { ConditionJson } from '../cluster-json.js'
+import { limits } from '../limits.js'
+import { bytesText, duration } from './amounts.js'
+import { shareFiles } from './file-shares.js'
+import { type Check, type Finding, ofEachMachine } from './finding.js'
+import { machinesOf, named } from './members.js'
+
+/** Of its limit: beyond it the system may end the process at any moment. */
+const MEMORY_FULL = 0.9
+/** Beyond it requests wait for one another. */
+const BUSY_PERCENT = 85
+/** A little is moved out of every process that was idle. */
+const SWAPPED_BYTES = 64 * 1024 * 1024
+
+export const openFiles = ofEachMachine(({ name }, { means }) => {
+  const limit = means?.openFilesLimit
+  if (limit == null) return false
+  const { clients } = shareFiles(limit)
+  return (
+    clients < limits.clientConnectionsFew && {
+      urgency: 'later',
+      problem: `${name} may open ${limit} files, which leaves room for ${clients} connections of clients`,
+      remedy: 'Raise the limit and start it again: ulimit -n 16384, or LimitNOFILE=16384 of a systemd unit',
+    }
+  )
+})
+
+export const exposure: Check = ({ members }) => {
+  const by = new Map<string, string[]>()
+  for (const { name, report } of members)
+    for (const sentence of report?.condition?.exposure ?? [])
+      by.set(sentence, [...(by.get(sentence) ?? []), name])
+  return [...by].map(([sentence, names]) => ({
+    urgency: 'later',
+    members: names,
+    problem: `${named(names)}: ${sentence}`,
+    remedy: 'How to do both without a pause: docs/tokens.md, docs/tls.md',
+  }))
+}
+
+/** The processes of a member have one limit together. */
+export const memory: Check = ({ members }) =>
+  machinesOf(members).flatMap((machine): Finding[] => {
+    const means = machine.flatMap(({ report }) => report?.condition?.means ?? [])
+    const sum = (of: (one: (typeof means)[number]) => number | null) =>
+      means.reduce((bytes, one) => bytes + (of(one) ?? 0), 0)
+    const { name } = machine[0]
+    const found = { urgency: 'soon', members: [name] } as const
+    const memoryBytes = sum((one) => one.memoryBytes)
+    const limitBytes = Math.min(...means.map(({ memoryLimitBytes }) => memoryLimitBytes))
+    if (memoryBytes > MEMORY_FULL * limitBytes)
+      return [
+        {
+          ...found,
+          problem: `${name} takes ${bytesText(memoryBytes)} of memory, and may have ${bytesText(limitBytes)}`,
+          remedy: 'Give it more (docs/operations.md#sizes), or start it with a smaller --cache-bytes',
+        },
+      ]
+    const swappedBytes = sum((one) => one.swappedBytes)
+    if (swappedBytes <= SWAPPED_BYTES) return []
+    return [
+      {
+        ...found,
+        problem: `${name} has ${bytesText(swappedBytes)} of its memory in swap, and stands still whenever it needs that`,
+        remedy:
+          'Give its machine more memory, or turn swap off: swapoff -a, or MemorySwapMax=0 of a systemd unit',
+      },
+    ]
+  })
+
+/** A process uses little more than one core. */
+export const processor: Check = ({ members }) =>
+  machinesOf(members).flatMap((machine): Finding[] => {
+    const conditions = machine.flatMap(({ report }) => report?.condition ?? [])
+    const percent = Math.max(0, ...conditions.map(({ busyPercent }) => busyPercent ?? 0))
+    if (percent < BUSY_PERCENT) return []
+    const { name } = machine[0]
+    const used = machine.length
+    const cores = Math.max(...conditions.map(({ means }) => means?.cores ?? 1))
+    const was = `${name} was busy for ${percent} % of the last ten minutes`
+    const found = { urgency: 'soon', members: [name] } as const
+    return cores > used
+      ? [
+          {
+            ...found,
+            problem: `${was}, and uses ${used} of ${cores} processor cores`,
+            remedy: 'Let it use all: start it again with --cores auto (docs/operations.md#several-cores)',
+          },
+        ]
+      : [
+          {
+            ...found,
+            problem: `${was}, with all processor cores that it may use`,
+            remedy: 'Add a node (docs/operations.md#adding-and-removing-nodes), or give this one more cores',
+          },
+        ]
+  })
+
+/** What members store on, and whether they still can. */
+
+const DAY_SECONDS = 24 * 3_600
+
+/** A forecast reaches no further than a day: it comes from what was seen in an hour. */
+export const room = ofEachMachine(({ name }, { storage }) => {
+  const { freeBytes, floorBytes } = storage
+  if (freeBytes === null) return false
+  const remedy =
+    'Make room on its disk or enlarge it, but delete no file of its database; with --engine memory give it more memory'
+  if (isFull(storage))
+    return {
+      urgency: 'now',
+      problem: `${name} has no room: ${bytesText(freeBytes)} are free, and it takes no rows below ${bytesText(floorBytes)}`,
+      remedy,
+    }
+  const leftSeconds = secondsLeft(storage)
+  if (leftSeconds < DAY_SECONDS)
+    return {
+      urgency: 'soon',
+      problem: `${name} will have no room in about ${duration(leftSeconds)}, as it went lately: ${bytesText(freeBytes)} are free`,
+      remedy,
+    }
+  return (
+    freeBytes < 2 * floorBytes && {
+      urgency: 'soon',
+      problem: `${name} has ${bytesText(freeBytes)} of room left, and takes no rows below ${bytesText(floorBytes)}`,
+      remedy,
+    }
+  )
+})
+
+function isFull({ freeBytes, floorBytes }: ConditionJson['storage']): boolean {
+  return freeBytes !== null && freeBytes < floorBytes
+}
+
+function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storage']): number {
+  if (freeBytes === null || shrinking === null || shrinking.bytes === 0) return Number.POSITIVE_INFINITY
+  return ((freeBytes - floorBytes) * shrinking.seconds) / shrinking.bytes
+}
+
+/** The first that holds: each is seen in the next ones too. */
+export const disk = ofEachMachine(({ name, incomplete }, { storage }) => {
+  const { state, stalledSeconds, tablesDamaged, rowsDamaged, fences } = storage
+  if (state !== 'open')
+    // A disk without room fences the storage as well.
+    return (
+      !isFull(storage) && {
+        urgency: 'now',
+        problem: `${name} writes nothing: its storage is ${state}`,
+        remedy:
+          'Look at its disk, and in its log for storage-fenced; it goes on by itself once the disk takes writes',
+      }
+    )
+  if (stalledSeconds > 0)
+    return {
+      urgency: 'now',
+      problem: `${name}'s disk has not finished a write for ${duration(stalledSeconds)}`,
+      remedy: 'Look at the disk and at what else writes to it; other members take the writes meanwhile',
+    }
+  if (tablesDamaged > 0)
+    return {
+      urgency: 'now',
+      problem: `${name} has a damaged table: it lists nothing, and is not compared with the others`,
+      remedy:
+        'Start members that are away: table repair goes on then; only if it does not with all members up: docs/operations.md#a-lost-disk',
+    }
+  if (incomplete)
+    return {
+      urgency: 'soon',
+      problem: `${name} lost rows, and is being filled again from the others`,
+      remedy: 'Stop no other member until "rotunda status" does not say rebuilding any more',
+    }
+  return (
+    rowsDamaged + fences > 0 && {
+      urgency: 'soon',
+      problem: `${name} has met faults of its disk since it started: damaged rows ${rowsDamaged}, reopened storage ${fences}`,
+      remedy:
+        'Look at the disk: once is a warning, twice a reason to replace it. A new start of the node ends this line',
+    }
+  )
+})
+
+const DAY_MS = 24 * 3_600_000
+/** Whoever renews by machine does it before: something has stopped working. */
+const SOON_MS = 14 * DAY_MS
+
+/** By the member's own clock, which decides nothing: clients go by theirs. */
+export const certificates = ofEachMachine(({ name }, { certificateEndsMs, wallMs }) => {
+  if (certificateEndsMs === null) return false
+  const leftMs = certificateEndsMs - wallMs
+  const remedy = 'Renew its files; the node takes them within seconds: docs/tls.md#the-files'
+  if (leftMs <= 0)
+    return { urgency: 'now', problem: `${name}'s certificate has ended: clients refuse it`, remedy }
+  return (
+    leftMs < SOON_MS && {
+      urgency: 'soon',
+      problem: `${name}'s certificate ends in ${textOf(leftMs)}`,
+      remedy,
+    }
+  )
+})
+
+export const clientAuthorities = ofEachMachine(({ name }, { clientAuthoritiesEndMs, wallMs }) => {
+  if (clientAuthoritiesEndMs == null) return false
+  const leftMs = clientAuthoritiesEndMs - wallMs
+  const remedy =
+    'Put the next one beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/tls.md#client-certificates'
+  if (leftMs <= 0)
+    return {
+      urgency: 'now',
+      problem: `the authority of ${name}'s clients has ended: no certificate of theirs is taken any more`,
+      remedy,
+    }
+  return (
+    leftMs < SOON_MS && {
+      urgency: 'soon',
+      problem: `the authority of ${name}'s clients ends in ${textOf(leftMs)}`,
+      remedy,
+    }
+  )
+})
+
+function textOf(leftMs: number): string {
+  return leftMs < 2 * DAY_MS ? duration(leftMs / 1_000) : `${Math.floor(leftMs / DAY_MS)} days`
+}
