@@ -37,7 +37,7 @@ interface Page {
 }
 
 /** How many members may be missing while every key still has a quorum of its owners. */
-export function spareMembers({ owners, n }: Membership['ring']): number {
+function spareMembers({ owners, n }: Membership['ring']): number {
   return owners.reduce((least, { length }) => Math.min(least, length - quorum(length)), n - quorum(n))
 }
 

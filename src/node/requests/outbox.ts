@@ -249,7 +249,7 @@ function isFlush(message: Message): boolean {
   return message.type === 'gcFlush' || (message.type === 'pong' && message.id === PING.roundTrip)
 }
 
-export interface QueuedMessage {
+interface QueuedMessage {
   readonly message: Message
   /** Size of the message's values. */
   readonly bytes: number
@@ -405,7 +405,7 @@ export function valueBytesOf(message: Message): number {
  * The same answer without its values, so that the peer need not wait. `unavailable`: they will never fit.
  * `overloaded`: they may fit later. Undefined if the peer is not waiting for this message.
  */
-export function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Message | undefined {
+function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Message | undefined {
   const status = ReplicaStatus[why]
   const incomplete = true
   switch (message.type) {

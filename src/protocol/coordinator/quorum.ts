@@ -31,7 +31,7 @@ interface Asked {
   readonly needed: number
 }
 
-const NOBODY = { counted: 0, open: 0 } as const
+const NO_FALLBACKS = { counted: 0, open: 0 } as const
 const NONE: readonly never[] = []
 
 /**
@@ -173,7 +173,7 @@ export class QuorumTally {
         (least, list) => Math.min(least, this.#reachableOf(list) - list.needed + this.#needed),
         Number.POSITIVE_INFINITY,
       )
-    const { counted, open } = (this.#sloppy ? this.#fallbacks : undefined) ?? NOBODY
+    const { counted, open } = (this.#sloppy ? this.#fallbacks : undefined) ?? NO_FALLBACKS
     return this.got + this.open + counted + open
   }
 

@@ -404,7 +404,7 @@ export interface Seen {
  * A replica counts only once the merged object covers its metadata, so the answer includes the versions of every
  * counted replica.
  */
-export class PendingObjects {
+class PendingObjects {
   #pending: PendingObject[] = []
 
   /** A duplicate reply causes no second fetch. */

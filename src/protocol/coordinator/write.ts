@@ -475,7 +475,7 @@ function notBegun(fault: LocalFault): Failure {
  * Tracks the one durable copy that a write needs (paper 6.1). Each node is asked at most once for each placement. An
  * acknowledgement from memory does not count.
  */
-export class DurableCopy {
+class DurableCopy {
   readonly #self: string
   #exists: boolean
   #waitsFor: string | undefined
