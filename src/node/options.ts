@@ -79,7 +79,7 @@ export interface NodeOptions {
   readonly gcAfterMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
-  /** How many version vector entries without a surviving version are tolerated. Default `limits.spareEntries`. */
+  /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
   /** Delay before a version vector with more of them is pruned. Default `limits.pruneAfterMs`. */
   readonly pruneAfterMs?: number

@@ -69,7 +69,7 @@ test('too many operations or look-ups that wait: a flood', (t) => {
   t.true(admission.isFlooded())
 })
 
-test('a replica that is flooded says so to whoever wants a row written, kept or read, and does nothing for it', (t) => {
+test('a replica that is flooded refuses writes, hints and reads without working on them', (t) => {
   const replies: Message[] = []
   const touched = () => t.fail('the replica was asked')
   const parts = {
@@ -114,7 +114,7 @@ test('a replica that is flooded says so to whoever wants a row written, kept or 
   )
 })
 
-test('a large row is not held for a peer that has no room for it: it is read again when there is', (t) => {
+test('a large row is not held for a congested peer: it is read again later', (t) => {
   const replies: Message[] = []
   const later: ((done: () => void) => void)[] = []
   const world = { nowMs: 0, object: Buffer.alloc(100_000, 1), ring: RING }
@@ -166,7 +166,7 @@ test('a large row is not held for a peer that has no room for it: it is read aga
   t.like(replies[2], { id: 4, status: ReplicaStatus.ok })
 })
 
-test('a row is taken by its owners only, whoever hands it over', (t) => {
+test('a row is taken by its owners only, regardless of the sender', (t) => {
   const replies: Message[] = []
   const submitted: Uint8Array[] = []
   let owners = ['another']

@@ -37,7 +37,7 @@ function stored(from: string, status: ReplicaStatus = ReplicaStatus.ok) {
   } as const
 }
 
-test('read: asks with the digest of the local object, answers at R, repairs nobody who agrees', (t) => {
+test('read: asks with the digest of the local object, answers at R, repairs no replica that agrees', (t) => {
   const object = objectOf('x', { value: 'v' })
   const machine = reading(2, PLACEMENT, 1)
   begin(machine)
@@ -94,7 +94,7 @@ test('read: unknown is never missing; when too few can answer it says so at once
   })
 })
 
-test('read: nobody connected, or the deadline passes', (t) => {
+test('read: no peer connected, or the deadline passes', (t) => {
   const machine = reading(2, PLACEMENT, 1)
   begin(machine)
   step(machine, row(undefined))
@@ -340,7 +340,7 @@ function sparing(needed: number, skipped: readonly string[]): ReadMachine {
   })
 }
 
-test('read: an owner that is spared is not asked where the others agree, and nothing waits for it', (t) => {
+test('read: an owner that is skipped is not asked where the others agree, and nothing waits for it', (t) => {
   const object = objectOf('x', { value: 'v' })
   const machine = sparing(2, ['c'])
   begin(machine)
@@ -355,7 +355,7 @@ test('read: an owner that is spared is not asked where the others agree, and not
   t.true(closes(own))
 })
 
-test('read: who was spared is asked when the others differ, are late, cannot say or go away', (t) => {
+test('read: a skipped owner is asked when the others differ, are late, cannot say or go away', (t) => {
   const object = objectOf('x', { value: 'v' })
   const cases = [
     answer('b', ReplicaStatus.missing),
@@ -381,7 +381,7 @@ test('read: who was spared is asked when the others differ, are late, cannot say
   }
 })
 
-test('read: a replica that was spared and is behind is repaired once the others differ', (t) => {
+test('read: a replica that was skipped and is behind is repaired once the others differ', (t) => {
   const machine = sparing(2, ['c'])
   begin(machine)
   step(machine, row(objectOf('x', { value: 'mine' })))

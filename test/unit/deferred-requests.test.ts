@@ -111,7 +111,7 @@ test('where nothing comes of it each request is answered when its own time is up
   t.is(looked.length, 4)
 })
 
-test('a timer that is a little early makes nobody wait twice as long', (t) => {
+test('a timer that is a little early does not double the wait', (t) => {
   const { hold, looked, pass, timers } = world()
   t.true(hold(2))
   timers[0]!.atMs -= 0.4
@@ -131,7 +131,7 @@ test('a node that stops looks at nothing any more', (t) => {
   t.is(looked.length, 1)
 })
 
-test('there is room for so many bytes, and for as many again when they have gone', (t) => {
+test('deferred bytes are bounded, and freed when requests resume', (t) => {
   const { hold, adopt, membership } = world()
   const half = limits.deferredBytes / 2 - KEY.length
   t.true(hold(2, half) && hold(2, half))
@@ -142,7 +142,7 @@ test('there is room for so many bytes, and for as many again when they have gone
   t.true(hold(3, half) && hold(3, half))
 })
 
-test('there is room for so many', (t) => {
+test('the number of deferred requests is bounded', (t) => {
   const { hold } = world()
   for (let i = 0; i < limits.deferredRequests; i++) t.true(hold(2))
   t.false(hold(2))

@@ -88,7 +88,7 @@ test('where the one who was asked is away the next one is, though it may hold it
   t.true(isWritten(step(machine, onDisk)))
 })
 
-test('with nobody left whose disk could have it the write is unmet', (t) => {
+test('with no disk left to ask the write is unmet', (t) => {
   const machine = writing(2)
   step(machine, applied)
   step(machine, inMemory)
@@ -125,7 +125,7 @@ test('under a new table it is asked for anew', (t) => {
   t.true(isWritten(step(machine, kept('d'))))
 })
 
-test('a node whose own write is durable asks nobody, until its disk fails', (t) => {
+test('a node whose own write is durable asks no peer, until its disk fails', (t) => {
   const machine = writing(2, 'self')
   t.deepEqual(asked(step(machine, applied)), ['b', 'c'])
   t.is(outcome(step(machine, held('b'))), undefined)

@@ -113,7 +113,7 @@ test('forward: a hedged read waits for the other owner when one fails, and is lo
   t.like(outcome(step(both, refused('c'))), { code: 'QUORUM_UNMET' })
 })
 
-test('forward: an offer that nobody takes goes to the next owner; a write that was handed over never does', (t) => {
+test('forward: an unanswered offer goes to the next owner; a write that was sent never does', (t) => {
   const offered = new ForwardMachine(
     1,
     FORWARD,

@@ -75,7 +75,7 @@ test('a queue that stands is cut down to the target, and what is served stays as
   t.true(loop.served - served >= 0.99 * 2 * 5_000, `served ${loop.served - served}`)
 })
 
-test('a burst that is worked off within the target costs nobody a refusal, however many they are', (t) => {
+test('a burst that is worked off within the target causes no refusal, however large', (t) => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 100, max: 3_000 }), (perMs, everyMs) => {
       const loop = new Loop(perMs)

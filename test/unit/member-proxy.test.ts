@@ -131,7 +131,7 @@ test('who cannot be asked is named at once, and nothing is sent', (t) => {
   t.deepEqual(sent, [])
 })
 
-test('a link that breaks: nothing was done, but for rows, of which nobody can say', (t) => {
+test('a link that breaks: nothing was done, but for rows, whose outcome is unknown', (t) => {
   const { ask, deliver, n1, state } = pair()
   const [page, restored] = [ask(PAGE), ask(rows(10))]
   deliver()
@@ -140,7 +140,7 @@ test('a link that breaks: nothing was done, but for rows, of which nobody can sa
   t.deepEqual(codes([...page, ...restored]), ['NOT_PASSED_ON', 'TIMEOUT'])
 })
 
-test('time runs out: before it left nothing was done; a late answer meets nobody', (t) => {
+test('time runs out: before it left nothing was done; a late answer is ignored', (t) => {
   const { ask, asked, deliver, n1, state, turnTimers } = pair()
   const left = ask(PAGE)
   deliver()

@@ -63,7 +63,7 @@ function askedWhole(out: readonly Effect[]): string[] {
 
 const found = (out: readonly Effect[]) => (outcome(out) as { object: Uint8Array } | undefined)?.object
 
-test('a replica that is behind counts by its skeleton, and is repaired', (t) => {
+test('a replica that is behind counts by its metadata, and is repaired', (t) => {
   const machine = reading(NEW)
   const replied = step(machine, tells('b', OLD))
   t.deepEqual(sent(replied), [])
@@ -111,20 +111,20 @@ test('both are asked where each has something else', (t) => {
   t.deepEqual(sent(replied), ['b:replicaWrite', 'c:replicaWrite'])
 })
 
-test('an incomplete replica does not count by its skeleton either', (t) => {
+test('an incomplete replica does not count by its metadata either', (t) => {
   const machine = reading(NEW)
   t.is(outcome(step(machine, tells('b', OLD, true))), undefined)
   t.deepEqual(valuesOf(found(step(machine, tells('c', OLD)))), ['new'])
 })
 
-test('bytes that are no skeleton count for nothing', (t) => {
+test('bytes that are no metadata count for nothing', (t) => {
   const machine = reading(NEW)
   t.is(outcome(step(machine, answer('b', ReplicaStatus.metadata, Buffer.from('rubbish')))), undefined)
   t.is(outcome(step(machine, answer('b', ReplicaStatus.metadata, NEW))), undefined)
   t.like(outcome(step(machine, { kind: 'lost', to: 'c' })), { code: 'QUORUM_UNMET' })
 })
 
-test('one that tells its skeleton again is not asked again', (t) => {
+test('one that tells its metadata again is not asked again', (t) => {
   const machine = reading(OLD)
   t.deepEqual(askedWhole(step(machine, tells('b', NEW))), ['b'])
   t.deepEqual(sent(step(machine, tells('b', NEW))), [])

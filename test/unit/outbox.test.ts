@@ -74,7 +74,7 @@ const row = (id: number, bytes: number): Message => {
   return { type: 'replicaRow', id, status: ReplicaStatus.ok, incomplete: false, object, state: NOTHING }
 }
 
-test('while a connection is crowded values wait and words pass; then all leave, in order', (t) => {
+test('while a connection is congested values wait and small messages pass; then all leave, in order', (t) => {
   const { post, left, crowd, drained, outbox } = scene()
   post(write(1, 1_000), 1)
   t.deepEqual(left(), ['replicaWrite:1'])
@@ -93,7 +93,7 @@ test('while a connection is crowded values wait and words pass; then all leave, 
   t.deepEqual(left(), ['replicaWrite:4'])
 })
 
-test('a connection that becomes crowded again takes no more than it has room for', (t) => {
+test('a connection that becomes congested again takes no more than fits', (t) => {
   const { world, post, left, crowd, outbox } = scene()
   crowd()
   for (let id = 1; id <= 5; id++) post(write(id, 300 * KiB), id)
@@ -175,7 +175,7 @@ test('who waits for nothing any more is not sent; who waits for a peer that is a
   t.deepEqual(left(), [])
 })
 
-test('an answer for which there is no room goes without its value; a repair does not go', (t) => {
+test('an answer that does not fit goes without its value; a repair does not go', (t) => {
   const { post, left, crowd, world, outbox } = scene()
   crowd()
   const bytes = 8 * KiB * KiB
@@ -223,7 +223,7 @@ test('an object that no frame can hold is answered for all the same', (t) => {
   )
 })
 
-test('answers that would be large are made one at a time, when there is room', (t) => {
+test('answers that would be large are made one at a time, when the connection drains', (t) => {
   const { post, left, crowd, drained, outbox } = scene()
   const made: number[] = []
   const dones: (() => void)[] = []

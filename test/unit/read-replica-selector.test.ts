@@ -23,7 +23,7 @@ function sparing({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
   }
 }
 
-test('as many owners are spared as a read does without, another one each time', (t) => {
+test('as many owners are skipped as a read does without, another one each time', (t) => {
   const { sparing: made, counts } = sparing()
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['c'], ['b']])
   t.deepEqual([...made.of(1, PLACEMENT, 1, 0)].sort(), ['b', 'c'])
@@ -31,12 +31,12 @@ test('as many owners are spared as a read does without, another one each time', 
   t.is(counts.sparing, 3)
 })
 
-test('who is far is spared before others', (t) => {
+test('a distant owner is skipped before others', (t) => {
   const { sparing: made } = sparing({ far: 'b' })
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['b'], ['b']])
 })
 
-test('an owner that may be behind is spared first', (t) => {
+test('an owner that may be behind is skipped first', (t) => {
   const back = sparing({ up: { c: 9_999 } }).sparing
   t.deepEqual(
     [1, 2, 3].map((id) => back.of(id, PLACEMENT, 2, 0)),
@@ -54,7 +54,7 @@ test('an owner that may be behind is spared first', (t) => {
   t.deepEqual(both.of(1, PLACEMENT, 2, 0), ['c'], 'before one that is far')
 })
 
-test('all are asked now and then, and where nobody can be done without', (t) => {
+test('all are asked now and then, and where every owner is needed', (t) => {
   t.deepEqual(sparing().sparing.of(16, PLACEMENT, 2, 0), [])
   t.deepEqual(sparing({ up: { b: 0 } }).sparing.of(1, PLACEMENT, 1, 0), [], 'b is away')
   const alone = sparing({ up: { b: 9_999, c: 9_999 } }).sparing

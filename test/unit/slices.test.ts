@@ -29,7 +29,7 @@ test('a slice ends when its time is up, and the next begins in another turn', (t
   t.deepEqual([durations.total, durations.longestMs], [3, 2.25])
 })
 
-test('where no time passes within a turn, a slice has so many items', (t) => {
+test('where no time passes within a turn, a slice has a fixed number of items', (t) => {
   const { slices, turns, seen, item } = world(0)
   let done = 0
   slices.each('scan', 2_500, item, () => done++)

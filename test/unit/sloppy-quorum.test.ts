@@ -72,7 +72,7 @@ const kept = (out: readonly Effect[]) =>
     effect.kind === 'merge' && effect.conversation === 0 ? (effect.hintFor ?? []) : [],
   )
 
-test('tally: those who stand in count only as far as the owners cannot', (t) => {
+test('tally: fallbacks count only as far as the owners cannot', (t) => {
   const tally = new QuorumTally(['a', 'b', 'c'], 2, true)
   tally.count('a')
   tally.fail('c')
@@ -84,7 +84,7 @@ test('tally: those who stand in count only as far as the owners cannot', (t) => 
   t.false(tally.hopeless)
 })
 
-test('tally: nobody counts who was not asked, nobody twice, and with a strict quorum nobody but owners', (t) => {
+test('tally: only nodes that were asked count, each once, and with a strict quorum only owners', (t) => {
   const tally = new QuorumTally(['a', 'b', 'c'], 3, true)
   tally.count('a')
   tally.fail('b')
@@ -105,7 +105,7 @@ test('tally: nobody counts who was not asked, nobody twice, and with a strict qu
   t.true(strict.hopeless)
 })
 
-test('tally: who stands in counts no more once its owner does: what was kept may have been handed over', (t) => {
+test('tally: a fallback counts no more once its owner does: its hint may have been replayed', (t) => {
   const tally = new QuorumTally(['a', 'b', 'c'], 3, true)
   tally.count('a')
   t.is(tally.nextFallback('b', PLACEMENT, 'a'), 'd')
@@ -143,7 +143,7 @@ test('write: one that merely takes its time is waited for', (t) => {
   t.like(outcome(run(machine, stored('c'))), { status: 'ok' })
 })
 
-test('write: where nobody is left to ask, the coordinator keeps the hint, which counts for nothing', (t) => {
+test('write: where no fallback is left to ask, the coordinator keeps the hint, which counts for nothing', (t) => {
   const machine = writing(2)
   run(machine, applied, allAnswered)
   t.deepEqual(kept(run(machine, unsent('b'), unsent('d'), unsent('e'))), ['b'])
@@ -153,7 +153,7 @@ test('write: where nobody is left to ask, the coordinator keeps the hint, which 
   t.true(closes(out))
 })
 
-test('write: a stand-in that has no room is passed over; an owner without room gets a hint', (t) => {
+test('write: a full fallback is skipped; a full owner gets a hint', (t) => {
   const machine = writing(2)
   run(machine, applied, allAnswered)
   t.deepEqual(sent(run(machine, stored('b', ReplicaStatus.full))), ['d:hintedWrite for b'])
@@ -196,7 +196,7 @@ test('read: for an owner that is away the next node is asked, merged, and counte
   t.deepEqual(sent(out), ['c:replicaWrite'], 'owners are repaired, and nobody else')
 })
 
-test('read: with the owners too few, those who stand in make the quorum; never with a strict one', (t) => {
+test('read: with the owners too few, fallbacks make the quorum; never with a strict one', (t) => {
   for (const sloppy of [true, false]) {
     const machine = reading(2, { sloppy })
     run(machine, local(OBJECT), unsent('b'), unsent('c'))
@@ -225,7 +225,7 @@ function delivering(): HintReplayMachine {
 
 const held = { kind: 'hint', found: 'held', object: OBJECT, number: 7 } as const
 
-test('deliver: the hint is let go only after the target has said that it holds it durably', (t) => {
+test('replay: the hint is deleted only after the target has said that it holds it durably', (t) => {
   const machine = delivering()
   t.deepEqual(sent(run(machine, held)), ['b:replicaWrite'])
   t.deepEqual(run(machine, stored('c')), [], 'that is somebody else')
@@ -258,7 +258,7 @@ test('deliver: whatever goes wrong leaves the hint where it is', (t) => {
   t.is(outcome(late), 'failed')
 })
 
-test('deliver: what was kept for a node that owns the key no more goes to all who do', (t) => {
+test('deliver: its hint for a node that owns the key no more goes to all who do', (t) => {
   const moved = { ...PLACEMENT, owners: ['a', 'c', 'd'] }
   const machine = new HintReplayMachine(1, KEY, 'b', moved, 100)
   machine.start(0, [])

@@ -24,7 +24,7 @@ test('nothing stands still where there is nothing to do', (t) => {
   t.deepEqual(world().pass(60), { hints: 0, reaping: 0 })
 })
 
-test('hints stand still from when none was handed over', (t) => {
+test('hints stand still from when none was replayed', (t) => {
   const { count, pass } = world()
   pass(5)
   count.hints = 9
@@ -33,7 +33,7 @@ test('hints stand still from when none was handed over', (t) => {
   t.is(pass(10).hints, 9)
 })
 
-test('tombstones stand still until some go, also those that others let go of', (t) => {
+test('tombstones stand still until some go, also those that others collect', (t) => {
   const { tombstones, counts, pass } = world()
   pass(5)
   tombstones.count = 5
