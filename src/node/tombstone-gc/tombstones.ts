@@ -65,7 +65,7 @@ export class Tombstones {
   #walk: Iterator<Tombstone, undefined> | undefined
   #generation = 0
 
-  /** `spareEntries`: version-vector entries without a sibling that are tolerated. `maxBytes`: the memory limit. */
+  /** `unusedEntries`: version-vector entries without a sibling that are tolerated. `maxBytes`: the memory limit. */
   constructor(guard: StorageGuard, unseen: UnseenRanges, unusedEntries: number, maxBytes: number) {
     this.#guard = guard
     this.#unseen = unseen
