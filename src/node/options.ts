@@ -26,7 +26,7 @@ export interface NodePorts {
   readonly space: Space
   readonly network: Network
   /** Absent: the node reports nothing about its host. */
-  readonly machine?: Host
+  readonly host?: Host
   /** The server's TLS certificate, for diagnostics. It may be renewed. Absent: clients are served without TLS. */
   readonly certificate?:
     | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }

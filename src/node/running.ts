@@ -386,7 +386,7 @@ export class RunningNode implements NodeServices {
     this.requests.admission.sample(pausedMs, nowMs)
     this.governor.tick(nowMs)
     this.services.tick(nowMs, pausedMs)
-    this.trends.sample(nowMs, this.#guard.stats.freeBytes, this.#ports.machine?.busyMs)
+    this.trends.sample(nowMs, this.#guard.stats.freeBytes, this.#ports.host?.busyMs)
     this.#tickIn(this.services.isBusy ? BUSY_TICK_MS : IDLE_TICK_MS)
   }
 }

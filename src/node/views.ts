@@ -231,7 +231,7 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
 interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
-  readonly ports: Pick<NodePorts, 'clock' | 'machine' | 'certificate' | 'network'>
+  readonly ports: Pick<NodePorts, 'clock' | 'host' | 'certificate' | 'network'>
   readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'freeSpaceFloorBytes'>
 }
 
@@ -266,7 +266,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     inTheClear: ports.network.inTheClear?.() ?? [],
     certificateEndsMs: ports.certificate?.endsMs,
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
-    means: ports.machine?.resources(),
+    means: ports.host?.resources(),
     busyPercent: trends.busy.percent,
   }
 }

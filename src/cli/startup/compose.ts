@@ -74,7 +74,7 @@ export async function composeNode(
     random: systemRandom,
     scheduler: eventLoopScheduler,
     log,
-    machine: systemHost,
+    host: systemHost,
     certificate,
     network,
     ...storage,
