@@ -4,8 +4,6 @@
  *
  * Precedence: flag, environment, configuration file, default.
  */
-import { mysqlUrl } from './cli/mysql-url.js'
-import { path } from './cli/path.js'
 import {
   bytes,
   bytesText,
@@ -19,9 +17,11 @@ import {
   listenHost,
   memberName,
   metaPair,
+  mysqlUrl,
   nodeUrl,
   oneOf,
   type Parser,
+  path,
   positive,
   powerOfTwo,
   quorum,
@@ -31,7 +31,7 @@ import {
   timeToLive,
   toggle,
   webOrigins,
-} from './cli/values.js'
+} from './config-parsers.js'
 import { limits } from './limits.js'
 
 export interface Setting<T = unknown> {
@@ -630,6 +630,16 @@ type ValueOf<S> = S extends { parse: Parser<infer T>; fallback: string }
 
 /** Every setting's value, frozen; those that a command does not take have their default. */
 export type Settings = { readonly [Key in SettingKey]: ValueOf<Table[Key]> }
+
+export interface Invocation {
+  readonly settings: Settings
+  /** The settings that someone gave, in any of the three ways. */
+  readonly given: ReadonlySet<SettingKey>
+  /** As many as the command wants, at least those that are not optional. */
+  readonly operands: readonly string[]
+  /** Sentences about what was given, works, and is hardly meant. */
+  readonly warnings: readonly string[]
+}
 
 export const settingKeys = Object.keys(SETTINGS) as SettingKey[]
 

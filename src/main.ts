@@ -1,9 +1,8 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
+import { surroundings, UsageError } from './cli/errors.js'
 import { nearest } from './cli/nearest.js'
-import { surroundings } from './cli/surroundings.js'
 import { complain, print } from './cli/terminal.js'
-import { UsageError } from './cli/usage-error.js'
 
 const DONE = 0
 const FAULT = 1

@@ -1,10 +1,7 @@
 /** The commands for keys and what they hold. */
 
-import type { SettingKey } from '../config.js'
-import { path } from './path.js'
-import type { Invocation } from './resolve.js'
-import { meant } from './unmeant.js'
-import { label } from './values.js'
+import type { Invocation, SettingKey } from '../config.js'
+import { label, meant, path } from '../config-parsers.js'
 
 const BUCKET: Operand = { name: 'BUCKET' }
 const KEY: Operand = { name: 'KEY' }

@@ -1,24 +1,21 @@
 /** From arguments, environment and configuration file to one frozen set of settings, or a UsageError. */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { environmentVariable, type SettingKey, type Settings, setting, settingKeys } from '../config.js'
+import {
+  environmentVariable,
+  type Invocation,
+  type SettingKey,
+  type Settings,
+  setting,
+  settingKeys,
+} from '../config.js'
 import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
 import { COMMANDS, type Command } from './command-table.js'
+import { UsageError } from './errors.js'
 import { type JsonMember, JsonMistake, parseJsonObject } from './json-object.js'
 import { nearest } from './nearest.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
 import { type Clusters, clustersPath, KEPT, load } from './saved-clusters.js'
-import { UsageError } from './usage-error.js'
-
-export interface Invocation {
-  readonly settings: Settings
-  /** The settings that someone gave, in any of the three ways. */
-  readonly given: ReadonlySet<SettingKey>
-  /** As many as the command wants, at least those that are not optional. */
-  readonly operands: readonly string[]
-  /** Sentences about what was given, works, and is hardly meant. */
-  readonly warnings: readonly string[]
-}
 
 export interface Surroundings {
   readonly env: Environment

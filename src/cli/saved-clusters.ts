@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { makeDirectory } from '../io/files.js'
 import { configurationDirectory } from '../io/secret.js'
 import { readTextFile, TextFileError } from '../io/text-file.js'
-import { UsageError } from './usage-error.js'
+import { UsageError } from './errors.js'
 
 /** What is kept of a cluster, as the flags of the same names take it. */
 export const KEPT = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const

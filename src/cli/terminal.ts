@@ -1,7 +1,7 @@
 /** What commands write. Errors go to standard error as one line; results to standard output. */
 import { fstatSync, writeFileSync } from 'node:fs'
 import { plainJson } from '../io/plain-json.js'
-import { naming, surroundings } from './surroundings.js'
+import { naming, surroundings } from './errors.js'
 
 /** Whether a person, not a program, reads the results. */
 export function personReads(): boolean {

@@ -5,16 +5,24 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import fc from 'fast-check'
 import { COMMANDS } from '../../src/cli/command-table.js'
+import { UsageError } from '../../src/cli/errors.js'
 import { commandHelp, configurationPage, flagText, overview } from '../../src/cli/help.js'
-import { mysqlUrl, partsOf } from '../../src/cli/mysql-url.js'
 import { editDistance, nearest } from '../../src/cli/nearest.js'
-import { path } from '../../src/cli/path.js'
 import { resolve } from '../../src/cli/resolve.js'
 import { clustersPath } from '../../src/cli/saved-clusters.js'
 import { nodeConfig } from '../../src/cli/startup/node-config.js'
-import { UsageError } from '../../src/cli/usage-error.js'
-import { bytes, bytesText, hostPort, hostPortText, isLoopback, isWildcard } from '../../src/cli/values.js'
 import { environmentVariable, setting, settingKeys } from '../../src/config.js'
+import {
+  bytes,
+  bytesText,
+  hostPort,
+  hostPortText,
+  isLoopback,
+  isWildcard,
+  mysqlUrl,
+  parseMysqlUrl,
+  path,
+} from '../../src/config-parsers.js'
 import { limits } from '../../src/limits.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
@@ -646,7 +654,7 @@ test('every setting belongs to some command', (t) => {
 })
 
 test('the URL of a MySQL server: what it takes, and that no refusal shows it', (t) => {
-  const partsIn = (url: string) => partsOf(mysqlUrl(url))
+  const partsIn = (url: string) => parseMysqlUrl(mysqlUrl(url))
   const user = { user: 'u', password: '', database: 'd' }
   t.deepEqual(partsIn('mysql://u@db.lan/d'), { ...user, address: { host: 'db.lan', port: 3306 } })
   t.deepEqual(partsIn('mysql://u@[::1]:21700/d'), { ...user, address: { host: '::1', port: 21_700 } })

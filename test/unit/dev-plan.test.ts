@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { leftOut, planNodes } from '../../src/cli/commands/dev.js'
-import { Fault } from '../../src/cli/remote/http.js'
+import { Fault } from '../../src/cli/errors.js'
 import { prepareDataDirectory } from '../../src/cli/startup/data-directory.js'
 import { freePorts } from '../cluster/free-ports.js'
 

@@ -1,6 +1,6 @@
 import { readFileSync, writeSync } from 'node:fs'
 import test from 'ava'
-import { surroundings } from '../../src/cli/surroundings.js'
+import { surroundings } from '../../src/cli/errors.js'
 
 function thrownBy(act: () => unknown): unknown {
   try {

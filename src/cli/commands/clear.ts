@@ -1,10 +1,9 @@
 /** `rotunda clear BUCKET`: deletes all its keys, or those with a prefix. */
 
+import type { Invocation } from '../../config.js'
+import { Fault, UsageError } from '../errors.js'
 import { faultOf, reach } from '../remote/client.js'
-import { Fault } from '../remote/http.js'
-import type { Invocation } from '../resolve.js'
 import { complain, LiveLine, oneLine, printJson, printLine } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 /** For one step: a cluster that is busy, or misses a node for a moment, is waited for. */
 const PATIENCE_MS = 30_000

@@ -1,10 +1,10 @@
 /** `rotunda cluster add`, `list`, `use` and `remove`: addresses by name, so that nobody types them. */
 import { resolve } from 'node:path'
+import type { Invocation } from '../../config.js'
+import { UsageError } from '../errors.js'
 import { nearest } from '../nearest.js'
-import type { Invocation } from '../resolve.js'
 import { type Clusters, load, type Remembered, save } from '../saved-clusters.js'
 import { complain, printJson, printLine, table } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 export async function addCluster({ operands, settings, given }: Invocation): Promise<number> {
   const [name] = operands as [string]

@@ -1,9 +1,8 @@
 /** `rotunda completion SHELL`: a script by which a shell completes commands and flags. Made from the tables of both. */
-import { setting } from '../../config.js'
+import { type Invocation, setting } from '../../config.js'
 import { COMMANDS, type Command } from '../command-table.js'
-import type { Invocation } from '../resolve.js'
+import { UsageError } from '../errors.js'
 import { print } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 const SHELLS: Readonly<Record<string, () => string>> = { bash, zsh, fish }
 

@@ -2,11 +2,11 @@
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { adoptSocket, type HandoffMessage } from '../../io/socket-handoff.js'
+import { UsageError } from '../errors.js'
 import type { ComposedNode } from '../startup/compose.js'
 import { type CoreOrder, type CoreWord, METRICS_WANTED } from '../startup/core-processes.js'
 import { setAside } from '../startup/storage.js'
 import { onStopSignals } from '../stop-signal.js'
-import { UsageError } from '../usage-error.js'
 import { serve } from './start.js'
 
 const LOOK_MS = 100

@@ -1,6 +1,6 @@
+import type { Invocation } from '../../config.js'
 import { ask } from '../remote/http.js'
 import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
 
 /** `rotunda delete BUCKET KEY`. */
 export async function remove({ settings, operands }: Invocation): Promise<number> {

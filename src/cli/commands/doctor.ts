@@ -1,8 +1,8 @@
+import type { Invocation } from '../../config.js'
 import { findingsOf, LOOKED_AT, notBegun } from '../../findings/checks.js'
 import { type Finding, URGENCIES } from '../../findings/finding.js'
 import { machinesOf, named } from '../../findings/members.js'
 import { lookBy } from '../remote/member-routes.js'
-import type { Invocation } from '../resolve.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
 /** `rotunda doctor`: what is wrong with the cluster or soon will be, and what to do. Exit code 0 where nothing needs anybody. */

@@ -1,10 +1,11 @@
 /** `rotunda explain BUCKET KEY`: where a key lives, and what each of its nodes holds of it. */
+
+import type { Invocation } from '../../config.js'
 import { answerText, type Explained, lettered, verdict, versionText } from '../../findings/replicas.js'
+import { UsageError } from '../errors.js'
 import { ask, json } from '../remote/http.js'
 import { shownKey } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 export async function explain({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key] = operands as [string, string]

@@ -1,6 +1,7 @@
-import { type Answer, ask, Fault, isOfNode, json, refusal } from '../remote/http.js'
+import type { Invocation } from '../../config.js'
+import { Fault } from '../errors.js'
+import { type Answer, ask, isOfNode, json, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
 import { complain, personReads, print, printJson } from '../terminal.js'
 
 /** `rotunda get BUCKET KEY`: the value's bytes on standard output, or every version as JSON. */

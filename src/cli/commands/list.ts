@@ -1,12 +1,12 @@
 /** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Invocation } from '../../config.js'
 import { plainJson } from '../../io/plain-json.js'
 import { limits } from '../../limits.js'
-import { type Answer, ask, codeOf, Fault, json, type Question } from '../remote/http.js'
+import { Fault, UsageError } from '../errors.js'
+import { type Answer, ask, codeOf, json, type Question } from '../remote/http.js'
 import { base64, bucketPath, checked64 } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
 import { complain, personReads, print } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 /** A key as nodes tell it: text, or the bytes of one that is none. */
 type Key = string | { readonly key64: string }

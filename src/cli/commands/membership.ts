@@ -2,15 +2,15 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson } from '../../cluster-json.js'
+import type { Invocation } from '../../config.js'
 import { machineName } from '../../core-names.js'
 import { count } from '../../findings/amounts.js'
 import { named } from '../../findings/members.js'
 import { urlOf } from '../../findings/presence.js'
-import { type Answer, ask, Fault, json } from '../remote/http.js'
+import { Fault, UsageError } from '../errors.js'
+import { type Answer, ask, json } from '../remote/http.js'
 import { look, untilMoved } from '../remote/rebalance-progress.js'
-import type { Invocation } from '../resolve.js'
 import { printJson, printLine } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 /** What a node answers to every kind of change. */
 export interface Changed {

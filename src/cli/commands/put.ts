@@ -1,10 +1,10 @@
 import { createReadStream } from 'node:fs'
+import type { Invocation } from '../../config.js'
 import { whyUnreadable } from '../../io/text-file.js'
 import { limits } from '../../limits.js'
-import { ask, Fault } from '../remote/http.js'
+import { Fault, UsageError } from '../errors.js'
+import { ask } from '../remote/http.js'
 import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
-import { UsageError } from '../usage-error.js'
 
 /** `rotunda put BUCKET KEY [VALUE]`: stores the argument, a file or standard input. */
 export async function put({ settings, operands }: Invocation): Promise<number> {

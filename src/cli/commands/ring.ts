@@ -1,9 +1,9 @@
 import type { RingJson } from '../../cluster-json.js'
+import type { Invocation } from '../../config.js'
 import { bytesText } from '../../findings/amounts.js'
+import { UsageError } from '../errors.js'
 import { ask, json } from '../remote/http.js'
-import type { Invocation } from '../resolve.js'
 import { printJson, printLine, table, wrapped } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 import { record } from './membership.js'
 
 /** `rotunda ring`: which nodes own which partitions. */

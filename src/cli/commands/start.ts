@@ -1,14 +1,13 @@
+import type { Invocation } from '../../config.js'
 import { checkAuditLog } from '../../io/audit-log.js'
 import { checkCertificate } from '../../io/certificate.js'
-import type { Invocation } from '../resolve.js'
+import { surroundings, UsageError } from '../errors.js'
 import type { ComposedNode } from '../startup/compose.js'
 import { CoreProcesses, processesOf, withCores } from '../startup/core-processes.js'
 import { prepareDataDirectory } from '../startup/data-directory.js'
-import { secretOf, withPorts } from '../startup/listen.js'
-import { exposure, type NodeConfig, nodeConfig } from '../startup/node-config.js'
+import { withPorts } from '../startup/listen.js'
+import { exposure, type NodeConfig, nodeConfig, secretOf } from '../startup/node-config.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
-import { surroundings } from '../surroundings.js'
-import { UsageError } from '../usage-error.js'
 
 /** A reader of the log gets so long for its last lines. */
 const LAST_LINES_MS = 1_000

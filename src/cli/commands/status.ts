@@ -1,14 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson, RingJson } from '../../cluster-json.js'
+import type { Invocation } from '../../config.js'
 import { isCoreName } from '../../core-names.js'
 import { clocks } from '../../findings/agreement.js'
 import { count } from '../../findings/amounts.js'
 import { machinesOf, named, sharedAddresses } from '../../findings/members.js'
 import { Arrivals, type Arrived, moveLines } from '../../findings/rebalance.js'
-import { ask, Fault, json } from '../remote/http.js'
+import { Fault } from '../errors.js'
+import { ask, json } from '../remote/http.js'
 import { lookBy, Ways } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
-import type { Invocation } from '../resolve.js'
 import { CLEAR, jsonText, oneLine, personReads, print, printLine, table } from '../terminal.js'
 
 type Settings = Invocation['settings']

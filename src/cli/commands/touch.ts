@@ -1,9 +1,9 @@
+import type { Invocation } from '../../config.js'
 import { NOTHING_AT_PATH } from '../../errors.js'
-import { ask, codeOf, Fault, refusal } from '../remote/http.js'
+import { Fault, UsageError } from '../errors.js'
+import { ask, codeOf, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
-import type { Invocation } from '../resolve.js'
 import { personReads, printJson, printLine } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 /** `rotunda touch BUCKET KEY --ttl TIME`: extends the life of a value. */
 export async function touch({ settings, operands }: Invocation): Promise<number> {

@@ -2,8 +2,9 @@
 import type { Client } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
+import { Fault } from '../errors.js'
 import { tokenShown, trusted } from './credentials.js'
-import { ask, Fault, withAdvice } from './http.js'
+import { ask, withAdvice } from './http.js'
 
 /** A client that has reached a node. Throws a Fault that says why there is none. */
 export async function reach(url: URL, options: { readonly timeoutMs: number }): Promise<Client> {

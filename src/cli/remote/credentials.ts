@@ -4,8 +4,8 @@ import { X509Certificate } from 'node:crypto'
 import { type Stats, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
+import { UsageError } from '../errors.js'
 import { complain } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'
 const LONGEST_FILE_BYTES = 16 * 1024

@@ -3,13 +3,8 @@ import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../errors.js'
 import { limits } from '../../limits.js'
 import { VERSION } from '../../version.js'
-import { UsageError } from '../usage-error.js'
+import { Fault, UsageError } from '../errors.js'
 import { credentials, trusted } from './credentials.js'
-
-/** The command could not be carried out: one line on standard error, exit code 1. */
-export class Fault extends Error {
-  override name = 'Fault'
-}
 
 export interface Question {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'

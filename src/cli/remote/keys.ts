@@ -3,8 +3,8 @@
 import type { Settings } from '../../config.js'
 import { timeText } from '../../findings/replicas.js'
 import { plainJson } from '../../io/plain-json.js'
+import { UsageError } from '../errors.js'
 import { personReads, printJson, printLine } from '../terminal.js'
-import { UsageError } from '../usage-error.js'
 import { type Answer, isOfNode, refusal } from './http.js'
 
 /** The path of a key. `.` and `..`, which URL parsers on the way swallow, go in base64url. */

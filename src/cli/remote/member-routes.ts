@@ -10,7 +10,8 @@ import { performance } from 'node:perf_hooks'
 import type { ClusterJson, MemberJson } from '../../cluster-json.js'
 import { type Look, lookAt, takesNames, type View } from '../../findings/look.js'
 import { clientAddress } from '../../wire/client-address.js'
-import { type Answer, ask, codeOf, Fault, json, type Question } from './http.js'
+import { Fault } from '../errors.js'
+import { type Answer, ask, codeOf, json, type Question } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { makeDirectory, syncDirectoryNow, whyNotMade } from '../../io/files.js'
 import type { EngineName } from '../../ports/engine.js'
-import { Fault } from '../remote/http.js'
+import { Fault } from '../errors.js'
 
 /** Makes the directory if it is not there, and gives sentences for the log about what is dangerous. Throws Fault. */
 export function prepareDataDirectory(path: string): string[] {

@@ -1,21 +1,10 @@
 /** What a node needs around it: its secret, and the addresses at which it listens. */
 
 import { createServer } from 'node:net'
-import { findSecret, type Secret, SecretError } from '../../io/secret.js'
+import { type HostPort, hostPortText } from '../../config-parsers.js'
 import type { Api } from '../../server/api.js'
-import { Fault } from '../remote/http.js'
-import { UsageError } from '../usage-error.js'
-import { type HostPort, hostPortText } from '../values.js'
+import { Fault } from '../errors.js'
 import type { NodeConfig } from './node-config.js'
-
-export function secretOf(config: NodeConfig): Secret {
-  const { secretFile: file, dataDirectory, loopbackOnly } = config
-  try {
-    return findSecret({ file, dataDirectory, loopbackOnly })
-  } catch (error) {
-    throw error instanceof SecretError ? new UsageError(error.message) : error
-  }
-}
 
 /** Port 0 takes a free one. It must be known before others are told about it. */
 export async function withPorts(config: NodeConfig): Promise<NodeConfig> {

@@ -1,13 +1,14 @@
 /** From settings to what one node is started with: what is required, what follows from what, what is not safe. */
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import type { Invocation } from '../../config.js'
+import { type HostPort, isLoopback, isWildcard } from '../../config-parsers.js'
 import type { CertificateFiles } from '../../io/certificate.js'
+import { findSecret, type Secret, SecretError } from '../../io/secret.js'
 import type { ReplacedMember } from '../../node/options.js'
 import type { EngineName } from '../../ports/engine.js'
 import { HELLO_TEXT_BYTES } from '../../wire/handshake.js'
-import type { Invocation } from '../resolve.js'
-import { UsageError } from '../usage-error.js'
-import { type HostPort, isLoopback, isWildcard } from '../values.js'
+import { UsageError } from '../errors.js'
 import type { MysqlSettings } from './storage.js'
 
 export interface NodeConfig {
@@ -113,6 +114,15 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     stopWithParent: settings.stopWithParent,
     loopbackOnly: isLoopback(listen.host) && isLoopback(peerListen.host),
   })
+}
+
+export function secretOf(config: NodeConfig): Secret {
+  const { secretFile: file, dataDirectory, loopbackOnly } = config
+  try {
+    return findSecret({ file, dataDirectory, loopbackOnly })
+  } catch (error) {
+    throw error instanceof SecretError ? new UsageError(error.message) : error
+  }
 }
 
 function tlsOf(

@@ -1,6 +1,7 @@
 /** The life of one node's process: put together, started, told to stop, or unable to go on. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { hostPort, hostPortText } from '../../config-parsers.js'
 import { coreAddress } from '../../core-address.js'
 import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
@@ -8,9 +9,7 @@ import { limits } from '../../limits.js'
 import type { StartFailure } from '../../node/options.js'
 import type { Api } from '../../server/api.js'
 import { VERSION } from '../../version.js'
-import { Fault } from '../remote/http.js'
-import { UsageError } from '../usage-error.js'
-import { hostPort, hostPortText } from '../values.js'
+import { Fault, UsageError } from '../errors.js'
 import { type ComposedNode, composeNode, endAudit } from './compose.js'
 import type { CoreProcesses } from './core-processes.js'
 import { giveUp } from './fatal-exit.js'

@@ -3,6 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseMysqlUrl } from '../../config-parsers.js'
 import type { MysqlServer } from '../../io/engines/mysql-session.js'
 import type { MysqlTable } from '../../io/engines/mysql-table.js'
 import { makeDirectory, syncDirectoryNow } from '../../io/files.js'
@@ -11,9 +12,7 @@ import { readTextFile, TextFileError } from '../../io/text-file.js'
 import { limits } from '../../limits.js'
 import type { SideFile, Space } from '../../ports/disk.js'
 import type { Engine } from '../../ports/engine.js'
-import { partsOf } from '../mysql-url.js'
-import { Fault } from '../remote/http.js'
-import { UsageError } from '../usage-error.js'
+import { Fault, UsageError } from '../errors.js'
 import { claimDirectory } from './data-directory.js'
 import type { NodeConfig } from './node-config.js'
 
@@ -116,7 +115,7 @@ const LONGEST_AUTHORITIES_BYTES = 4 * 1024 * 1024
 
 /** Throws UsageError. */
 export function mysqlServer({ url, passwordFile, ca }: MysqlSettings): MysqlServer {
-  const parts = partsOf(url)!
+  const parts = parseMysqlUrl(url)!
   const password = passwordFile && textOf('--mysql-password-file', passwordFile, LONGEST_PASSWORD_BYTES)
   const authorities = ca && authoritiesIn(ca)
   return {

@@ -2,9 +2,9 @@
 
 import * as range from '../../../src/cli/commands/backup/range-file.js'
 import { entryIn, lineOf, NoEntry } from '../../../src/cli/commands/import-export/entry.js'
+import { UsageError } from '../../../src/cli/errors.js'
 import { JsonMistake, parseJsonObject } from '../../../src/cli/json-object.js'
 import { configurationFile } from '../../../src/cli/resolve.js'
-import { UsageError } from '../../../src/cli/usage-error.js'
 import { CODECS } from '../../../src/client/codecs.js'
 import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb-log.js'
 import { applyEdit, editWithout, ManifestFormatError } from '../../../src/io/engines/rocksdb-manifest.js'

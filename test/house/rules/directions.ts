@@ -33,7 +33,12 @@ const NO_PACKAGE = new Set(['protocol', 'wire', 'ports', 'findings', 'dashboard'
 const PURE_BASE = new Set(['src/limits.ts', 'src/errors.ts'])
 
 /** Files at the top of src/ that are not for every layer: the configuration is read by the command line and passed on in parts. */
-const TOP: Readonly<Record<string, string>> = { 'main.ts': 'main', 'index.ts': 'index', 'config.ts': 'cli' }
+const TOP: Readonly<Record<string, string>> = {
+  'main.ts': 'main',
+  'index.ts': 'index',
+  'config.ts': 'cli',
+  'config-parsers.ts': 'cli',
+}
 
 /** src/kernel/row.ts → 'kernel'; src/limits.ts → 'base'; undefined outside of src/. */
 export function layerOf(path: string): string | undefined {

@@ -1,9 +1,9 @@
 /** `rotunda backup DIR`: a copy of every key of a cluster under load, one file for each 256th of the hashes. Stopped, it goes on with what is missing when it is begun again. */
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Invocation } from '../../../config.js'
 import { inTurn } from '../../concurrency.js'
-import { Fault } from '../../remote/http.js'
-import type { Invocation } from '../../resolve.js'
+import { Fault } from '../../errors.js'
 import { complain, printJson, printLine } from '../../terminal.js'
 import { Bar, keysOf, size } from './bar.js'
 import * as manifests from './manifest.js'

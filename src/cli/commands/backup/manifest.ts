@@ -4,7 +4,7 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncFile } from '../../../io/files.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
-import { Fault } from '../../remote/http.js'
+import { Fault } from '../../errors.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 
 const NAME = 'manifest.json'

@@ -4,7 +4,8 @@ import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, RingJson } from '../../../cluster-json.js'
-import { type Answer, ask, Fault, json, type Question, refusal } from '../../remote/http.js'
+import { Fault } from '../../errors.js'
+import { type Answer, ask, json, type Question, refusal } from '../../remote/http.js'
 import { type KnownMember, type Way, Ways } from '../../remote/member-routes.js'
 
 export type Member = KnownMember

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { digestOf, mergeObjects, mergeObjectsBound } from '../../../kernel/index.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
-import { Fault } from '../../remote/http.js'
+import { Fault } from '../../errors.js'
 import type { Member, Members, RingSeen } from './members.js'
 
 const PAGE_MS = 20_000

@@ -5,10 +5,11 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Invocation } from '../../../config.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
 import { inTurn } from '../../concurrency.js'
-import { Fault, json } from '../../remote/http.js'
-import type { Invocation } from '../../resolve.js'
+import { Fault } from '../../errors.js'
+import { json } from '../../remote/http.js'
 import { complain, printJson, printLine } from '../../terminal.js'
 import { Bar, count, keysOf } from './bar.js'
 import * as manifests from './manifest.js'

@@ -27,7 +27,7 @@ import type { ClusterState } from '../../../protocol/membership/state.js'
 import { decodeState } from '../../../protocol/membership/state-codec.js'
 import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { SPEAKS } from '../../../wire/versions.js'
-import { Fault } from '../../remote/http.js'
+import { Fault } from '../../errors.js'
 
 export class StoredRows {
   readonly directory: string

@@ -1,13 +1,13 @@
 /** `rotunda bench`: loads a running cluster, and shows how fast it answers. */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../../client/client.js'
+import type { Invocation } from '../../../config.js'
+import { isLoopback } from '../../../config-parsers.js'
 import { count } from '../../../findings/amounts.js'
 import { Room } from '../../concurrency.js'
 import { faultOf, listed, reach } from '../../remote/client.js'
-import type { Invocation } from '../../resolve.js'
 import { onStopSignals } from '../../stop-signal.js'
 import { complain, LiveLine, printJson, printLine, table } from '../../terminal.js'
-import { isLoopback } from '../../values.js'
 import { Histogram } from './histogram.js'
 import { Load, type Wish } from './load.js'
 

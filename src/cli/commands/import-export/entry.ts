@@ -7,10 +7,10 @@
  *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      concurrent versions
  */
 import { isUtf8 } from 'node:buffer'
+import { time } from '../../../config-parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { JsonMistake, parseJsonObject } from '../../json-object.js'
 import { complain } from '../../terminal.js'
-import { time } from '../../values.js'
 
 export interface Version {
   readonly value: Uint8Array

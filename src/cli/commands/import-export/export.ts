@@ -1,10 +1,10 @@
 /** `rotunda export BUCKET FILE|DIR|-`: what its keys hold, as lines of JSON or as files. */
 
 import type { Client } from '../../../client/client.js'
+import type { Invocation } from '../../../config.js'
 import { bytesText, duration } from '../../../findings/amounts.js'
 import { limits } from '../../../limits.js'
 import { faultOf, listed, reach } from '../../remote/client.js'
-import type { Invocation } from '../../resolve.js'
 import { complain, jsonText, LiveLine, oneLine, print } from '../../terminal.js'
 import { type Entry, LeftOut, NoEntry } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'

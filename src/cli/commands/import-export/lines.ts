@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import { Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { limits } from '../../../limits.js'
-import { Fault } from '../../remote/http.js'
+import { Fault } from '../../errors.js'
 
 export interface Line {
   /** From 1, as editors count. */

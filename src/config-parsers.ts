@@ -1,10 +1,12 @@
 /** From the text of a setting to its value. Each parser throws a UsageError that goes on after the setting's name: "--n" + " wants …". */
+
+import { existsSync } from 'node:fs'
 import { BlockList, isIP } from 'node:net'
-import { usableCores } from '../io/resources.js'
-import { LABEL_PATTERN, limits } from '../limits.js'
-import { parseScope } from '../protocol/membership/tokens.js'
-import { meant, unmeant } from './unmeant.js'
-import { UsageError } from './usage-error.js'
+import { UsageError } from './cli/errors.js'
+import type { MysqlServer } from './io/engines/mysql-session.js'
+import { usableCores } from './io/resources.js'
+import { LABEL_PATTERN, limits } from './limits.js'
+import { parseScope } from './protocol/membership/tokens.js'
 
 export type Parser<T> = (text: string) => T
 
@@ -271,4 +273,85 @@ export function time(text: string): string {
   return Number.isNaN(ms)
     ? wants('a day such as 2030-01-31, or a time such as 2030-01-31T12:00Z', text)
     : new Date(ms).toISOString()
+}
+
+/** What gets into a value without being meant: the quotes of a file whose reader keeps them, the line end of a file from Windows. */
+
+const QUOTED = /^(?:"([^"]+)"|'([^']+)'|[“„”]([^“”]+)[“”]|[‘‚’]([^‘’]+)[‘’])$/
+
+/** A sentence to follow the setting's name; undefined where the text may be meant as it is. */
+export function unmeant(text: string): string | undefined {
+  if (/[\r\n]$/.test(text))
+    return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with line ends of Unix (LF)`
+  if (/\p{Cc}/u.test(text))
+    return `holds a control character, ${JSON.stringify(text)}; in a JSON file a backslash is written twice`
+  const inner = QUOTED.exec(text)
+    ?.slice(1)
+    .find((each) => each !== undefined)
+  return inner === undefined ? undefined : `has quotes around it: write only ${inner}`
+}
+
+/** A text that is taken as it is, but for what nobody means. Throws UsageError. */
+export function meant(text: string): string {
+  const slip = unmeant(text)
+  if (slip !== undefined) throw new UsageError(slip)
+  return text
+}
+
+/**
+ * A path that somebody means. What a shell, a compose file or an editor has left in it would be made as a directory of that name beside the right one, without a
+ * word. Where there is one already it may hold data, so that is said first.
+ */
+export function path(text: string): string {
+  if (text === '') throw new UsageError('wants a path, not ""')
+  const slip = unmeant(text)
+  if (slip === undefined) {
+    const why = unexpanded(text)
+    if (why === undefined || existsSync(text)) return text
+    throw new UsageError(`is ${JSON.stringify(text)}, ${why}`)
+  }
+  const there = existsSync(text)
+    ? `; ${JSON.stringify(text)} is there: if it holds your data, rename it first`
+    : ''
+  throw new UsageError(`${slip}${there}`)
+}
+
+/** Names that are rare, but may be meant. */
+function unexpanded(text: string): string | undefined {
+  if (text !== text.trim()) return 'with a space around it: take that away'
+  if (/^~([/\\]|$)/.test(text)) return 'in which no shell has replaced the ~: write the whole path'
+  if (/\$\{\w+|^\$\w+/.test(text)) return 'in which nothing has replaced the variable: write the whole path'
+  return undefined
+}
+
+/** `mysql://USER:PASSWORD@HOST:PORT/DATABASE`. */
+
+const MYSQL_PORT = 3306
+
+/** Leaves the text as it is. Never shows it, since there may be a password in it. */
+export function mysqlUrl(text: string): string {
+  if (parseMysqlUrl(text) === undefined)
+    throw new UsageError(
+      'wants a URL such as mysql://USER@HOST:3306/DATABASE, or mysql://USER@localhost/DATABASE?socket=PATH',
+    )
+  return text
+}
+
+/** What a good URL says; undefined for others. */
+export function parseMysqlUrl(text: string): MysqlServer | undefined {
+  if (!/^mysql:\/\//i.test(text) || !URL.canParse(text)) return undefined
+  const { hostname, port, pathname, searchParams, username, password, hash } = new URL(text)
+  const [socketPath, ...others] = searchParams.values()
+  const isKnown = [...searchParams.keys()].every((name) => name === 'socket') && others.length === 0
+  const host = hostname.replace(/^\[(.*)\]$/, '$1')
+  // A number alone would be an address, though hardly the one that was meant.
+  const isHost = isIP(host) !== 0 || (HOST_NAME.test(host) && !/^(\d+\.?)+$|^0x/i.test(host))
+  try {
+    const [user, secret, database] = [username, password, pathname.slice(1)].map(decodeURIComponent)
+    if (!isHost || !isKnown || hash !== '' || !user || !database || database.includes('/')) return undefined
+    const address = socketPath ? { socketPath } : { host, port: Number(port || MYSQL_PORT) }
+    return { address, user, password: secret!, database }
+  } catch {
+    return undefined
+  }
 }

@@ -1,3 +1,13 @@
+/** The command could not be carried out: one line on standard error, exit code 1. */
+export class Fault extends Error {
+  override name = 'Fault'
+}
+
+/** Arguments or configuration that cannot be used: one line on standard error, exit code 2. */
+export class UsageError extends Error {
+  override name = 'UsageError'
+}
+
 /** What the machine refuses is no bug of ours: a sentence for whoever runs it, with what to do. */
 const REFUSALS: Readonly<Record<string, (what: string) => string>> = {
   EACCES: (what) => `this user may not use ${what}: change its owner or mode`,
