@@ -1,15 +1,15 @@
 import type { Server, Socket } from 'node:net'
-import { isHeard } from './core-address.js'
+import { hasRoutingBytes } from './core-address.js'
 
 /** Waits for a connection's first bytes, which say what it speaks and for which process it is, and takes them out. One that ends before has gone. */
-export function whenHeard(socket: Socket, then: (begun: Buffer) => void): void {
+export function readFirstBytes(socket: Socket, then: (begun: Buffer) => void): void {
   const silent = (): void => void socket.destroy()
   let begun: Buffer = Buffer.alloc(0)
   const look = (): void => {
     const bytes: Buffer | null = socket.read()
     if (bytes === null) return
     begun = begun.length === 0 ? bytes : Buffer.concat([begun, bytes])
-    if (!isHeard(begun)) return
+    if (!hasRoutingBytes(begun)) return
     socket.off('readable', look)
     socket.off('end', silent)
     then(begun)

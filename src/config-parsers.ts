@@ -11,7 +11,7 @@ import { parseScope } from './protocol/membership/tokens.js'
 export type Parser<T> = (text: string) => T
 
 function wants(what: string, text: string): never {
-  throw new UsageError(unmeant(text) ?? `wants ${what}, not ${JSON.stringify(text)}`)
+  throw new UsageError(pasteMistake(text) ?? `wants ${what}, not ${JSON.stringify(text)}`)
 }
 
 export interface HostPort {
@@ -117,10 +117,10 @@ export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || (isIP(host) === 6 && new URL(`http://[${host}]`).hostname === '[::]')
 }
 
-export function integer(least: number, most: number): Parser<number> {
+export function integer(min: number, max: number): Parser<number> {
   return (text) => {
     const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-    return value >= least && value <= most ? value : wants(`a whole number from ${least} to ${most}`, text)
+    return value >= min && value <= max ? value : wants(`a whole number from ${min} to ${max}`, text)
   }
 }
 
@@ -129,19 +129,19 @@ export function coreCount(text: string): number {
   return text === 'auto' ? usableCores() : integer(1, limits.cores)(text)
 }
 
-export function powerOfTwo(most: number): Parser<number> {
+export function powerOfTwo(max: number): Parser<number> {
   return (text) => {
     const value = /^\d{1,15}$/.test(text) ? Number(text) : 0
-    const fits = value >= 1 && value <= most && Number.isInteger(Math.log2(value))
-    return fits ? value : wants(`a power of two from 1 to ${most}`, text)
+    const fits = value >= 1 && value <= max && Number.isInteger(Math.log2(value))
+    return fits ? value : wants(`a power of two from 1 to ${max}`, text)
   }
 }
 
 /** Greater than 0. */
-export function positive(most: number): Parser<number> {
+export function positive(max: number): Parser<number> {
   return (text) => {
     const value = /^\d{1,9}(\.\d{1,6})?$/.test(text) ? Number(text) : 0
-    return value > 0 && value <= most ? value : wants(`a number above 0 and up to ${most}`, text)
+    return value > 0 && value <= max ? value : wants(`a number above 0 and up to ${max}`, text)
   }
 }
 
@@ -154,13 +154,13 @@ const UNITS = new Map([
 ])
 
 /** Bytes, with an optional unit: 4096, 64KiB, 1MiB, 2GiB. */
-export function bytes(least: number, most: number): Parser<number> {
+export function bytes(min: number, max: number): Parser<number> {
   return (text) => {
     const match = /^(\d{1,15}) ?([A-Za-z]*)$/.exec(text)
     const value = Number(match?.[1]) * (UNITS.get(match?.[2]?.toLowerCase() ?? '') ?? Number.NaN)
-    return value >= least && value <= most
+    return value >= min && value <= max
       ? value
-      : wants(`bytes, KiB, MiB or GiB from ${bytesText(least)} to ${bytesText(most)}`, text)
+      : wants(`bytes, KiB, MiB or GiB from ${bytesText(min)} to ${bytesText(max)}`, text)
   }
 }
 
@@ -209,7 +209,7 @@ export function headerText(text: string): string {
 
 /** The name or id of a member, as far as it can be told without the cluster. */
 export function memberName(text: string): string {
-  return headerText(meant(text))
+  return headerText(cleanText(text))
 }
 
 export function toggle(text: string): boolean {
@@ -280,7 +280,7 @@ export function time(text: string): string {
 const QUOTED = /^(?:"([^"]+)"|'([^']+)'|[“„”]([^“”]+)[“”]|[‘‚’]([^‘’]+)[‘’])$/
 
 /** A sentence to follow the setting's name; undefined where the text may be meant as it is. */
-export function unmeant(text: string): string | undefined {
+export function pasteMistake(text: string): string | undefined {
   if (/[\r\n]$/.test(text))
     return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with line ends of Unix (LF)`
   if (/\p{Cc}/u.test(text))
@@ -292,9 +292,9 @@ export function unmeant(text: string): string | undefined {
 }
 
 /** A text that is taken as it is, but for what nobody means. Throws UsageError. */
-export function meant(text: string): string {
-  const slip = unmeant(text)
-  if (slip !== undefined) throw new UsageError(slip)
+export function cleanText(text: string): string {
+  const mistake = pasteMistake(text)
+  if (mistake !== undefined) throw new UsageError(mistake)
   return text
 }
 
@@ -304,8 +304,8 @@ export function meant(text: string): string {
  */
 export function path(text: string): string {
   if (text === '') throw new UsageError('wants a path, not ""')
-  const slip = unmeant(text)
-  if (slip === undefined) {
+  const mistake = pasteMistake(text)
+  if (mistake === undefined) {
     const why = unexpanded(text)
     if (why === undefined || existsSync(text)) return text
     throw new UsageError(`is ${JSON.stringify(text)}, ${why}`)
@@ -313,7 +313,7 @@ export function path(text: string): string {
   const there = existsSync(text)
     ? `; ${JSON.stringify(text)} is there: if it holds your data, rename it first`
     : ''
-  throw new UsageError(`${slip}${there}`)
+  throw new UsageError(`${mistake}${there}`)
 }
 
 /** Names that are rare, but may be meant. */

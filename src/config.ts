@@ -160,14 +160,14 @@ export const SETTINGS = {
     flag: 'keep-alive',
     shape: 'SECONDS',
     help: 'How long to keep idle connections of clients open. It must be longer than in the balancer before the node.',
-    parse: integer(1, limits.keepAliveSecondsMost),
+    parse: integer(1, limits.maxKeepAliveSeconds),
     fallback: `${limits.keepAliveMs / 1000}`,
   },
   drain: {
     flag: 'drain',
     shape: 'SECONDS',
     help: 'When told to stop, go on serving for this long while /health/ready fails, so that balancers stop sending requests.',
-    parse: integer(0, limits.drainSecondsMost),
+    parse: integer(0, limits.maxDrainSeconds),
     fallback: '0',
   },
   join: {
@@ -298,7 +298,7 @@ export const SETTINGS = {
     flag: 'transfer-rate',
     shape: 'SIZE',
     help: 'The most bytes that this node sends per second to move and repair data.',
-    parse: bytes(limits.transferRateLeast, 1024 ** 4),
+    parse: bytes(limits.minTransferRate, 1024 ** 4),
     without: "as much as clients' latency allows",
   },
   transfers: {

@@ -34,14 +34,14 @@ const RECORD_HEAD_BYTES = 5
 const CLIENT_HELLO = 1
 const PROTOCOLS = 16
 
-/** Whether all is there that `coreAsked` reads: within TLS the first record. */
-export function isHeard(begun: Buffer): boolean {
+/** Whether all is there that `requestedCore` reads: within TLS the first record. */
+export function hasRoutingBytes(begun: Buffer): boolean {
   if (begun[0] !== HANDSHAKE) return begun.length > 0
   return begun.length >= RECORD_HEAD_BYTES && begun.length >= RECORD_HEAD_BYTES + begun.readUInt16BE(3)
 }
 
 /** The process that a connection is meant for, by its first bytes. Undefined: none is named. */
-export function coreAsked(begun: Buffer): number | undefined {
+export function requestedCore(begun: Buffer): number | undefined {
   if (begun[0] !== HANDSHAKE) return numberBy(/^[A-Z]+ \/([1-9]\d{0,2})\//, begun.toString('latin1', 0, 16))
   return protocolsOffered(begun)
     .map((protocol) => numberBy(/^rotunda\/([1-9]\d{0,2})$/, protocol))

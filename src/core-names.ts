@@ -11,7 +11,7 @@ export function isCoreName(name: string): boolean {
 }
 
 /** The member that a process belongs to, by name. */
-export function machineName(process: string): string {
+export function hostName(process: string): string {
   return process.split('/')[0]!
 }
 

@@ -32,7 +32,7 @@ export const limits = {
   listPageBuckets: 100,
   /** Those listings at a time; a member runs its scans one after another. */
   bucketProbes: 8,
-  /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `requestsAtLeast`. */
+  /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `minAdmittedRequests`. */
   bulkConcurrency: 64,
   /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */
   clearStepKeys: 500,
@@ -54,7 +54,7 @@ export const limits = {
   /** Verified tokens that an edge remembers. */
   tokenCacheEntries: 1_024,
   /** Scopes of one token, each with a prefix, and its name. */
-  tokenGrants: 16,
+  tokenScopes: 16,
   tokenNameBytes: 64,
   /** Changes of tokens that wait to be written here. */
   tokenChanges: 256,
@@ -95,7 +95,7 @@ export const limits = {
   /** Over how long that is judged: several collections of garbage, some thirty requests of a client. */
   queueIntervalMs: 250,
   /** Requests of clients that are never held back for it: so few are not the reason why a node is late. */
-  requestsAtLeast: 256,
+  minAdmittedRequests: 256,
   /**
    * New connections wait unread while requests are held back: about this long (a health check must not take it for death), and then so many at a time are
    * read, one look after the other.
@@ -135,12 +135,12 @@ export const limits = {
   responseBytesCounted: 64 * KiB,
   /** Requests of one connection that wait for the answer to one before them. */
   pipelinedRequests: 100,
-  /** Client connections of one node at the most; where the process may open few files there are fewer (findings/file-shares.ts). Each may hold a head of 64 KiB. */
+  /** Client connections of one node at the most; where the process may open few files there are fewer (diagnostics/file-budget.ts). Each may hold a head of 64 KiB. */
   clientConnections: 10_000,
   /** When all are taken, one that was idle for so long gives way to the next. A client that works asks more often; one that keeps a pool expects to lose some of it. */
   idleEvictionMs: 1_000,
   /** With room for fewer than this a start says that the process may open few files. */
-  clientConnectionsFew: 1_000,
+  clientConnectionsWarning: 1_000,
   /** Files of a node beside tables and connections: it idles with 27 of them, and compactions, backups and checks of tables open more. */
   ownFiles: 64,
   /** Tables that RocksDB keeps open at the most: some 250 GB. */
@@ -148,7 +148,7 @@ export const limits = {
   /** A request's head must be complete by then (slow-header attack), and so must the handshake of TLS before it. */
   headTimeoutMs: 10_000,
   /** The files of a node's certificate are read again so often: a renewed one is in force soon, and it is two small files. */
-  certificateLookMs: 5_000,
+  certificateReloadMs: 5_000,
   /** A whole request must have arrived by then: 1 MiB at 20 KB/s. */
   requestTimeoutMs: 60_000,
   /** How often the two above are looked at. */
@@ -156,7 +156,7 @@ export const limits = {
   /** An open connection without a request is closed after this; above the 60 s at which common proxies give theirs up. */
   keepAliveMs: 72_000,
   /** A day: no balancer keeps one for longer, and a client that has gone without a word is noticed by then. */
-  keepAliveSecondsMost: 86_400,
+  maxKeepAliveSeconds: 86_400,
   /** A connection on which nothing moves is closed; above `maxTimeoutMs`, for which an answer may take. */
   idleSocketMs: 90_000,
   /** After a request was refused early, this much of its body is still taken, so that the client sees the answer and no reset. */
@@ -186,7 +186,7 @@ export const limits = {
   /** A client that said nothing for so long is asked whether it is there, and closed after twice that. */
   socketPingMs: 30_000,
   /** The longest that balancers may need to notice that a node is about to stop. */
-  drainSecondsMost: 600,
+  maxDrainSeconds: 600,
   /** How long a closing node waits for requests in flight. */
   closeGraceMs: 10_000,
   /** How long a closing node leaves connections open on which nothing was asked: a request may be on its way. */
@@ -281,7 +281,7 @@ export const limits = {
   /** Default of how many exchanges one node conducts at a time, each with another peer. */
   exchanges: 2,
   /** The least that an operator can limit rows to that a node sends in a second: the largest value usually allowed goes within half a minute. */
-  transferRateLeast: 32 * KiB,
+  minTransferRate: 32 * KiB,
   /** An exchange that has not ended by then is broken off, and goes on soon with what still differs. */
   exchangeMs: 60_000,
   /** For so long after the last one with a peer an exchange waits for hints that are being handed to it: it would find mostly what they bring. */

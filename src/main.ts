@@ -1,8 +1,8 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
-import { surroundings, UsageError } from './cli/errors.js'
+import { systemErrorText, UsageError } from './cli/errors.js'
 import { nearest } from './cli/nearest.js'
-import { complain, print } from './cli/terminal.js'
+import { print, printError } from './cli/terminal.js'
 
 const DONE = 0
 const FAULT = 1
@@ -57,7 +57,7 @@ function noSuchCommand(word: string | undefined): string {
 }
 
 function nearestCommand(word: string): string {
-  const meant = COMMANDS.find(({ alsoCalled }) => alsoCalled?.includes(word.toLowerCase()))
+  const meant = COMMANDS.find(({ synonyms }) => synonyms?.includes(word.toLowerCase()))
   return (
     meant ?? {
       name: nearest(
@@ -71,10 +71,11 @@ function nearestCommand(word: string): string {
 async function perform(command: Command, args: readonly string[]): Promise<number> {
   const { resolve } = await import('./cli/resolve.js')
   const invocation = resolve(command, args)
-  if (!command.logs) for (const warning of invocation.warnings) complain(`warning: ${warning}`)
+  if (!command.logs) for (const warning of invocation.warnings) printError(`warning: ${warning}`)
   const { ca, cert, key, tokenFile } = invocation.settings
-  if (ca !== undefined) (await import('./cli/remote/credentials.js')).trustOnly(ca)
-  if (cert !== undefined || key !== undefined) (await import('./cli/remote/credentials.js')).show(cert, key)
+  if (ca !== undefined) (await import('./cli/remote/credentials.js')).useCa(ca)
+  if (cert !== undefined || key !== undefined)
+    (await import('./cli/remote/credentials.js')).useClientCertificate(cert, key)
   if (command.settings.includes('tokenFile'))
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   const run = await command.load()
@@ -82,17 +83,17 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
 }
 
 /** By name, so that nobody loads what throws them only to compare. */
-const FORESEEN = new Set(['Fault', 'SecretError', 'CertificateError', 'AuditLogError', 'NativeError'])
+const EXPECTED_ERRORS = new Set(['Fault', 'SecretError', 'CertificateError', 'AuditLogError', 'NativeError'])
 
 /** A sentence for what was foreseen; for a bug the stack too, since nobody could act on less. */
 function report(error: unknown): number {
   if (error instanceof UsageError) {
-    complain(error.message)
+    printError(error.message)
     return UNUSABLE
   }
-  const refused = surroundings(error)
-  if (error instanceof Error && FORESEEN.has(error.name)) complain(error.message)
-  else if (refused !== undefined) complain(refused)
+  const refused = systemErrorText(error)
+  if (error instanceof Error && EXPECTED_ERRORS.has(error.name)) printError(error.message)
+  else if (refused !== undefined) printError(refused)
   else process.stderr.write(`rotunda: a bug: ${error instanceof Error ? error.stack : String(error)}\n`)
   return FAULT
 }

@@ -1,7 +1,7 @@
 /** The commands for keys and what they hold. */
 
 import type { Invocation, SettingKey } from '../config.js'
-import { label, meant, path } from '../config-parsers.js'
+import { cleanText, label, path } from '../config-parsers.js'
 
 const BUCKET: Operand = { name: 'BUCKET' }
 const KEY: Operand = { name: 'KEY' }
@@ -10,7 +10,7 @@ const PLACE: Operand = { name: 'FILE|DIR|-', check: path }
 export const KEY_COMMANDS: readonly Command[] = [
   {
     name: 'get',
-    alsoCalled: ['read', 'cat', 'fetch', 'show'],
+    synonyms: ['read', 'cat', 'fetch', 'show'],
     summary: 'Print the value of a key.',
     operands: [BUCKET, KEY],
     settings: ['versions', 'showContext', 'key64', 'r', 'timeout', 'json', 'url', 'config'],
@@ -23,7 +23,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'explain',
-    alsoCalled: ['where', 'locate', 'whereis'],
+    synonyms: ['where', 'locate', 'whereis'],
     summary: 'Show where a key lives, and what each node holds of it.',
     operands: [BUCKET, KEY],
     settings: ['timeout', 'json', 'url', 'config'],
@@ -33,7 +33,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'put',
-    alsoCalled: ['set', 'write', 'store', 'insert', 'add'],
+    synonyms: ['set', 'write', 'store', 'insert', 'add'],
     summary: 'Store a value.',
     operands: [BUCKET, KEY, { name: 'VALUE', optional: true }],
     settings: [
@@ -65,7 +65,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'touch',
-    alsoCalled: ['expire', 'extend', 'ttl'],
+    synonyms: ['expire', 'extend', 'ttl'],
     summary: 'Extend the life of a value that expires.',
     operands: [BUCKET, KEY],
     settings: ['ttl', 'key64', 'w', 'timeout', 'json', 'url', 'config'],
@@ -78,7 +78,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'delete',
-    alsoCalled: ['del', 'rm', 'unset', 'erase'],
+    synonyms: ['del', 'rm', 'unset', 'erase'],
     summary: 'Delete a key.',
     operands: [BUCKET, KEY],
     settings: ['key64', 'context', 'showContext', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
@@ -88,7 +88,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'clear',
-    alsoCalled: ['flush', 'flushdb', 'truncate', 'empty'],
+    synonyms: ['flush', 'flushdb', 'truncate', 'empty'],
     summary: 'Delete all keys of a bucket, or those with a prefix.',
     operands: [BUCKET],
     settings: ['prefix', 'timeout', 'json', 'url', 'config'],
@@ -101,7 +101,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'list',
-    alsoCalled: ['ls', 'keys', 'scan', 'buckets'],
+    synonyms: ['ls', 'keys', 'scan', 'buckets'],
     summary: 'List the buckets, or the keys of one.',
     operands: [{ ...BUCKET, optional: true }],
     settings: ['prefix', 'conflicts', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
@@ -115,7 +115,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'import',
-    alsoCalled: ['upload'],
+    synonyms: ['upload'],
     summary: 'Store the lines of a file, or the files of a directory, as keys.',
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'under', 'json', 'url', 'config'],
@@ -134,7 +134,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'export',
-    alsoCalled: ['download'],
+    synonyms: ['download'],
     summary: 'Write the keys of a bucket into a file, or as files.',
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'json', 'url', 'config'],
@@ -152,7 +152,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'bench',
-    alsoCalled: ['benchmark', 'load-test', 'perf'],
+    synonyms: ['benchmark', 'load-test', 'perf'],
     summary: 'Load a running cluster, and show how fast it answers.',
     operands: [],
     settings: [
@@ -175,7 +175,7 @@ const NAME: Operand = { name: 'NAME', check: label }
 export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster add',
-    alsoCalled: ['context', 'target', 'profile', 'remote', 'config'],
+    synonyms: ['context', 'target', 'profile', 'remote', 'config'],
     summary: 'Remember the address of a cluster by a name.',
     operands: [NAME],
     settings: ['url', 'ca', 'cert', 'key', 'tokenFile', 'json', 'config'],
@@ -232,7 +232,7 @@ export interface Operand {
 export interface Command {
   readonly name: string
   /** What people call it who come from elsewhere: it is not taken, and leads them here. */
-  readonly alsoCalled?: readonly string[]
+  readonly synonyms?: readonly string[]
   readonly summary: string
   readonly operands: readonly Operand[]
   readonly settings: readonly SettingKey[]
@@ -247,10 +247,10 @@ export interface Command {
   readonly load: () => Promise<Run>
 }
 
-const MEMBER: Operand = { name: 'MEMBER', check: meant }
+const MEMBER: Operand = { name: 'MEMBER', check: cleanText }
 const DIRECTORY: Operand = { name: 'DIR', check: path }
 /** What is said of one node and, to `dev`, of all. */
-export const NODE_KINDS = [
+export const SHARED_NODE_SETTINGS = [
   'engine',
   'mysqlUrl',
   'mysqlPasswordFile',
@@ -286,7 +286,7 @@ export const NODE_SETTINGS = [
   'tlsClientAuth',
   'requireAuth',
   'auditLog',
-  ...NODE_KINDS,
+  ...SHARED_NODE_SETTINGS,
   'cacheBytes',
   'hintBytes',
   'transferRate',
@@ -298,10 +298,19 @@ export const NODE_SETTINGS = [
 const TABLE: readonly Command[] = [
   {
     name: 'dev',
-    alsoCalled: ['run', 'up', 'demo', 'local'],
+    synonyms: ['run', 'up', 'demo', 'local'],
     summary: 'Run a whole cluster on this machine, for development.',
     operands: [],
-    settings: ['nodes', 'data', 'port', 'devListen', ...NODE_KINDS, 'logLevel', 'stopWithParent', 'config'],
+    settings: [
+      'nodes',
+      'data',
+      'port',
+      'devListen',
+      ...SHARED_NODE_SETTINGS,
+      'logLevel',
+      'stopWithParent',
+      'config',
+    ],
     notes: [
       'Nodes listen at --port and the ports after it, and talk to each other on loopback 100 ports above.',
       'Ctrl-C stops all of them. A node that dies on its own (or that you kill) is started again after a moment.',
@@ -311,7 +320,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'start',
-    alsoCalled: ['serve', 'server', 'node', 'join'],
+    synonyms: ['serve', 'server', 'node', 'join'],
     summary: 'Run one node.',
     operands: [],
     settings: [...NODE_SETTINGS, 'drain', 'logLevel', 'stopWithParent', 'config'],
@@ -330,7 +339,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'status',
-    alsoCalled: ['members', 'nodes', 'info', 'health'],
+    synonyms: ['members', 'nodes', 'info', 'health'],
     summary: 'Show the members of the cluster and how they are.',
     operands: [],
     settings: ['watch', 'json', 'url', 'timeout', 'config'],
@@ -340,7 +349,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'doctor',
-    alsoCalled: ['check', 'diagnose', 'problems'],
+    synonyms: ['check', 'diagnose', 'problems'],
     summary: 'Say what is wrong or soon will be, and what to do.',
     operands: [],
     settings: ['json', 'url', 'timeout', 'config'],
@@ -385,8 +394,8 @@ const TABLE: readonly Command[] = [
     summary: 'Show what a change would move, before it is made.',
     operands: [
       { name: 'CHANGE' },
-      { name: 'WHAT', check: meant, optional: true },
-      { name: 'BY', check: meant, optional: true },
+      { name: 'WHAT', check: cleanText, optional: true },
+      { name: 'BY', check: cleanText, optional: true },
     ],
     settings: ['weight', 'zone', 'partitions', 'json', 'url', 'timeout', 'config'],
     notes: [
@@ -399,7 +408,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'leave',
-    alsoCalled: ['decommission', 'drain'],
+    synonyms: ['decommission', 'drain'],
     summary: 'Let a member leave: its partitions are transferred to others, and it stops.',
     operands: [MEMBER],
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
@@ -412,7 +421,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'remove',
-    alsoCalled: ['forget', 'kick', 'evict'],
+    synonyms: ['forget', 'kick', 'evict'],
     summary: 'Remove a dead member, for ever.',
     operands: [MEMBER],
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
@@ -426,7 +435,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'replace',
     summary: 'Replace a dead member by a new machine, which takes over its partitions.',
-    operands: [MEMBER, { name: 'NEW', check: meant }],
+    operands: [MEMBER, { name: 'NEW', check: cleanText }],
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
     notes: [
       'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory.',
@@ -449,7 +458,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'zone',
     summary: "Change a member's zone.",
-    operands: [MEMBER, { name: 'ZONE', check: meant }],
+    operands: [MEMBER, { name: 'ZONE', check: cleanText }],
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [],
     examples: ['rotunda zone n3 east'],
@@ -457,9 +466,9 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'token create',
-    alsoCalled: ['login', 'auth', 'user', 'passwd'],
+    synonyms: ['login', 'auth', 'user', 'passwd'],
     summary: 'Make an API token, and print it once.',
-    operands: [{ name: 'NAME', check: meant }],
+    operands: [{ name: 'NAME', check: cleanText }],
     settings: ['scope', 'ends', 'out', 'byCertificate', 'secretFile', 'json', 'url', 'timeout', 'config'],
     notes: [
       'Asks with the admin token in --token-file or ROTUNDA_TOKEN. For the first one --secret-file proves that you know the secret of the cluster.',
@@ -484,7 +493,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'token revoke',
     summary: 'Revoke an API token, for ever.',
-    operands: [{ name: 'TOKEN', check: meant }],
+    operands: [{ name: 'TOKEN', check: cleanText }],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [
       'TOKEN is its name or its id, as "rotunda token list" shows them. All nodes know within seconds.',
@@ -494,7 +503,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'backup',
-    alsoCalled: ['dump', 'snapshot'],
+    synonyms: ['dump', 'snapshot'],
     summary: 'Copy every key of the cluster into a directory.',
     operands: [DIRECTORY],
     settings: ['json', 'url', 'data', 'name', 'mysqlUrl', 'mysqlPasswordFile', 'mysqlCa', 'config'],
@@ -512,7 +521,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'restore',
-    alsoCalled: ['load'],
+    synonyms: ['load'],
     summary: 'Bring the keys of a backup into a cluster, of any size.',
     operands: [DIRECTORY],
     settings: ['allowReaped', 'salvage', 'json', 'url', 'config'],
@@ -528,7 +537,7 @@ const TABLE: readonly Command[] = [
   ...CLUSTER_COMMANDS,
   {
     name: 'completion',
-    alsoCalled: ['completions', 'autocomplete'],
+    synonyms: ['completions', 'autocomplete'],
     summary: 'Print what makes a shell complete commands and flags.',
     operands: [{ name: 'SHELL' }],
     settings: ['config'],

@@ -1,19 +1,19 @@
 /** Work under way, bounded by its number and by its bytes. One that is larger than all the room goes alone. */
-export class Room {
-  readonly #most: number
-  readonly #mostBytes: number
+export class ConcurrencyLimiter {
+  readonly #maxCount: number
+  readonly #maxBytes: number
   #count = 0
   #bytes = 0
   #waiting: (() => void) | undefined
 
-  constructor(most: number, mostBytes: number) {
-    this.#most = most
-    this.#mostBytes = mostBytes
+  constructor(maxCount: number, maxBytes: number) {
+    this.#maxCount = maxCount
+    this.#maxBytes = maxBytes
   }
 
   /** Begins the work as soon as there is room for it; one caller waits at a time. It must not reject. */
   async begin(bytes: number, work: () => Promise<void>): Promise<void> {
-    while (this.#count > 0 && (this.#count >= this.#most || this.#bytes + bytes > this.#mostBytes))
+    while (this.#count > 0 && (this.#count >= this.#maxCount || this.#bytes + bytes > this.#maxBytes))
       await this.#change()
     this.#count++
     this.#bytes += bytes
@@ -36,9 +36,9 @@ export class Room {
 }
 
 /** Does `work` for each item, so many at a time. The first error ends it, once what is under way has ended; nothing more is begun then. */
-export async function inTurn<Item>(
+export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
-  atOnce: number,
+  concurrency: number,
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
   const left = items[Symbol.iterator]()
@@ -54,6 +54,6 @@ export async function inTurn<Item>(
       }
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, worker))
+  await Promise.all(Array.from({ length: concurrency }, worker))
   if (failed !== undefined) throw failed.error
 }

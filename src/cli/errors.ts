@@ -9,7 +9,7 @@ export class UsageError extends Error {
 }
 
 /** What the machine refuses is no bug of ours: a sentence for whoever runs it, with what to do. */
-const REFUSALS: Readonly<Record<string, (what: string) => string>> = {
+const SYSTEM_ERRORS: Readonly<Record<string, (what: string) => string>> = {
   EACCES: (what) => `this user may not use ${what}: change its owner or mode`,
   EPERM: (what) => `this user may not use ${what}: change its owner or mode`,
   EROFS: (what) => `${what} is on a read-only file system: mount a writable one there`,
@@ -23,24 +23,24 @@ const REFUSALS: Readonly<Record<string, (what: string) => string>> = {
   ENOMEM: () => 'the system has no memory left for this process',
 }
 
-interface Refusal {
+interface SystemError {
   readonly code?: string
   readonly syscall?: string
   readonly path?: string | Buffer
 }
 
 /** The error of a write names no file. This gives it the name that the sentence should have. */
-export function naming(error: unknown, path: string): unknown {
+export function withPath(error: unknown, path: string): unknown {
   return error instanceof Error && 'syscall' in error ? Object.assign(error, { path }) : error
 }
 
 /** Undefined for whatever else was thrown. */
-export function surroundings(error: unknown): string | undefined {
+export function systemErrorText(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
   // Errors of node:os wrap what the system said.
-  const { code = '', syscall, path } = 'info' in error ? (error.info as Refusal) : (error as Refusal)
-  if (syscall === undefined || !Object.hasOwn(REFUSALS, code)) return undefined
+  const { code = '', syscall, path } = 'info' in error ? (error.info as SystemError) : (error as SystemError)
+  if (syscall === undefined || !Object.hasOwn(SYSTEM_ERRORS, code)) return undefined
   // A shell may stand in a directory that was removed.
   const unnamed = syscall === 'uv_cwd' ? 'the current directory' : `what it needs (${syscall})`
-  return REFUSALS[code]!(path === undefined ? unnamed : String(path))
+  return SYSTEM_ERRORS[code]!(path === undefined ? unnamed : String(path))
 }

@@ -10,7 +10,7 @@ export interface JsonMember {
   readonly at: number
 }
 
-export class JsonMistake extends Error {
+export class JsonSyntaxError extends Error {
   override name = 'JsonMistake'
   readonly at: number
   constructor(at: number, message: string) {
@@ -19,7 +19,7 @@ export class JsonMistake extends Error {
   }
 }
 
-/** The members in their order. Throws JsonMistake. */
+/** The members in their order. Throws JsonSyntaxError. */
 export function parseJsonObject(text: string): readonly JsonMember[] {
   const reader = new Reader(text)
   const members = reader.members()
@@ -74,12 +74,12 @@ class Reader {
   }
 
   #list(opens: string, closes: string, closing: string, element: () => void): void {
-    if (++this.#depth > DEEPEST) throw new JsonMistake(this.#at, 'this lies too deep')
+    if (++this.#depth > DEEPEST) throw new JsonSyntaxError(this.#at, 'this lies too deep')
     if (!this.#takes(opens)) this.#fail(opens)
     if (!this.#takes(closes)) {
       do {
         if (this.#next() === closes)
-          throw new JsonMistake(this.#at, `the comma before this ${closes} must go`)
+          throw new JsonSyntaxError(this.#at, `the comma before this ${closes} must go`)
         element()
       } while (this.#takes(','))
       if (!this.#takes(closes)) this.#fail(`a comma or ${closing}`)
@@ -121,16 +121,17 @@ class Reader {
   #fail(wanted: string): never {
     const found = this.#next()
     const instead = found === undefined ? 'and the file ends' : `not ${JSON.stringify(found)}`
-    throw new JsonMistake(this.#at, FOREIGN.get(found ?? '') ?? `${wanted} is expected here, ${instead}`)
+    throw new JsonSyntaxError(this.#at, FOREIGN.get(found ?? '') ?? `${wanted} is expected here, ${instead}`)
   }
 
   #failInString(): never {
     STRING_START.lastIndex = this.#at
     const end = this.#at + STRING_START.exec(this.#text)![0].length
     const found = this.#text[end]
-    if (found === '\\') throw new JsonMistake(end, String.raw`a backslash is written twice, as in "C:\\data"`)
+    if (found === '\\')
+      throw new JsonSyntaxError(end, String.raw`a backslash is written twice, as in "C:\\data"`)
     if (found === undefined || found === '\r' || found === '\n')
-      throw new JsonMistake(this.#at, 'the closing double quote is missing')
-    throw new JsonMistake(end, 'a control character may not stand in a text')
+      throw new JsonSyntaxError(this.#at, 'the closing double quote is missing')
+    throw new JsonSyntaxError(end, 'a control character may not stand in a text')
   }
 }

@@ -12,19 +12,19 @@ import {
 import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { UsageError } from './errors.js'
-import { type JsonMember, JsonMistake, parseJsonObject } from './json-object.js'
+import { type JsonMember, JsonSyntaxError, parseJsonObject } from './json-object.js'
 import { nearest } from './nearest.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
-import { type Clusters, clustersPath, KEPT, load } from './saved-clusters.js'
+import { type Clusters, clustersPath, load, SAVED_SETTINGS } from './saved-clusters.js'
 
-export interface Surroundings {
+export interface SettingSources {
   readonly env: Environment
   readonly readBytes: (path: string) => Uint8Array
 }
 
-const machine: Surroundings = { env: process.env, readBytes: (path) => readFileSync(path) }
+const processSources: SettingSources = { env: process.env, readBytes: (path) => readFileSync(path) }
 
-export function resolve(command: Command, args: readonly string[], from = machine): Invocation {
+export function resolve(command: Command, args: readonly string[], from = processSources): Invocation {
   const { flags, operands } = readArguments(command, args)
   const environment = fromEnvironment(command.settings, from.env)
   const warnings = unknownVariables(from.env)
@@ -41,11 +41,11 @@ export function resolve(command: Command, args: readonly string[], from = machin
   const loadClusters = () => load(clustersPath(from.env), from.readBytes)
   const all = command.settings.includes('cluster') ? withCluster(layers, loadClusters) : layers
   const given = new Map(all.toReversed().flatMap((layer) => [...layer]))
-  return { ...settled(command, given), operands, warnings }
+  return { ...parseSettings(command, given), operands, warnings }
 }
 
 /** Every setting parsed, as given or by default. */
-export function settled(
+export function parseSettings(
   command: Pick<Command, 'settings'>,
   given: ReadonlyMap<SettingKey, Given>,
 ): Pick<Invocation, 'settings' | 'given'> {
@@ -71,11 +71,11 @@ function settingValue(
 }
 
 function parsed(key: SettingKey, { origin, texts }: Given): unknown[] {
-  return under(origin, () => texts.map(setting(key).parse))
+  return withOrigin(origin, () => texts.map(setting(key).parse))
 }
 
 /** What is wrong is told with what it is in. */
-function under<T>(origin: string, parse: () => T): T {
+function withOrigin<T>(origin: string, parse: () => T): T {
   try {
     return parse()
   } catch (error) {
@@ -94,7 +94,7 @@ function readArguments(command: Command, args: readonly string[]) {
   countOperands(command, operands)
   for (const [index, { name, check }] of command.operands.entries()) {
     const text = operands[index]
-    if (text !== undefined && check !== undefined) under(name, () => check(text))
+    if (text !== undefined && check !== undefined) withOrigin(name, () => check(text))
   }
   return { flags, operands }
 }
@@ -251,7 +251,7 @@ const OF_A_SERVICE =
 /** The configuration file: one JSON object whose keys are the settings' names. It may serve several commands at once. */
 
 /** No configuration is larger; it bounds what a wrong path can make us read into memory twice. */
-const LONGEST_FILE_BYTES = 1024 * 1024
+const MAX_FILE_BYTES = 1024 * 1024
 
 /** Every setting except the file itself. */
 const fileKeys = settingKeys.filter((key) => key !== 'config')
@@ -284,7 +284,7 @@ export function configurationFile(
 
 function readConfigText(path: string, origin: string, readBytes: (path: string) => Uint8Array): string {
   try {
-    return readTextFile(path, LONGEST_FILE_BYTES, readBytes)
+    return readTextFile(path, MAX_FILE_BYTES, readBytes)
   } catch (error) {
     if (!(error instanceof TextFileError)) throw error
     throw new UsageError(`the configuration file ${path}, named by ${origin}, ${error.message}`)
@@ -298,7 +298,7 @@ function parseConfigText(path: string, text: string): readonly JsonMember[] {
   try {
     return parseJsonObject(text)
   } catch (error) {
-    if (!(error instanceof JsonMistake)) throw error
+    if (!(error instanceof JsonSyntaxError)) throw error
     throw new UsageError(`${path} is not JSON (${placeText(text.slice(0, error.at))}): ${error.message}`)
   }
 }
@@ -328,7 +328,7 @@ export function withCluster(layers: readonly Layer[], load: () => Clusters): rea
   const remembered = new Map<SettingKey, Given>([
     ['cluster', { origin: '"rotunda cluster use"', texts: [name] }],
   ])
-  for (const key of KEPT) {
+  for (const key of SAVED_SETTINGS) {
     const text = clusters[name]![key]
     if (text === undefined || (key === 'key' && hasOwnCertificate)) continue
     remembered.set(key, { origin: `--${setting(key).flag} of the cluster ${name}`, texts: [text] })

@@ -8,19 +8,19 @@ import { readTextFile, TextFileError } from '../io/text-file.js'
 import { UsageError } from './errors.js'
 
 /** What is kept of a cluster, as the flags of the same names take it. */
-export const KEPT = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const
+export const SAVED_SETTINGS = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const
 
-export type Remembered = { readonly url: string } & {
-  readonly [Key in (typeof KEPT)[number]]?: string
+export type SavedCluster = { readonly url: string } & {
+  readonly [Key in (typeof SAVED_SETTINGS)[number]]?: string
 }
 
 export interface Clusters {
   /** Who is asked where nobody is named; null: the usual address. */
   readonly inUse: string | null
-  readonly clusters: Readonly<Record<string, Remembered>>
+  readonly clusters: Readonly<Record<string, SavedCluster>>
 }
 
-const LONGEST_FILE_BYTES = 1024 * 1024
+const MAX_FILE_BYTES = 1024 * 1024
 const NONE: Clusters = { inUse: null, clusters: {} }
 
 /** Undefined where this user has no place for it. */
@@ -34,7 +34,7 @@ export function load(path = clustersPath(), readBytes?: (path: string) => Uint8A
   if (path === undefined) return NONE
   let text: string
   try {
-    text = readTextFile(path, LONGEST_FILE_BYTES, readBytes)
+    text = readTextFile(path, MAX_FILE_BYTES, readBytes)
   } catch (error) {
     if (!(error instanceof TextFileError)) throw error
     const { code } = (error.cause as NodeJS.ErrnoException) ?? {}
@@ -56,7 +56,7 @@ function parsed(text: string): Clusters | undefined {
       Object.values(clusters).every(
         (each) =>
           typeof each.url === 'string' &&
-          KEPT.every((key) => each[key] === undefined || typeof each[key] === 'string'),
+          SAVED_SETTINGS.every((key) => each[key] === undefined || typeof each[key] === 'string'),
       )
     return isWhole ? { inUse, clusters } : undefined
   } catch {

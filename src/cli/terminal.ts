@@ -1,10 +1,10 @@
 /** What commands write. Errors go to standard error as one line; results to standard output. */
 import { fstatSync, writeFileSync } from 'node:fs'
 import { plainJson } from '../io/plain-json.js'
-import { naming, surroundings } from './errors.js'
+import { systemErrorText, withPath } from './errors.js'
 
 /** Whether a person, not a program, reads the results. */
-export function personReads(): boolean {
+export function isInteractive(): boolean {
   return process.stdout.isTTY === true
 }
 
@@ -19,7 +19,7 @@ export async function print(content: string | Uint8Array): Promise<void> {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (code === 'EPIPE') process.exit(0)
-    complain(surroundings(naming(error, 'standard output')) ?? `standard output failed: ${message}`)
+    printError(systemErrorText(withPath(error, 'standard output')) ?? `standard output failed: ${message}`)
     process.exit(1)
   }
 }
@@ -40,7 +40,7 @@ export function jsonText(content: unknown): string {
 export const CLEAR = '\u001b[2J\u001b[3J\u001b[H'
 
 /** One line for a person on standard error. */
-export function complain(line: string): void {
+export function printError(line: string): void {
   process.stderr.write(`rotunda: ${oneLine(line)}\n`)
 }
 

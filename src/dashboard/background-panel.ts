@@ -1,6 +1,6 @@
 /** What the members do by themselves, and how far they are: hints, moves, comparisons, deletes, room. */
-import { bytesText, duration } from '../findings/amounts.js'
-import type { Report } from '../findings/look.js'
+import { bytesText, duration } from '../diagnostics/amounts.js'
+import type { Report } from '../diagnostics/survey.js'
 import { html } from './dom.js'
 import type { Snapshot } from './poller.js'
 

@@ -1,6 +1,6 @@
 /** The buckets, and the keys in them that have conflicts. */
 
-import { count } from '../findings/amounts.js'
+import { count } from '../diagnostics/amounts.js'
 import { type Child, html } from './dom.js'
 import { callNode, type Found, type Key, nameOf } from './keys.js'
 

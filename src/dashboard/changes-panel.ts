@@ -1,7 +1,7 @@
 /** A change of the cluster: first its plan, then, once somebody has said yes, the change itself. How far it is stands above (rebalance-panel.ts). */
 
 import type { ClusterJson } from '../cluster-json.js'
-import { bytesText, count } from '../findings/amounts.js'
+import { bytesText, count } from '../diagnostics/amounts.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
 

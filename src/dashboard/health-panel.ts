@@ -1,5 +1,5 @@
 /** The top of the page: is all well, and if not, what is to be done? */
-import type { Finding } from '../findings/finding.js'
+import type { Finding } from '../diagnostics/finding.js'
 import { type Child, html } from './dom.js'
 import type { Snapshot } from './poller.js'
 import { type Severity, verdictOf } from './verdict.js'

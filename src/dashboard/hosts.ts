@@ -1,8 +1,8 @@
 /** A member that uses several cores is told as one process for each. Here it is one again, with all that they own. */
 
 import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
-import { machineName } from '../core-names.js'
-import { machinesOf } from '../findings/members.js'
+import { hostName } from '../core-names.js'
+import { processesByHost } from '../diagnostics/members.js'
 
 export interface Host extends MemberJson {
   /** One of its further processes that is not there, or has something to do first, while the member itself is well. */
@@ -15,13 +15,13 @@ export interface HostView {
 }
 
 export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
-  const hosts = machinesOf(cluster.members)
+  const hosts = processesByHost(cluster.members)
   if (hosts.length === cluster.members.length) return { cluster, ring }
   const firstOf = new Map(hosts.flatMap((all) => all.map(({ id }) => [id, all[0].id] as const)))
   const idOf = (id: string) => firstOf.get(id) ?? id
   const owners = ring.members.map(({ id, name, address }) => ({
     id: idOf(id),
-    name: machineName(name),
+    name: hostName(name),
     address,
   }))
   const members = owners.filter(({ id }, at) => owners.findIndex((owner) => owner.id === id) === at)

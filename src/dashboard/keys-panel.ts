@@ -1,6 +1,13 @@
 /** A key looked up: its versions side by side, who holds which, and how several become one. */
-import { count } from '../findings/amounts.js'
-import { answerText, lettered, lifeText, type Replica, verdict, versionText } from '../findings/replicas.js'
+import { count } from '../diagnostics/amounts.js'
+import {
+  answerText,
+  lettered,
+  lifeText,
+  type Replica,
+  verdict,
+  versionText,
+} from '../diagnostics/replicas.js'
 import { type Child, html } from './dom.js'
 import {
   type Found,

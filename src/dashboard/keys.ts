@@ -1,7 +1,7 @@
 /** Keys and their versions, with all that stands beside the values: type, encoding and meta. */
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/target.js'
-import type { Explained } from '../findings/replicas.js'
+import type { Explained } from '../diagnostics/replicas.js'
 import { ask, askText, NoAnswerError, token } from './api.js'
 
 export interface Version {

@@ -1,8 +1,8 @@
 /** The members as the asked node sees them, and what each says of itself. */
 
 import type { MemberJson, RingJson } from '../cluster-json.js'
-import { bytesText, duration } from '../findings/amounts.js'
-import type { Seen as SeenMember } from '../findings/look.js'
+import { bytesText, duration } from '../diagnostics/amounts.js'
+import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import { type Child, html } from './dom.js'
 import type { Host, HostView } from './hosts.js'
 import type { Snapshot } from './poller.js'

@@ -4,11 +4,11 @@
  */
 
 import type { ClusterJson, RingJson } from '../cluster-json.js'
-import { findingsOf, notBegun } from '../findings/checks.js'
-import type { Finding } from '../findings/finding.js'
-import { type Look, lookAt, type View } from '../findings/look.js'
-import { coresOf } from '../findings/members.js'
-import { Arrivals, type Arrived, bytesToArrive } from '../findings/rebalance.js'
+import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
+import type { Finding } from '../diagnostics/finding.js'
+import { coresOf } from '../diagnostics/members.js'
+import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/rebalance.js'
+import { type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
 import { ApiError, ask } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
@@ -16,10 +16,10 @@ import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from 
 export interface Snapshot {
   readonly cluster: ClusterJson
   readonly ring: RingJson
-  readonly look: Look | undefined
+  readonly look: Survey | undefined
   readonly findings: readonly Finding[]
   /** Of partitions that move; undefined where none does, or nobody can tell. */
-  readonly arrived: Arrived | undefined
+  readonly arrived: TransferProgress | undefined
   /** The latest last. */
   readonly traffic: readonly Traffic[]
   /** When the node answered last. */
@@ -51,7 +51,7 @@ export class Poller {
   #traffic: readonly Traffic[] = []
   /** What other members said last, by id. */
   readonly #views = new Map<string, View>()
-  #arrivals = new Arrivals()
+  #arrivals = new TransferMeter()
   #livenessKey = ''
   #polls = 0
   #missed = 0
@@ -121,13 +121,13 @@ export class Poller {
       this.#ring = await ask<RingJson>('v1/cluster/ring')
     if (this.#polls++ % POLLS_PER_READING === 0) await this.#read(cluster)
     await this.#fetchPeerViews(cluster)
-    const look = await lookAt(own, async (id) => aged(this.#views.get(id!)))
+    const look = await surveyMembers(own, async (id) => aged(this.#views.get(id!)))
     this.#missed = 0
     return {
       cluster,
       ring: this.#ring,
       look: typeof look === 'string' ? undefined : look,
-      findings: typeof look === 'string' ? [notBegun(look)] : findingsOf(look),
+      findings: typeof look === 'string' ? [notJoinedFinding(look)] : findingsOf(look),
       arrived: this.#arrived(cluster),
       traffic: this.#traffic,
       answeredMs: own.answeredMs,
@@ -169,8 +169,8 @@ export class Poller {
   }
 
   /** Only a new owner knows what it has. */
-  #arrived({ move }: ClusterJson): Arrived | undefined {
-    if (move == null) this.#arrivals = new Arrivals()
+  #arrived({ move }: ClusterJson): TransferProgress | undefined {
+    if (move == null) this.#arrivals = new TransferMeter()
     const others = [...this.#views.values()].map(({ cluster }) => (cluster as ClusterJson).move)
     this.#arrivals.look(performance.now(), bytesToArrive(move, others))
     return this.#arrivals.arrived

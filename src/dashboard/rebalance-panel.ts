@@ -1,7 +1,7 @@
 /** How far partitions are on their way to other owners; nothing where none moves. What to do about members that hold them up stands at the top of the page. */
 
 import type { ClusterJson } from '../cluster-json.js'
-import { barText, shareMoved } from '../findings/rebalance.js'
+import { barText, shareMoved } from '../diagnostics/rebalance.js'
 import { type Child, html } from './dom.js'
 import type { Snapshot } from './poller.js'
 

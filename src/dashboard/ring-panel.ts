@@ -4,7 +4,7 @@
  */
 
 import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
-import { count } from '../findings/amounts.js'
+import { count } from '../diagnostics/amounts.js'
 import { type Child, html, show, svg } from './dom.js'
 
 /** The middle is at 0, 0. */

@@ -1,5 +1,5 @@
 /** Values as people read them. Nothing is guessed that would change them: numbers and names of JSON stay as they were written. */
-import { bytesText } from '../findings/amounts.js'
+import { bytesText } from '../diagnostics/amounts.js'
 
 /** What the browser lays out at once. */
 const TEXT_LETTERS = 4_000

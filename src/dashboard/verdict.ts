@@ -1,9 +1,9 @@
 /** The sentence at the top of the page, and the one below it: is all well, and what does it mean for clients? */
 
 import type { ClusterJson, RingJson } from '../cluster-json.js'
-import { machineName } from '../core-names.js'
-import { count } from '../findings/amounts.js'
-import type { Finding } from '../findings/finding.js'
+import { hostName } from '../core-names.js'
+import { count } from '../diagnostics/amounts.js'
+import type { Finding } from '../diagnostics/finding.js'
 
 export type Severity = 'well' | 'soon' | 'now'
 
@@ -56,7 +56,7 @@ function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions
   if (n === 0) return 'It serves nobody until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)
-  const hosts = (some: typeof owners) => new Set(some.map(({ name }) => machineName(name))).size
+  const hosts = (some: typeof owners) => new Set(some.map(({ name }) => hostName(name))).size
   const reached = hosts(owners.filter((_, index) => there[index]))
   if (reached < r)
     return `Reads and writes are refused: ${reached} of ${count(hosts(owners), 'member')} can be reached, and ${r} are needed.`

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { NODE_SETTINGS } from '../cli/command-table.js'
-import { type Given, givenValue, keyNamed, settled } from '../cli/resolve.js'
+import { type Given, givenValue, keyNamed, parseSettings } from '../cli/resolve.js'
 import { type NodeConfig, nodeConfig } from '../cli/startup/node-config.js'
 import type { SETTINGS, SettingKey } from '../config.js'
 import type { Logger } from '../io/log.js'
@@ -39,11 +39,11 @@ export function planOf({ log: _, signal: __, ...settings }: NodeSettings): Plan 
     given.set(key, { origin: key, texts: givenValue(key, key, value) })
   }
   if (given.has('data') || settings.engine !== 'memory')
-    return { config: nodeConfig(settled({ settings: NODE_SETTINGS }, given)), temporary: undefined }
+    return { config: nodeConfig(parseSettings({ settings: NODE_SETTINGS }, given)), temporary: undefined }
   const temporary = mkdtempSync(join(tmpdir(), 'rotunda-'))
   given.set('data', { origin: 'data', texts: [temporary] })
   try {
-    return { config: nodeConfig(settled({ settings: NODE_SETTINGS }, given)), temporary }
+    return { config: nodeConfig(parseSettings({ settings: NODE_SETTINGS }, given)), temporary }
   } catch (error) {
     rmSync(temporary, { recursive: true, force: true })
     throw error

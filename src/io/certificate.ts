@@ -236,7 +236,7 @@ export class RenewedCertificate {
     this.#contents = contents
     this.#inForce = certificateOf(files, contents, Date.now())
     this.#warn()
-    this.#timer = setInterval(() => void this.#poll(), limits.certificateLookMs).unref()
+    this.#timer = setInterval(() => void this.#poll(), limits.certificateReloadMs).unref()
   }
 
   /** Throws CertificateError. */

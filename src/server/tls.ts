@@ -8,7 +8,7 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { createServer, type SecureContextOptions, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { whenHeard } from '../accept-connection.js'
+import { readFirstBytes } from '../accept-connection.js'
 import { clearTimeout, setTimeout } from '../real-timers.js'
 import { clientCertificateOf } from './access.js'
 import { AcceptQueue } from './http/accept-queue.js'
@@ -71,7 +71,7 @@ export class TlsAcceptor {
       this.failed++
     }
     raw.once('close', ended)
-    whenHeard(raw, (first) => {
+    readFirstBytes(raw, (first) => {
       const takeOut = this.#server.sharing?.socketHandoff?.(first)
       if (takeOut !== undefined) {
         clearTimeout(late)

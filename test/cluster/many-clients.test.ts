@@ -1,7 +1,7 @@
 /** More clients than the open-file limit allows. The excess is refused and reported, and the database keeps its files. */
 import { connect, type Socket } from 'node:net'
 import test from 'ava'
-import { shareFiles } from '../../src/findings/file-shares.js'
+import { fileBudget } from '../../src/diagnostics/file-budget.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
@@ -32,7 +32,7 @@ function logged(node: TestNode, event: string): Record<string, unknown> | undefi
 onPosix('with 256 files and 400 idle clients, writes go on and the storage stays open', async (t) => {
   const cluster = await TestCluster.start(t, { nodes: 1, openFiles: OPEN_FILES })
   const [node] = cluster.nodes as [TestNode]
-  const { clients } = shareFiles(OPEN_FILES)
+  const { clients } = fileBudget(OPEN_FILES)
   t.like(logged(node, 'few-files'), { openFiles: OPEN_FILES, clientConnections: clients })
   const sockets = await Promise.all(Array.from({ length: CLIENTS }, () => idleClient(node)))
   t.teardown(() => {

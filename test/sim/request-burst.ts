@@ -4,7 +4,7 @@ import type { SimHost } from './host.js'
 import { readObject } from './object-reader.js'
 import type { Prng } from './prng.js'
 
-/** More than a node always admits (`limits.requestsAtLeast`). */
+/** More than a node always admits (`limits.minAdmittedRequests`). */
 const AT_ONCE = 320
 const TIMEOUT_MS = 1_000
 const HOT = 'k0'

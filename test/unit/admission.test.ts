@@ -24,7 +24,7 @@ test('a loop that is late holds requests back, and counts whom', (t) => {
     for (let request = 0; request < 400; request++) admission.admits(request)
     admission.sample(60, sample * LOOK_MS)
   }
-  t.is(admission.limit, limits.requestsAtLeast)
+  t.is(admission.limit, limits.minAdmittedRequests)
   t.is(admission.counts.admitted + admission.counts.shed, 80_000)
   t.true(admission.counts.shed > 10_000)
   t.is(admission.lateMs, 60)

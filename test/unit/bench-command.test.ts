@@ -1,7 +1,7 @@
 /** The load of `rotunda bench`, upon a client that answers as the test says. */
 import test from 'ava'
 import { resultJson, resultText } from '../../src/cli/commands/bench/bench.js'
-import { Load, type Wish } from '../../src/cli/commands/bench/load.js'
+import { Load, type Workload } from '../../src/cli/commands/bench/load.js'
 import type { Client } from '../../src/client/client.js'
 import { RotundaError } from '../../src/client/errors.js'
 
@@ -13,7 +13,7 @@ function clientThat(answer: Answer): Client {
   return { call, deadline: () => undefined, operation: () => 'o' } as unknown as Client
 }
 
-const WISH: Wish = {
+const WISH: Workload = {
   ...{ bucket: 'b', keyOf: String, keys: 10, valueBytes: 8, reads: 0.5, inFlight: 1, rate: undefined },
   seconds: 0.5,
 }
@@ -32,14 +32,17 @@ test('what was due while the cluster stood still has waited since then', async (
 })
 
 test('what is due and never sent is counted', async (t) => {
-  const wish = { ...WISH, rate: 1_000 }
+  const workload = { ...WISH, rate: 1_000 }
   const load = new Load(
     clientThat(() => sleep(50)),
-    wish,
+    workload,
   )
   await load.run()
   t.true(load.unsent > 400, `${load.unsent}`)
-  t.regex(resultText(load, wish, ELSEWHERE), /more were due and never sent: 1 under way do not reach 1000/)
+  t.regex(
+    resultText(load, workload, ELSEWHERE),
+    /more were due and never sent: 1 under way do not reach 1000/,
+  )
 })
 
 test('failures are counted by their codes, and no latencies', async (t) => {

@@ -4,11 +4,11 @@ import test from 'ava'
 import {
   asksForValue,
   coreAddress,
-  coreAsked,
   coreIn,
   coreOf,
   coreProtocol,
-  isHeard,
+  hasRoutingBytes,
+  requestedCore,
 } from '../../src/core-address.js'
 
 /** What a client says first. */
@@ -33,7 +33,7 @@ test('the address of a further process has its number for a path', (t) => {
 })
 
 test('a request names a process by its target', (t) => {
-  const asked = (text: string) => coreAsked(Buffer.from(text))
+  const asked = (text: string) => requestedCore(Buffer.from(text))
   t.is(asked('GET /2/peer HTTP/1.1\r\n'), 2)
   t.is(asked('DELETE /130/v1/kv/b/k HTTP/1.1\r\n'), 130)
   t.is(asked('GET /peer HTTP/1.1\r\n'), undefined)
@@ -45,11 +45,11 @@ test('a request names a process by its target', (t) => {
 
 test('within TLS by the protocols that are offered, whatever else is', async (t) => {
   const wanted = await hello(['h2', coreProtocol(7), 'http/1.1'])
-  t.is(coreAsked(wanted), 7)
-  t.is(coreAsked(await hello(['http/1.1', 'rotunda/', 'rotunda/0', 'rotunda/1234'])), undefined)
-  t.is(coreAsked(await hello([])), undefined)
-  for (let length = 0; length < wanted.length; length++) t.false(isHeard(wanted.subarray(0, length)))
-  t.true(isHeard(wanted))
+  t.is(requestedCore(wanted), 7)
+  t.is(requestedCore(await hello(['http/1.1', 'rotunda/', 'rotunda/0', 'rotunda/1234'])), undefined)
+  t.is(requestedCore(await hello([])), undefined)
+  for (let length = 0; length < wanted.length; length++) t.false(hasRoutingBytes(wanted.subarray(0, length)))
+  t.true(hasRoutingBytes(wanted))
 })
 
 test('bytes that are no greeting name nobody', async (t) => {
@@ -58,9 +58,9 @@ test('bytes that are no greeting name nobody', async (t) => {
     for (const byte of [0, 1, 0x7f, 0xff]) {
       const bent = Buffer.from(sound)
       bent[at] = byte
-      const asked = coreAsked(bent)
+      const asked = requestedCore(bent)
       t.true(asked === undefined || (asked > 0 && asked < 1_000))
-      coreAsked(bent.subarray(0, at))
+      requestedCore(bent.subarray(0, at))
     }
-  t.is(coreAsked(Buffer.from([22])), undefined)
+  t.is(requestedCore(Buffer.from([22])), undefined)
 })

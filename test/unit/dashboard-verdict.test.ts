@@ -2,7 +2,7 @@
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import { verdictOf } from '../../src/dashboard/verdict.js'
-import type { Finding } from '../../src/findings/finding.js'
+import type { Finding } from '../../src/diagnostics/finding.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */
 function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {

@@ -3,29 +3,29 @@ import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { exposure } from '../../src/cli/startup/node-config.js'
 import type { ConditionJson, MemberJson } from '../../src/cluster-json.js'
+import { antiEntropy, hints, tombstoneGc } from '../../src/diagnostics/background.js'
+import { findingsOf } from '../../src/diagnostics/checks.js'
 import {
   addresses,
   builds,
   clocks,
   clusters,
+  duplicateNames,
   links,
-  namesakes,
-  strangers,
-} from '../../src/findings/agreement.js'
-import { findingsOf } from '../../src/findings/checks.js'
-import type { Look, Report, Seen } from '../../src/findings/look.js'
-import { away, cutOff, notCome, unableToServe, unknown } from '../../src/findings/presence.js'
+  refusedNodes,
+} from '../../src/diagnostics/configuration.js'
+import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../src/diagnostics/reachability.js'
 import {
   certificates,
   clientAuthorities,
   disk,
   exposure as exposed,
+  freeSpace,
   memory,
   openFiles,
   processor,
-  room,
-} from '../../src/findings/resources.js'
-import { comparisons, deletes, hints } from '../../src/findings/upkeep.js'
+} from '../../src/diagnostics/resources.js'
+import type { Report, Survey, SurveyedMember } from '../../src/diagnostics/survey.js'
 import { anchorsOf } from '../house/rules/documents.js'
 
 const MB = 1_000_000
@@ -66,27 +66,31 @@ function report(more: Partial<Report> = {}, condition: Partial<ConditionJson> = 
   }
 }
 
-function well(name: string, condition: Partial<ConditionJson> = {}, more: Partial<Report> = {}): Seen {
+function well(
+  name: string,
+  condition: Partial<ConditionJson> = {},
+  more: Partial<Report> = {},
+): SurveyedMember {
   return { ...member(name), report: report(more, condition) }
 }
 
 /** The first one was asked. */
-function look(asked: Seen, ...others: readonly Seen[]): Look {
+function survey(asked: SurveyedMember, ...others: readonly SurveyedMember[]): Survey {
   return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others] }
 }
 
 const stored = (storage: Partial<ConditionJson['storage']>) =>
-  look(well('n1', { storage: { ...STORAGE, ...storage } }))
+  survey(well('n1', { storage: { ...STORAGE, ...storage } }))
 const problems = (found: readonly { readonly problem: string }[]) => found.map(({ problem }) => problem)
 
 test('where all is well nothing is found', (t) => {
-  t.deepEqual(findingsOf(look(well('n1'), well('n2'), well('n3'))), [])
+  t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
 })
 
 test('the most urgent comes first, whatever was looked at first', (t) => {
   const late = well('n1', { build: '0.9.0', means: { ...MEANS, openFilesLimit: 256 } })
   const full = well('n2', { storage: { ...STORAGE, freeBytes: 0 } })
-  const found = findingsOf(look(late, full, well('n3', {}, { clock: { aheadMs: 9_000, uncertainMs: 1 } })))
+  const found = findingsOf(survey(late, full, well('n3', {}, { clock: { aheadMs: 9_000, uncertainMs: 1 } })))
   t.deepEqual(
     found.map(({ urgency, members }) => [urgency, members.join()]),
     [
@@ -101,25 +105,28 @@ test('the most urgent comes first, whatever was looked at first', (t) => {
 test('a member that nobody reaches is away, for as long as the one says that heard it last', (t) => {
   const lost = (silentSeconds: number | null) => [member('n3', { liveness: 'down', silentSeconds })]
   const gone = { ...member('n3', { liveness: 'down' }), report: undefined }
-  const seen = look(well('n1', {}, { misses: lost(600) }), well('n2', {}, { misses: lost(300) }), gone)
+  const seen = survey(well('n1', {}, { misses: lost(600) }), well('n2', {}, { misses: lost(300) }), gone)
   t.deepEqual(problems(away(seen)), ['n3 has been away for 5 min'])
   t.deepEqual(cutOff(seen), [])
-  t.deepEqual(problems(away(look(well('n1', {}, { misses: lost(null) }), gone))), [
+  t.deepEqual(problems(away(survey(well('n1', {}, { misses: lost(null) }), gone))), [
     'n3 has been away since before n1 started',
   ])
   const frozen = { ...gone, liveness: 'suspected' as const }
-  t.regex(away(look(well('n1', {}, { misses: lost(9) }), frozen))[0]!.problem, /^n3 has not answered for 9 s/)
+  t.regex(
+    away(survey(well('n1', {}, { misses: lost(9) }), frozen))[0]!.problem,
+    /^n3 has not answered for 9 s/,
+  )
 })
 
 test('two members with one name are told by their ids', (t) => {
   const old = { ...member('n3', { id: 'id-old', liveness: 'down' }), report: undefined }
   const misses = [{ ...old, silentSeconds: 300 }]
-  const found = away(look(well('n1', {}, { misses }), well('n3', {}, { misses }), old))
+  const found = away(survey(well('n1', {}, { misses }), well('n3', {}, { misses }), old))
   t.deepEqual(problems(found), ['n3 is a member twice, and as one of them it has been away for 5 min'])
   t.regex(found[0]!.remedy, /: rotunda remove id-old$/)
-  t.deepEqual(namesakes(look(well('n1'), well('n3'), old)), [])
+  t.deepEqual(duplicateNames(survey(well('n1'), well('n3'), old)), [])
   const other = { ...well('n3'), id: 'id-other', address: 'other:7400' }
-  const both = namesakes(look(well('n1'), well('n3'), other))
+  const both = duplicateNames(survey(well('n1'), well('n3'), other))
   t.deepEqual(problems(both), ['Two members are named n3, one of them at other:7400'])
   t.regex(both[0]!.remedy, /: rotunda leave id-other$/)
 })
@@ -128,76 +135,79 @@ test('a process of a member is told apart only while the first one is there, whi
   const down = (name: string) => member(name, { liveness: 'down', silentSeconds: 300 })
   const lost = { ...down('n2/2'), report: undefined }
   const missed = { misses: [down('n2/2')] }
-  const [found, ...others] = away(look(well('n1', {}, missed), well('n2', {}, missed), lost))
+  const [found, ...others] = away(survey(well('n1', {}, missed), well('n2', {}, missed), lost))
   t.is(found!.problem, 'n2/2 has been away for 5 min')
   t.regex(found!.remedy, /^n2 starts it again by itself/)
   t.deepEqual(others, [])
   const misses = [down('n2'), down('n2/2')]
   const first = { ...down('n2'), report: undefined }
-  t.deepEqual(problems(away(look(well('n1', {}, { misses }), first, lost))), ['n2 has been away for 5 min'])
+  t.deepEqual(problems(away(survey(well('n1', {}, { misses }), first, lost))), ['n2 has been away for 5 min'])
   const awaited = { ...member('n2/3', { address: '' }), report: undefined }
-  t.regex(notCome(look(well('n1'), awaited))[0]!.remedy, /core-ended/)
+  t.regex(pendingJoins(survey(well('n1'), awaited))[0]!.remedy, /core-ended/)
 })
 
 test('a member that some reach is not away: the pair that is cut off is named, once', (t) => {
-  const seen = look(well('n1', {}, { misses: [member('n3', { silentSeconds: 5 })] }), well('n2'), {
+  const seen = survey(well('n1', {}, { misses: [member('n3', { silentSeconds: 5 })] }), well('n2'), {
     ...well('n3', {}, { misses: [member('n1', { silentSeconds: null })] }),
     liveness: 'down',
   })
   t.deepEqual(away(seen), [])
   t.deepEqual(problems(cutOff(seen)), ['n1 and n3 do not reach each other, and others reach both'])
   const justNow = [member('n3', { silentSeconds: 4 })]
-  t.deepEqual(cutOff(look(well('n1', {}, { misses: justNow }), well('n2'), well('n3'))), [])
+  t.deepEqual(cutOff(survey(well('n1', {}, { misses: justNow }), well('n2'), well('n3'))), [])
 })
 
 test('a machine that has not come yet is not away', (t) => {
-  const seen = look(well('n1'), { ...member('n4', { address: '', liveness: 'down' }), report: undefined })
+  const seen = survey(well('n1'), { ...member('n4', { address: '', liveness: 'down' }), report: undefined })
   t.deepEqual(away(seen), [])
-  t.regex(notCome(seen)[0]!.remedy, /--name n4 /)
+  t.regex(pendingJoins(seen)[0]!.remedy, /--name n4 /)
 })
 
 test('who does not say how it is is not known, and not well', (t) => {
   const older = { ...member('n2'), report: report({ condition: undefined }) }
   const oldest = { ...member('n3', { speaks: { wire: [1, 2], storage: [1, 1] } }), report: undefined }
   const silent = { ...member('n4'), report: undefined }
-  t.deepEqual(problems(unknown(look(well('n1'), older, oldest, silent))), [
+  t.deepEqual(problems(unknown(survey(well('n1'), older, oldest, silent))), [
     'n4 is up, but did not say how it is: its disk, clock and memory are not known',
     'n2 and n3 run older builds: how disk, clock and memory are is not known',
   ])
-  t.deepEqual(unknown(look(well('n1'), { ...silent, liveness: 'down' })), [])
-  const vain = unknown(look({ ...older, name: 'n1' }, oldest, silent))
+  t.deepEqual(unknown(survey(well('n1'), { ...silent, liveness: 'down' })), [])
+  const vain = unknown(survey({ ...older, name: 'n1' }, oldest, silent))
   t.deepEqual(problems(vain), [
     'n1 runs an older build: how disks, clocks and memory are is not known of any member',
   ])
   t.regex(vain[0]!.remedy, / ask another one: --url http:\/\/n3:7400$/)
   const secure = { ...silent, tls: true }
-  t.regex(unknown(look(well('n1'), secure))[0]!.remedy, / --url https:\/\/n4:7400$/)
+  t.regex(unknown(survey(well('n1'), secure))[0]!.remedy, / --url https:\/\/n4:7400$/)
 })
 
 test('who cannot serve for want of others says so; what its storage lacks is told elsewhere', (t) => {
   const reasons = ['only 1 of 3 members can be reached, and a quorum needs 2']
-  t.deepEqual(problems(unableToServe(look(well('n1', { reasons })))), [
+  t.deepEqual(problems(unableToServe(survey(well('n1', { reasons })))), [
     `n1 cannot serve requests: ${reasons}`,
   ])
   const fenced = { ...STORAGE, state: 'fenced' }
-  t.deepEqual(unableToServe(look(well('n1', { reasons, storage: fenced }))), [])
+  t.deepEqual(unableToServe(survey(well('n1', { reasons, storage: fenced }))), [])
 })
 
 test('room: full below the floor, near it below twice as much', (t) => {
-  t.regex(room(stored({ freeBytes: 100 * MB - 1 }))[0]!.problem, /^n1 has no room: 100 MB are free/)
-  t.is(room(stored({ freeBytes: 100 * MB }))[0]!.urgency, 'soon')
-  t.is(room(stored({ freeBytes: 200 * MB - 1 })).length, 1)
-  t.deepEqual(room(stored({ freeBytes: 200 * MB })), [])
-  t.deepEqual(room(stored({ freeBytes: null })), [])
+  t.regex(freeSpace(stored({ freeBytes: 100 * MB - 1 }))[0]!.problem, /^n1 has no room: 100 MB are free/)
+  t.is(freeSpace(stored({ freeBytes: 100 * MB }))[0]!.urgency, 'soon')
+  t.is(freeSpace(stored({ freeBytes: 200 * MB - 1 })).length, 1)
+  t.deepEqual(freeSpace(stored({ freeBytes: 200 * MB })), [])
+  t.deepEqual(freeSpace(stored({ freeBytes: null })), [])
 })
 
 test('room: a forecast for a day, and none where nothing is known or nothing shrinks', (t) => {
   const freeBytes = 10 * GB + 100 * MB
   const inHours = (hours: number) => ({ freeBytes, shrinking: { bytes: 10 * GB, seconds: hours * 3_600 } })
-  t.regex(room(stored(inHours(23)))[0]!.problem, /^n1 will have no room in about 23 h, .* 10\.1 GB are free$/)
-  t.deepEqual(room(stored(inHours(24))), [])
-  t.deepEqual(room(stored({ freeBytes, shrinking: null })), [])
-  t.deepEqual(room(stored({ freeBytes, shrinking: { bytes: 0, seconds: 2_400 } })), [])
+  t.regex(
+    freeSpace(stored(inHours(23)))[0]!.problem,
+    /^n1 will have no room in about 23 h, .* 10\.1 GB are free$/,
+  )
+  t.deepEqual(freeSpace(stored(inHours(24))), [])
+  t.deepEqual(freeSpace(stored({ freeBytes, shrinking: null })), [])
+  t.deepEqual(freeSpace(stored({ freeBytes, shrinking: { bytes: 0, seconds: 2_400 } })), [])
 })
 
 test('disk: the worst that is seen, alone', (t) => {
@@ -208,7 +218,7 @@ test('disk: the worst that is seen, alone', (t) => {
   ])
   t.regex(disk(stored({ ...bad, state: 'open', stalledSeconds: 0 }))[0]!.problem, /damaged table/)
   t.regex(disk(stored({ rowsDamaged: 2 }))[0]!.problem, /damaged rows 2, reopened storage 0$/)
-  t.regex(disk(look({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
+  t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
   // Told as what it is: no room.
   t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
 })
@@ -216,29 +226,29 @@ test('disk: the worst that is seen, alone', (t) => {
 test('clocks: told when they are apart for more than a second and what the way may take', (t) => {
   const at = (name: string, aheadMs: number, uncertainMs: number) =>
     well(name, {}, { clock: { aheadMs, uncertainMs } })
-  t.deepEqual(clocks(look(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
-  t.deepEqual(problems(clocks(look(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
+  t.deepEqual(clocks(survey(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
+  t.deepEqual(problems(clocks(survey(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
     "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL end early there",
   ])
-  t.deepEqual(problems(clocks(look(at('n1', 70_000, 5), at('n2', 64_000, 5), at('n3', 70_000, 5)))), [
+  t.deepEqual(problems(clocks(survey(at('n1', 70_000, 5), at('n2', 64_000, 5), at('n3', 70_000, 5)))), [
     "n2's clock is 6.00 s behind n1's, give or take 0.01 s: values with a TTL end late there",
   ])
-  t.like(clocks(look(at('n1', -9_000, 5), at('n2', 0, 5))), [{ members: ['n1', 'n2'] }])
-  t.deepEqual(clocks(look(at('n1', 5_000, 5))), [])
-  t.deepEqual(clocks(look({ ...member('n1'), report: undefined })), [])
+  t.like(clocks(survey(at('n1', -9_000, 5), at('n2', 0, 5))), [{ members: ['n1', 'n2'] }])
+  t.deepEqual(clocks(survey(at('n1', 5_000, 5))), [])
+  t.deepEqual(clocks(survey({ ...member('n1'), report: undefined })), [])
 })
 
 test('builds, addresses and strangers', (t) => {
-  t.deepEqual(builds(look(well('n1'), well('n2'))), [])
-  t.deepEqual(problems(builds(look(well('n1'), well('n2', { build: '1.1.0' }), well('n3')))), [
+  t.deepEqual(builds(survey(well('n1'), well('n2'))), [])
+  t.deepEqual(problems(builds(survey(well('n1'), well('n2', { build: '1.1.0' }), well('n3')))), [
     'Members run different builds: n1 and n3 with 1.0.0; n2 with 1.1.0',
   ])
   const twin = { ...well('n2'), address: 'n1:7400' }
-  t.deepEqual(problems(addresses(look(well('n1'), twin))), [
+  t.deepEqual(problems(addresses(survey(well('n1'), twin))), [
     'n1 and n2 tell clients the same address, n1:7400',
   ])
   const refused = [{ id: 'x', why: 'no-common-version' as const, reason: 'n9 is too new' }]
-  t.deepEqual(problems(strangers(look(well('n1', {}, { refused }), well('n2', {}, { refused })))), [
+  t.deepEqual(problems(refusedNodes(survey(well('n1', {}, { refused }), well('n2', {}, { refused })))), [
     'n1 refuses a node: n9 is too new',
   ])
 })
@@ -246,40 +256,42 @@ test('builds, addresses and strangers', (t) => {
 test('hints: stuck only where everybody is up, near the limit always', (t) => {
   const held = (stillSeconds: number, bytes = 1) => ({ hints: { bytes, limitBytes: 4 * GB, stillSeconds } })
   const n1 = (stillSeconds: number) => well('n1', held(stillSeconds), { pendingHints: 7 })
-  t.deepEqual(hints(look(n1(299))), [])
-  t.regex(hints(look(n1(300)))[0]!.problem, /none of its 7 hints for 5 min/)
-  t.deepEqual(hints(look(well('n1', held(300)))), [])
+  t.deepEqual(hints(survey(n1(299))), [])
+  t.regex(hints(survey(n1(300)))[0]!.problem, /none of its 7 hints for 5 min/)
+  t.deepEqual(hints(survey(well('n1', held(300)))), [])
   const gone = { ...member('n2', { liveness: 'down' }), report: undefined }
-  t.deepEqual(hints(look(n1(300), gone)), [])
-  t.deepEqual(hints(look(well('n1', held(0, 2 * GB)), gone)), [])
-  t.is(hints(look(well('n1', held(0, 2 * GB + 1)), gone)).length, 1)
+  t.deepEqual(hints(survey(n1(300), gone)), [])
+  t.deepEqual(hints(survey(well('n1', held(0, 2 * GB)), gone)), [])
+  t.is(hints(survey(well('n1', held(0, 2 * GB + 1)), gone)).length, 1)
 })
 
 test('comparisons and deletes: after half an hour, where everybody is up', (t) => {
-  t.deepEqual(comparisons(look(well('n1', { comparedSeconds: 1_799 }))), [])
-  t.is(comparisons(look(well('n1', { comparedSeconds: 1_800 }))).length, 1)
+  t.deepEqual(antiEntropy(survey(well('n1', { comparedSeconds: 1_799 }))), [])
+  t.is(antiEntropy(survey(well('n1', { comparedSeconds: 1_800 }))).length, 1)
   const stopped = { tombstones: 3, reapingStoppedBy: [{ name: 'n2', reason: 'silent' as const }] }
-  t.deepEqual(deletes(look(well('n1', { reapingStillSeconds: 1_799 }, stopped))), [])
-  t.deepEqual(deletes(look(well('n1', { reapingStillSeconds: 1_800 }))), [])
-  const stays = look(well('n1', { reapingStillSeconds: 1_800, comparedSeconds: 1_800 }, stopped))
-  t.deepEqual(problems(deletes(stays)), ['tombstone GC on n1 has removed nothing for 30 min: n2 (silent)'])
+  t.deepEqual(tombstoneGc(survey(well('n1', { reapingStillSeconds: 1_799 }, stopped))), [])
+  t.deepEqual(tombstoneGc(survey(well('n1', { reapingStillSeconds: 1_800 }))), [])
+  const stays = survey(well('n1', { reapingStillSeconds: 1_800, comparedSeconds: 1_800 }, stopped))
+  t.deepEqual(problems(tombstoneGc(stays)), [
+    'tombstone GC on n1 has removed nothing for 30 min: n2 (silent)',
+  ])
   const gone = { ...member('n2', { liveness: 'down' }), report: undefined }
   const withGone = { ...stays, members: [...stays.members, gone] }
-  t.deepEqual([...deletes(withGone), ...comparisons(withGone)], [])
+  t.deepEqual([...tombstoneGc(withGone), ...antiEntropy(withGone)], [])
 })
 
 test('machines: open files, memory and swap, where the platform tells', (t) => {
-  const given = (means: Partial<typeof MEANS>) => look(well('n1', { means: { ...MEANS, ...means } }))
+  const given = (means: Partial<typeof MEANS>) => survey(well('n1', { means: { ...MEANS, ...means } }))
   t.regex(openFiles(given({ openFilesLimit: 1_024 }))[0]!.problem, /1024 files, .* 576 connections/)
   t.deepEqual(openFiles(given({})), [])
   t.deepEqual(memory(given({ memoryBytes: 900 * MB })), [])
   t.is(memory(given({ memoryBytes: 900 * MB + 1 })).length, 1)
   t.deepEqual(memory(given({ swappedBytes: 64 * 1024 * 1024 })), [])
   t.regex(memory(given({ swappedBytes: 300 * MB }))[0]!.problem, /300 MB of its memory in swap/)
-  const untold = look(well('n1', { means: { ...MEANS, openFilesLimit: null, swappedBytes: null } }))
-  t.deepEqual([...openFiles(untold), ...memory(untold)], [])
+  const missingReports = survey(well('n1', { means: { ...MEANS, openFilesLimit: null, swappedBytes: null } }))
+  t.deepEqual([...openFiles(missingReports), ...memory(missingReports)], [])
   t.deepEqual(
-    [...openFiles(look(well('n1', { means: null }))), ...memory(look(well('n1', { means: null })))],
+    [...openFiles(survey(well('n1', { means: null }))), ...memory(survey(well('n1', { means: null })))],
     [],
   )
 })
@@ -287,13 +299,13 @@ test('machines: open files, memory and swap, where the platform tells', (t) => {
 test('processor cores: a busy member uses more, or needs others beside it', (t) => {
   const busy = (busyPercent: number | null) => well('n1', { busyPercent })
   t.deepEqual(
-    [null, 84].flatMap((percent) => processor(look(busy(percent), well('n2')))),
+    [null, 84].flatMap((percent) => processor(survey(busy(percent), well('n2')))),
     [],
   )
-  t.deepEqual(problems(processor(look(busy(85), well('n2')))), [
+  t.deepEqual(problems(processor(survey(busy(85), well('n2')))), [
     'n1 was busy for 85 % of the last ten minutes, and uses 1 of 2 processor cores',
   ])
-  const both = processor(look(well('n1'), well('n1/2', { busyPercent: 90 })))
+  const both = processor(survey(well('n1'), well('n1/2', { busyPercent: 90 })))
   t.deepEqual(
     both.map(({ members, problem }) => [members, problem]),
     [[['n1'], 'n1 was busy for 90 % of the last ten minutes, with all processor cores that it may use']],
@@ -303,30 +315,30 @@ test('processor cores: a busy member uses more, or needs others beside it', (t) 
 
 test('links in the clear: whoever keeps them so is named, once', (t) => {
   const found = links(
-    look(well('n1', { inTheClear: ['id-n3'] }), well('n2', { inTheClear: ['id-n3'] }), well('n3')),
+    survey(well('n1', { inTheClear: ['id-n3'] }), well('n2', { inTheClear: ['id-n3'] }), well('n3')),
   )
   t.deepEqual(
     found.map(({ members }) => members),
     [['n3']],
   )
-  t.deepEqual(links(look(well('n1', { inTheClear: [] }), well('n2'))), [])
+  t.deepEqual(links(survey(well('n1', { inTheClear: [] }), well('n2'))), [])
 })
 
 test('certificates: from two weeks before their end', (t) => {
   const day = 24 * 3_600_000
   const ending = (leftMs: number) =>
-    look(well('n1', { wallMs: 5 * day, certificateEndsMs: 5 * day + leftMs }))
+    survey(well('n1', { wallMs: 5 * day, certificateEndsMs: 5 * day + leftMs }))
   t.deepEqual(certificates(ending(14 * day)), [])
   t.deepEqual(problems(certificates(ending(14 * day - 1))), ["n1's certificate ends in 13 days"])
   t.deepEqual(problems(certificates(ending(day))), ["n1's certificate ends in 24 h"])
   t.is(certificates(ending(1))[0]!.urgency, 'soon')
   t.is(certificates(ending(0))[0]!.urgency, 'now')
   const ofClients = (leftMs: number) =>
-    clientAuthorities(look(well('n1', { wallMs: 5 * day, clientAuthoritiesEndMs: 5 * day + leftMs })))
+    clientAuthorities(survey(well('n1', { wallMs: 5 * day, clientAuthoritiesEndMs: 5 * day + leftMs })))
   t.deepEqual(ofClients(14 * day), [])
   t.deepEqual(problems(ofClients(3 * day)), ["the authority of n1's clients ends in 3 days"])
   t.is(ofClients(0)[0]!.urgency, 'now')
-  t.deepEqual(clientAuthorities(look(well('n1'))), [])
+  t.deepEqual(clientAuthorities(survey(well('n1'))), [])
 })
 
 test('who is let in: each sentence once, with all whom it concerns', (t) => {
@@ -338,7 +350,9 @@ test('who is let in: each sentence once, with all whom it concerns', (t) => {
   const known = { ...none, listen: { host: '10.0.0.1', port: 1 }, tls, requireClientCertificate: true }
   t.deepEqual(exposure(known), [])
   t.deepEqual(exposure({ ...none, listen: { host: '127.0.0.1', port: 1 } }), [])
-  const found = exposed(look(well('n1', { exposure: open }), well('n2', { exposure: demanding }), well('n3')))
+  const found = exposed(
+    survey(well('n1', { exposure: open }), well('n2', { exposure: demanding }), well('n3')),
+  )
   t.deepEqual(
     found.map(({ members }) => members),
     [['n1'], ['n1', 'n2']],
@@ -348,7 +362,7 @@ test('who is let in: each sentence once, with all whom it concerns', (t) => {
 test('a node that two clusters know says which, and what to do', (t) => {
   const knownElsewhere =
     'n7 knows this node, and there are two clusters. Stop the wrong one, and start it anew'
-  t.like(clusters(look(well('n1', { knownElsewhere })))[0], {
+  t.like(clusters(survey(well('n1', { knownElsewhere })))[0], {
     problem: 'another cluster has n1 as a member: n7 knows this node, and there are two clusters',
     remedy: 'Stop the wrong one, and start it anew',
   })
@@ -356,7 +370,7 @@ test('a node that two clusters know says which, and what to do', (t) => {
 
 test('the pages that it names have what it says', (t) => {
   const root = new URL('../../../', import.meta.url)
-  const folder = new URL('src/findings/', root)
+  const folder = new URL('src/diagnostics/', root)
   const code = readdirSync(folder).map((file) => readFileSync(new URL(file, folder), 'utf8'))
   const named = code.flatMap((text) => [...text.matchAll(/(docs\/[a-z-]+\.md)#([a-z-]+)/g)])
   t.true(named.length > 3)
@@ -366,7 +380,7 @@ test('the pages that it names have what it says', (t) => {
 
 test('what the processes of a member share is told once, of the member', (t) => {
   const late = { means: { ...MEANS, openFilesLimit: 256, memoryBytes: 500 * MB } }
-  const two = look(well('n1', late), well('n1/2', late), well('n2'))
+  const two = survey(well('n1', late), well('n1/2', late), well('n2'))
   t.deepEqual(
     openFiles(two).map(({ members }) => members),
     [['n1']],
@@ -375,11 +389,11 @@ test('what the processes of a member share is told once, of the member', (t) => 
   const full = { storage: { ...STORAGE, freeBytes: 150 * MB } }
   const fuller = { storage: { ...STORAGE, freeBytes: 50 * MB } }
   t.regex(
-    problems(room(look(well('n1', full), well('n1/2', fuller)))).join('\n'),
+    problems(freeSpace(survey(well('n1', full), well('n1/2', fuller)))).join('\n'),
     /^n1\/2 has no room[^\n]*$/,
   )
   const ahead = (aheadMs: number, uncertainMs: number) => ({ clock: { aheadMs, uncertainMs } })
-  const hurried = look(
+  const hurried = survey(
     well('n1', {}, ahead(5_000, 90)),
     well('n1/2', {}, ahead(5_000, 1)),
     well('n2'),
@@ -396,10 +410,10 @@ function without(
   gone: readonly string[],
   condition: Partial<ConditionJson> = {},
   more: Partial<Report> = {},
-): Look {
+): Survey {
   const misses = gone.map((name) => ({ ...member(name, { liveness: 'down' }), report: undefined }))
   const [asked, ...others] = here.map((name) => well(name, condition, { misses, ...more }))
-  return look(asked!, ...others, ...misses)
+  return survey(asked!, ...others, ...misses)
 }
 
 test('with several members or half of them away, the network comes first and no finding suggests removal', (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { JsonMistake, parseJsonObject } from '../../src/cli/json-object.js'
+import { JsonSyntaxError, parseJsonObject } from '../../src/cli/json-object.js'
 
 /** What JSON.parse makes of it; undefined where it refuses, or where it is no object. */
 function byNode(text: string): unknown {
@@ -16,7 +16,7 @@ function byUs(text: string): unknown {
   try {
     return Object.fromEntries(parseJsonObject(text).map(({ name, value }) => [name, value]))
   } catch (error) {
-    if (error instanceof JsonMistake) return undefined
+    if (error instanceof JsonSyntaxError) return undefined
     throw error
   }
 }
@@ -51,7 +51,7 @@ test('a name that is there twice is there twice, each with its place', (t) => {
 })
 
 const mistaken = test.macro((t, text: string, at: number, about: RegExp) => {
-  const error = t.throws(() => parseJsonObject(text), { instanceOf: JsonMistake, message: about })
+  const error = t.throws(() => parseJsonObject(text), { instanceOf: JsonSyntaxError, message: about })
   t.is(error.at, at)
 })
 

@@ -2,11 +2,11 @@
 
 import type { Invocation } from '../../config.js'
 import { Fault, UsageError } from '../errors.js'
-import { faultOf, reach } from '../remote/client.js'
-import { complain, LiveLine, oneLine, printJson, printLine } from '../terminal.js'
+import { connectClient, faultOf } from '../remote/client.js'
+import { LiveLine, oneLine, printError, printJson, printLine } from '../terminal.js'
 
 /** For one step: a cluster that is busy, or misses a node for a moment, is waited for. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
 export async function clear({ settings, operands }: Invocation): Promise<number> {
@@ -14,7 +14,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   const { prefix } = settings
   // A shell variable that is not set must not widen the clear to the whole bucket.
   if (prefix === '') throw new UsageError('--prefix is empty; leave it out to delete all keys of the bucket')
-  const client = await reach(settings.url, { timeoutMs: settings.timeout ?? PATIENCE_MS })
+  const client = await connectClient(settings.url, { timeoutMs: settings.timeout ?? TIMEOUT_MS })
   let deleted = 0
   const onProgress = (count: number): void => {
     deleted = count
@@ -32,7 +32,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   } catch (error) {
     const stopped = `stopped after at least ${amount()}; the same command deletes the rest`
     if (interrupted.signal.aborted) {
-      complain(stopped)
+      printError(stopped)
       return EXIT_INTERRUPTED
     }
     const fault = faultOf(error)

@@ -3,8 +3,8 @@ import { resolve } from 'node:path'
 import type { Invocation } from '../../config.js'
 import { UsageError } from '../errors.js'
 import { nearest } from '../nearest.js'
-import { type Clusters, load, type Remembered, save } from '../saved-clusters.js'
-import { complain, printJson, printLine, table } from '../terminal.js'
+import { type Clusters, load, type SavedCluster, save } from '../saved-clusters.js'
+import { printError, printJson, printLine, table } from '../terminal.js'
 
 export async function addCluster({ operands, settings, given }: Invocation): Promise<number> {
   const [name] = operands as [string]
@@ -14,7 +14,7 @@ export async function addCluster({ operands, settings, given }: Invocation): Pro
   if (url.username !== '' || url.password !== '')
     throw new UsageError('--url has a password in it, which would be kept in a file: leave it out')
   const paths = { ca, cert, key, tokenFile }
-  const own: Remembered = {
+  const own: SavedCluster = {
     url: url.href.replace(/\/$/, ''),
     // They are meant from here, and asked for from anywhere.
     ...Object.fromEntries(
@@ -41,7 +41,7 @@ export async function listClusters({ settings }: Invocation): Promise<number> {
   if (settings.json)
     await printJson(names.map((name) => ({ name, ...clusters[name], inUse: name === inUse })))
   else if (rows.length > 0) await printLine(table(['NAME', 'URL', 'TOKEN FILE', ''], rows))
-  else complain('none is remembered: "rotunda cluster add NAME --url URL" adds one')
+  else printError('none is remembered: "rotunda cluster add NAME --url URL" adds one')
   return 0
 }
 

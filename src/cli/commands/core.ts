@@ -4,12 +4,12 @@ import type { Socket } from 'node:net'
 import { adoptSocket, type HandoffMessage } from '../../io/socket-handoff.js'
 import { UsageError } from '../errors.js'
 import type { ComposedNode } from '../startup/compose.js'
-import { type CoreOrder, type CoreWord, METRICS_WANTED } from '../startup/core-processes.js'
+import { type CoreMessage, type CoreStartMessage, METRICS_WANTED } from '../startup/core-processes.js'
 import { setAside } from '../startup/storage.js'
 import { onStopSignals } from '../stop-signal.js'
 import { serve } from './start.js'
 
-const LOOK_MS = 100
+const POLL_MS = 100
 
 export async function core(): Promise<number> {
   if (process.send === undefined) throw new UsageError('core is for processes of rotunda start --cores alone')
@@ -18,10 +18,10 @@ export async function core(): Promise<number> {
     () => {},
     () => {},
   )
-  const asked = once(process, 'disconnect').then((): 'asked' => 'asked')
-  const [{ config, processes }] = (await once(process, 'message')) as [CoreOrder]
+  const stopRequested = once(process, 'disconnect').then((): 'asked' => 'asked')
+  const [{ config, processes }] = (await once(process, 'message')) as [CoreStartMessage]
   let serving: ComposedNode | undefined
-  let told: CoreWord | undefined
+  let told: CoreMessage | undefined
   const tellState = (): void => {
     const state = serving?.api.isReady === true ? 'ready' : 'serving'
     if (state !== told) tell(state)
@@ -37,24 +37,24 @@ export async function core(): Promise<number> {
     config,
     processes,
     warnings: [],
-    asked,
-    endsBy: () => {},
-    serves(node) {
+    stopRequested,
+    setForceExit: () => {},
+    onServing(node) {
       serving = node
       tellState()
-      looking ??= setInterval(tellState, LOOK_MS).unref()
+      looking ??= setInterval(tellState, POLL_MS).unref()
     },
   })
   clearInterval(looking)
   if (end === 'left') {
     await setAside(config, Date.now())
-    await new Promise((sent) => process.send!('left' satisfies CoreWord, sent))
+    await new Promise((sent) => process.send!('left' satisfies CoreMessage, sent))
   }
   if (process.connected) process.disconnect()
   return 0
 }
 
 /** To the first process. One that has gone hears nothing, and this one ends soon. */
-function tell(word: CoreWord): void {
+function tell(word: CoreMessage): void {
   if (process.connected) process.send!(word, undefined, undefined, () => {})
 }

@@ -10,15 +10,15 @@ import { Output } from '../../io/output.js'
 import { readableLine } from '../../io/readable-line.js'
 import { ensureSecret } from '../../io/secret.js'
 import { VERSION } from '../../version.js'
-import { NODE_KINDS } from '../command-table.js'
+import { SHARED_NODE_SETTINGS } from '../command-table.js'
 import { Fault, UsageError } from '../errors.js'
 import { ask } from '../remote/http.js'
 import { prepareDataDirectory, temporaryDirectory } from '../startup/data-directory.js'
-import { cannotListen, isPortFree, obstacle } from '../startup/listen.js'
+import { cannotListen, isPortFree, listenError } from '../startup/listen.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
 /** A reader who stands still gets so long for the last lines. */
-const LAST_LINES_MS = 1_000
+const LOG_FLUSH_MS = 1_000
 
 /** `rotunda dev`: a whole cluster on this machine, one process a node, until it is told to stop. */
 export async function dev(invocation: Invocation): Promise<number> {
@@ -30,13 +30,13 @@ export async function dev(invocation: Invocation): Promise<number> {
     return await runCluster(invocation, root)
   } finally {
     if (data === undefined) rmSync(root, { recursive: true, force: true, maxRetries: 3 })
-    await output.emptied(LAST_LINES_MS)
+    await output.emptied(LOG_FLUSH_MS)
   }
 }
 
 async function runCluster(invocation: Invocation, root: string): Promise<number> {
   const { settings } = invocation
-  const stopped = new StopOrder()
+  const stopped = new StopRequest()
   const { nodes, port: firstPort, devListen: host } = settings
   const plans = await planNodes({ root, nodes, firstPort, host })
   const secretFile = ensureSecret(join(root, 'secret'))
@@ -67,7 +67,7 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   ])
   if (!stopped.signal.aborted) {
     supervisor.running()
-    celebrate(plans, supervisor)
+    printReady(plans, supervisor)
   }
   const fault = await stopped.given
   if (fault === undefined) say('Stopping.')
@@ -78,7 +78,7 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
 }
 
 /** The order to stop, from a signal or from a node that could not start. */
-class StopOrder {
+class StopRequest {
   readonly #controller = new AbortController()
   readonly signal = this.#controller.signal
   #resolve: (fault: Fault | undefined) => void = () => {}
@@ -100,19 +100,19 @@ function nodeFlags(
   secretFile: string,
   { settings, given }: Invocation,
 ): string[] {
-  const everybody = plans.map(({ peerPort }) => `${HOST}:${peerPort}`)
+  const seeds = plans.map(({ peerPort }) => `${HOST}:${peerPort}`)
   const isNew = plans.every(({ hasHistory }) => !hasHistory)
-  const passedOn = NODE_KINDS.filter((key) => given.has(key) && key !== 'mysqlUrl')
+  const passedOn = SHARED_NODE_SETTINGS.filter((key) => given.has(key) && key !== 'mysqlUrl')
   const host = settings.devListen
   const flags: [string, string][] = [
     ['name', plan.name],
     ['data', plan.directory],
     ['listen', hostPortText({ host, port: plan.port })],
-    ['advertise', hostPortText({ host: near(host), port: plan.port })],
+    ['advertise', hostPortText({ host: connectableHost(host), port: plan.port })],
     ['peer-listen', `${HOST}:${plan.peerPort}`],
     ['secret-file', secretFile],
     ['log-level', settings.logLevel === 'debug' ? 'debug' : 'info'],
-    ['join', everybody.join()],
+    ['join', seeds.join()],
     // A write that came before all have joined would keep the others out.
     ...(isNew ? [['await-members', String(plans.length)] as [string, string]] : []),
     // They talk over loopback, where nobody else can listen.
@@ -138,7 +138,7 @@ function announce(plans: readonly NodePlan[], root: string, temporary: boolean):
     say(`Members of this directory that are not started, and count as down: ${absent.join(', ')}`)
 }
 
-function celebrate(plans: readonly NodePlan[], supervisor: Supervisor): void {
+function printReady(plans: readonly NodePlan[], supervisor: Supervisor): void {
   for (const plan of plans) say(`  ${plan.name}  ${plan.url}  pid ${supervisor.pid(plan)}`)
   say(`Peer ports, for traffic between nodes: ${plans.map(({ peerPort }) => peerPort).join(', ')}`)
   const tookSeconds = (performance.now() / 1000).toFixed(1)
@@ -166,7 +166,7 @@ export interface NodePlan {
   readonly hasHistory: boolean
 }
 
-export interface Wish {
+export interface PlanOptions {
   readonly root: string
   readonly nodes: number
   readonly firstPort: number
@@ -175,14 +175,14 @@ export interface Wish {
 }
 
 /** Throws Fault where a port for clients is taken: those are promised. Ports between nodes are chosen anew where taken. */
-export async function planNodes({ root, nodes, firstPort, host }: Wish): Promise<NodePlan[]> {
+export async function planNodes({ root, nodes, firstPort, host }: PlanOptions): Promise<NodePlan[]> {
   const remembered = readPeerPorts(root)
   const taken = new Set(Array.from({ length: nodes }, (_, index) => firstPort + index))
   const plans: NodePlan[] = []
   for (let index = 0; index < nodes; index++) {
     const name = `n${index + 1}`
     const port = firstPort + index
-    const why = await obstacle(host, port)
+    const why = await listenError(host, port)
     if (why?.code === 'EADDRINUSE') {
       throw new Fault(`port ${port} of ${host}, for ${name}, is taken: choose others with --port`)
     }
@@ -190,7 +190,7 @@ export async function planNodes({ root, nodes, firstPort, host }: Wish): Promise
     const peerPort = await choosePeerPort(remembered[index] ?? port + PEER_PORT_DISTANCE, taken)
     taken.add(peerPort)
     const directory = join(root, name)
-    const url = `http://${hostPortText({ host: near(host), port })}`
+    const url = `http://${hostPortText({ host: connectableHost(host), port })}`
     plans.push({ name, port, url, peerPort, directory, hasHistory: exists(directory) })
   }
   writePeerPorts(root, plans)
@@ -198,17 +198,17 @@ export async function planNodes({ root, nodes, firstPort, host }: Wish): Promise
 }
 
 /** The address itself, and loopback for "all addresses". */
-export function near(host: string): string {
+export function connectableHost(host: string): string {
   if (!isWildcard(host)) return host
   return host === '0.0.0.0' ? HOST : '::1'
 }
 
 /** The wished port or the next free one above it. */
-async function choosePeerPort(wished: number, taken: ReadonlySet<number>): Promise<number> {
-  for (let port = wished; port <= 65_535; port++) {
+async function choosePeerPort(preferred: number, taken: ReadonlySet<number>): Promise<number> {
+  for (let port = preferred; port <= 65_535; port++) {
     if (!taken.has(port) && (await isPortFree(HOST, port))) return port
   }
-  throw new Fault(`no port above ${wished} of ${HOST} is free for the nodes among themselves`)
+  throw new Fault(`no port above ${preferred} of ${HOST} is free for the nodes among themselves`)
 }
 
 /** Nodes of an earlier run with more of them: members still, and down now. */
@@ -223,11 +223,11 @@ function exists(path: string): boolean {
 }
 
 /** A cluster whose nodes all came back at other addresses at once could not find itself again. */
-const MEMORY = 'dev.json'
+const PORTS_FILE = 'dev.json'
 
 function readPeerPorts(root: string): readonly number[] {
   try {
-    const { peerPorts } = JSON.parse(readFileSync(join(root, MEMORY), 'utf8')) as { peerPorts: unknown }
+    const { peerPorts } = JSON.parse(readFileSync(join(root, PORTS_FILE), 'utf8')) as { peerPorts: unknown }
     return Array.isArray(peerPorts) ? peerPorts.filter(isPort) : []
   } catch {
     return []
@@ -240,7 +240,7 @@ function isPort(value: unknown): value is number {
 
 function writePeerPorts(root: string, plans: readonly NodePlan[]): void {
   const content = { version: 1, peerPorts: plans.map(({ peerPort }) => peerPort) }
-  writeFileSync(join(root, MEMORY), `${JSON.stringify(content)}\n`, { mode: 0o600 })
+  writeFileSync(join(root, PORTS_FILE), `${JSON.stringify(content)}\n`, { mode: 0o600 })
 }
 
 /** When a development cluster serves: each node is ready and sees all the others up. */
@@ -249,7 +249,7 @@ function writePeerPorts(root: string, plans: readonly NodePlan[]): void {
 const ASK_EVERY_MS = 40
 
 /** A start that takes longer than this wants a word about what it waits for. */
-const WORD_EVERY_MS = 10_000
+const REPORT_EVERY_MS = 10_000
 
 /** Resolves once every one of these nodes is ready and sees all of them up, or when aborted. Rejects never. */
 export async function untilReady(
@@ -259,14 +259,14 @@ export async function untilReady(
 ): Promise<void> {
   const names = plans.map(({ name }) => name)
   let waiting = [...plans]
-  let nextWordMs = performance.now() + WORD_EVERY_MS
+  let nextReportMs = performance.now() + REPORT_EVERY_MS
   while (waiting.length > 0 && !signal.aborted) {
     const obstacles = await Promise.all(waiting.map((plan) => whyNotReady(plan, names)))
     waiting = waiting.filter((_, index) => obstacles[index] !== undefined)
     if (waiting.length === 0) return
-    if (performance.now() > nextWordMs) {
+    if (performance.now() > nextReportMs) {
       stillWaiting(obstacles.filter((each) => each !== undefined).join('; '))
-      nextWordMs = performance.now() + WORD_EVERY_MS
+      nextReportMs = performance.now() + REPORT_EVERY_MS
     }
     await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS))
   }
@@ -301,12 +301,12 @@ async function whyNotReady(
  */
 
 /** Time to try a write or two without the node. */
-const COMES_BACK_MS = 5_000
+const RESTART_DELAY_MS = 5_000
 /** A node that lived at least this long did not die of its own start. */
-const LIVED_MS = 10_000
-const MOST_QUICK_DEATHS = 3
+const STABLE_UPTIME_MS = 10_000
+const MAX_QUICK_EXITS = 3
 
-export interface Supervised {
+export interface SupervisorOptions {
   readonly plans: readonly NodePlan[]
   readonly flags: (plan: NodePlan) => readonly string[]
   /** Settings that must not show in the process list. */
@@ -319,17 +319,17 @@ export interface Supervised {
 const LEVELS = ['debug', 'info', 'warn', 'error']
 
 export class Supervisor {
-  readonly #options: Supervised
+  readonly #options: SupervisorOptions
   readonly #nodes = new Map<string, NodeProcess>()
   readonly #quickDeaths = new Map<string, number>()
   /** Names of nodes that are not up to serve, as far as they have said. */
   readonly #away = new Set<string>()
-  readonly #comebacks = new Set<NodeJS.Timeout>()
+  readonly #restartTimers = new Set<NodeJS.Timeout>()
   #phase: 'starting' | 'running' | 'stopping' = 'starting'
   /** Called when a node ends while the cluster comes up. */
   onFailedStart: (fault: Fault) => void = () => {}
 
-  constructor(options: Supervised) {
+  constructor(options: SupervisorOptions) {
     this.#options = options
   }
 
@@ -348,7 +348,7 @@ export class Supervisor {
 
   async stop(): Promise<void> {
     this.#phase = 'stopping'
-    for (const timer of this.#comebacks) clearTimeout(timer)
+    for (const timer of this.#restartTimers) clearTimeout(timer)
     const stops = [...this.#nodes].map(async ([name, node]) => {
       if (!(await node.stop())) this.#options.say(`${name} did not stop in time and was killed.`)
     })
@@ -394,23 +394,23 @@ export class Supervisor {
     if (this.#phase === 'stopping') return
     if (this.#phase === 'starting') return this.onFailedStart(new Fault(`${name} ${how}; it says why above`))
     const livedMs = performance.now() - node.startedAtMs
-    const deaths = livedMs < LIVED_MS ? (this.#quickDeaths.get(name) ?? 0) + 1 : 1
+    const deaths = livedMs < STABLE_UPTIME_MS ? (this.#quickDeaths.get(name) ?? 0) + 1 : 1
     this.#quickDeaths.set(name, deaths)
     const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others go on.`
-    if (deaths > MOST_QUICK_DEATHS) {
+    if (deaths > MAX_QUICK_EXITS) {
       this.#options.say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
     } else {
-      this.#options.say(`${what} It starts again in ${COMES_BACK_MS / 1000} s.`)
-      this.#comeBackLater(plan)
+      this.#options.say(`${what} It starts again in ${RESTART_DELAY_MS / 1000} s.`)
+      this.#scheduleRestart(plan)
     }
   }
 
-  #comeBackLater(plan: NodePlan): void {
+  #scheduleRestart(plan: NodePlan): void {
     const timer = setTimeout(() => {
-      this.#comebacks.delete(timer)
+      this.#restartTimers.delete(timer)
       this.#launch(plan)
-    }, COMES_BACK_MS)
-    this.#comebacks.add(timer)
+    }, RESTART_DELAY_MS)
+    this.#restartTimers.add(timer)
   }
 }
 
@@ -419,7 +419,7 @@ export class Supervisor {
 const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
 
 /** A node ends its requests in flight within 10 s; past this it hangs. */
-const PATIENCE_MS = 15_000
+const TIMEOUT_MS = 15_000
 
 export interface LogLine {
   readonly level: string
@@ -428,7 +428,7 @@ export interface LogLine {
   readonly text: string
 }
 
-export interface Ears {
+export interface ProcessListener {
   logged(line: LogLine): void
   /** A line that is not of the log: a crash, a fault. */
   said(line: string): void
@@ -442,7 +442,7 @@ export class NodeProcess {
   readonly #gone: Promise<void>
 
   /** Starts `rotunda start` with these flags and variables. It stops when our end of its standard input closes, also when we are killed. */
-  constructor(flags: readonly string[], env: NodeJS.ProcessEnv, ears: Ears) {
+  constructor(flags: readonly string[], env: NodeJS.ProcessEnv, listener: ProcessListener) {
     this.#child = spawn(process.execPath, [LAUNCHER, 'start', ...flags, '--stop-with-parent'], {
       stdio: ['pipe', 'pipe', 'pipe'],
       env: { ...childEnvironment(process.env), ...env },
@@ -453,17 +453,17 @@ export class NodeProcess {
     this.#child.stdin?.on('error', () => {})
     createInterface({ input: this.#child.stdout! }).on('line', (line) => {
       const parsed = parseLine(line)
-      if (parsed === undefined) ears.said(line)
-      else ears.logged(parsed)
+      if (parsed === undefined) listener.said(line)
+      else listener.logged(parsed)
     })
-    createInterface({ input: this.#child.stderr! }).on('line', (line) => ears.said(line))
+    createInterface({ input: this.#child.stderr! }).on('line', (line) => listener.said(line))
     this.#gone = new Promise((resolve) => {
       this.#child.once('error', (error) => {
-        ears.ended(`could not be started: ${error.message}`, null)
+        listener.ended(`could not be started: ${error.message}`, null)
         resolve()
       })
       this.#child.once('close', (code, signal) => {
-        ears.ended(signal === null ? `ended with exit code ${code}` : `was killed by ${signal}`, code)
+        listener.ended(signal === null ? `ended with exit code ${code}` : `was killed by ${signal}`, code)
         resolve()
       })
     })
@@ -478,7 +478,7 @@ export class NodeProcess {
     this.#child.stdin?.end()
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<boolean>((resolve) => {
-      timer = setTimeout(() => resolve(false), PATIENCE_MS)
+      timer = setTimeout(() => resolve(false), TIMEOUT_MS)
     })
     const stopped = await Promise.race([this.#gone.then(() => true), late])
     clearTimeout(timer)

@@ -1,16 +1,16 @@
 import type { Invocation } from '../../config.js'
-import { findingsOf, LOOKED_AT, notBegun } from '../../findings/checks.js'
-import { type Finding, URGENCIES } from '../../findings/finding.js'
-import { machinesOf, named } from '../../findings/members.js'
-import { lookBy } from '../remote/member-routes.js'
+import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
+import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
+import { joinNames, processesByHost } from '../../diagnostics/members.js'
+import { surveyCluster } from '../remote/member-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
 /** `rotunda doctor`: what is wrong with the cluster or soon will be, and what to do. Exit code 0 where nothing needs anybody. */
 export async function doctor({ settings }: Invocation): Promise<number> {
-  const look = await lookBy(settings.url, settings.timeout)
-  const findings = typeof look === 'string' ? [notBegun(look)] : findingsOf(look)
-  const members = typeof look === 'string' ? [] : machinesOf(look.members).map(([{ name }]) => name)
-  if (settings.json) await printJson({ members, lookedAt: LOOKED_AT, findings })
+  const survey = await surveyCluster(settings.url, settings.timeout)
+  const findings = typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(survey)
+  const members = typeof survey === 'string' ? [] : processesByHost(survey.members).map(([{ name }]) => name)
+  if (settings.json) await printJson({ members, lookedAt: CHECK_TOPICS, findings })
   else if (findings.length === 0) await printLine(allIsWell(members))
   else await printLine(findings.map(lines).join('\n'))
   return findings.length === 0 ? 0 : 1
@@ -25,5 +25,5 @@ function lines({ urgency, problem, remedy }: Finding): string {
 
 function allIsWell(members: readonly string[]): string {
   const whose = members.length === 1 ? '1 member' : `${members.length} members`
-  return `All is well with ${whose}: ${named(LOOKED_AT)}`
+  return `All is well with ${whose}: ${joinNames(CHECK_TOPICS)}`
 }

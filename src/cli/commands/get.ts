@@ -1,8 +1,8 @@
 import type { Invocation } from '../../config.js'
 import { Fault } from '../errors.js'
-import { type Answer, ask, isOfNode, json, refusal } from '../remote/http.js'
+import { ask, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
-import { complain, personReads, print, printJson } from '../terminal.js'
+import { isInteractive, print, printError, printJson } from '../terminal.js'
 
 /** `rotunda get BUCKET KEY`: the value's bytes on standard output, or every version as JSON. */
 export async function get({ settings, operands }: Invocation): Promise<number> {
@@ -25,7 +25,7 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
     throw fault
   }
   if (every) await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
-  else if (answer.status === 200 && isOfNode(answer)) await printValue(answer)
+  else if (answer.status === 200 && isFromNode(answer)) await printValue(answer)
   else if (answer.status === 300) {
     const { versions } = json<{ versions: unknown[] }>(answer, settings.url, ['versions'])
     throw new Fault(severalVersions(versions, name))
@@ -34,23 +34,23 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
 }
 
 /** A node says so in its own form, and what it says of a key varies by Accept; anything else that answers 404 is no node, or none at this path. */
-function isMissing({ headers, body }: Answer): boolean {
+function isMissing({ headers, body }: HttpResponse): boolean {
   const isOurs =
     headers['content-type']?.startsWith('application/json') === true && body.includes('"NOT_FOUND"')
   return isOurs && headers.vary?.toLowerCase().includes('accept') === true
 }
 
-function showContext({ headers }: Answer): void {
+function showContext({ headers }: HttpResponse): void {
   const context = headers['rotunda-context']
   if (typeof context === 'string') process.stderr.write(`context: ${context}\n`)
-  else complain('this answer has no context: nothing was ever known of the key')
+  else printError('this answer has no context: nothing was ever known of the key')
 }
 
 /** On a terminal the prompt should not follow the value on its last line, and a person is told when the value expires. */
-async function printValue(answer: Answer): Promise<void> {
+async function printValue(answer: HttpResponse): Promise<void> {
   const { body } = answer
   await print(body)
-  if (!personReads()) return
+  if (!isInteractive()) return
   if (body.at(-1) !== 0x0a) await print('\n')
   const expiresAt = expiryOf(answer)
   if (expiresAt !== undefined) process.stderr.write(`${expirySentence(expiresAt)}\n`)

@@ -4,9 +4,9 @@ import type { Invocation } from '../../config.js'
 import { plainJson } from '../../io/plain-json.js'
 import { limits } from '../../limits.js'
 import { Fault, UsageError } from '../errors.js'
-import { type Answer, ask, codeOf, json, type Question } from '../remote/http.js'
+import { ask, codeOf, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64 } from '../remote/keys.js'
-import { complain, personReads, print } from '../terminal.js'
+import { isInteractive, print, printError } from '../terminal.js'
 
 /** A key as nodes tell it: text, or the bytes of one that is none. */
 type Key = string | { readonly key64: string }
@@ -19,7 +19,7 @@ interface Listing<Item> {
   /** The member of a page that holds the items. */
   readonly member: 'keys' | 'buckets'
   readonly path: string
-  readonly query: Question['query']
+  readonly query: HttpRequest['query']
   /** The `limit` to ask for when this many items are still wanted. */
   readonly pageSize: (wanted: number) => number
   readonly shown: (item: Item) => string
@@ -71,7 +71,7 @@ async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promi
     isEmpty = false
   }
   if (settings.json) await print(isEmpty ? `${opening}]}\n` : '\n]}\n')
-  else if (isEmpty && personReads()) complain(listing.whenEmpty)
+  else if (isEmpty && isInteractive()) printError(listing.whenEmpty)
 }
 
 /** Each with an item at least. */
@@ -87,7 +87,7 @@ async function* pages<Item>(
   try {
     do {
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
-      const answer = await patiently(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
+      const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [
@@ -105,14 +105,14 @@ async function* pages<Item>(
 }
 
 const TRIES = 6
-const FIRST_PAUSE_MS = 100
+const INITIAL_BACKOFF_MS = 100
 
 /** One page among thousands that comes at a bad moment does not end them all. */
-async function patiently(url: URL, question: Question): Promise<Answer> {
+async function askWithRetries(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
   for (let attempt = 1; ; attempt++) {
-    const answer = await ask(url, question)
+    const answer = await ask(url, httpRequest)
     if ((answer.status !== 503 && answer.status !== 504) || attempt === TRIES) return answer
-    await sleep(FIRST_PAUSE_MS * 2 ** (attempt - 1))
+    await sleep(INITIAL_BACKOFF_MS * 2 ** (attempt - 1))
   }
 }
 

@@ -3,12 +3,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson } from '../../cluster-json.js'
 import type { Invocation } from '../../config.js'
-import { machineName } from '../../core-names.js'
-import { count } from '../../findings/amounts.js'
-import { named } from '../../findings/members.js'
-import { urlOf } from '../../findings/presence.js'
+import { hostName } from '../../core-names.js'
+import { count } from '../../diagnostics/amounts.js'
+import { joinNames } from '../../diagnostics/members.js'
+import { urlOf } from '../../diagnostics/reachability.js'
 import { Fault, UsageError } from '../errors.js'
-import { type Answer, ask, json } from '../remote/http.js'
+import { ask, type HttpResponse, json } from '../remote/http.js'
 import { look, untilMoved } from '../remote/rebalance-progress.js'
 import { printJson, printLine } from '../terminal.js'
 
@@ -97,14 +97,14 @@ export async function zone(invocation: Invocation): Promise<number> {
  * directory may only be deleted after that, so the command waits until the process has stopped.
  */
 
-const LOOK_MS = 250
+const POLL_MS = 250
 const LINE_MS = 5_000
 const PROBE_MS = 2_000
 /** From the closing of its client port, which comes last, to the end of the process. */
 const EXIT_MS = 600
 /** From having left to the end of a process that cannot be watched from here. */
 const UNWATCHED_MS = 3_000
-const LONGEST_STOP_MS = 60_000
+const STOP_TIMEOUT_MS = 60_000
 
 /** `member`: a name or id. Throws Fault if the cluster cannot be asked, or the process does not stop. */
 export async function untilLeft(
@@ -113,14 +113,14 @@ export async function untilLeft(
   { url, timeout, json: isSilent }: Invocation['settings'],
 ): Promise<void> {
   const tell = (line: string) => (isSilent ? undefined : printLine(line))
-  const read = (answer: Answer) => json<ClusterJson>(answer, url, ['self', 'members'])
+  const read = (answer: HttpResponse) => json<ClusterJson>(answer, url, ['self', 'members'])
   let cluster = read(await look(url, recordedBy, timeout))
   const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
   const leaver = meant.find(({ status }) => status === 'leaving') ?? meant.at(-1)
   if (leaver === undefined) return untilMoved(url, recordedBy, timeout, isSilent)
   const { name } = leaver
   const processes = cluster.members
-    .filter((one) => one === leaver || (machineName(one.name) === name && one.status === 'leaving'))
+    .filter((one) => one === leaver || (hostName(one.name) === name && one.status === 'leaving'))
     .map(({ id }) => id)
   const isWatched = (await probe(leaver)) === 'running'
   // The leaving node stops answering before all is done.
@@ -129,7 +129,7 @@ export async function untilLeft(
   const asked = other ?? url
   await untilMoved(asked, recordedBy, timeout, isSilent)
 
-  for (let toldMs = performance.now(); ; await sleep(LOOK_MS)) {
+  for (let toldMs = performance.now(); ; await sleep(POLL_MS)) {
     try {
       cluster = read(await look(asked, leaver.id, timeout))
     } catch (error) {
@@ -142,11 +142,11 @@ export async function untilLeft(
     await tell(`${name} ${lastWork(cluster, leaver)}: keep its directory.`)
   }
 
-  const untilMs = performance.now() + LONGEST_STOP_MS
+  const untilMs = performance.now() + STOP_TIMEOUT_MS
   while (isWatched && (await probe(leaver)) !== 'gone') {
     if (performance.now() > untilMs)
       throw new Fault(`${name} has left the cluster, but its process has not stopped: read its log`)
-    await sleep(LOOK_MS)
+    await sleep(POLL_MS)
   }
   await sleep(isWatched && processes.length === 1 ? EXIT_MS : UNWATCHED_MS)
   await tell(
@@ -163,14 +163,14 @@ function lastWork({ self, members, pendingHints }: ClusterJson, leaver: MemberJs
     self === leaver.id && pendingHints > 0
       ? `still has ${count(pendingHints, 'hint')} to replay`
       : 'is still checking its rows with their new owners'
-  return away.length === 0 ? work : `${work}, and cannot reach ${named(away.map(({ name }) => name))}`
+  return away.length === 0 ? work : `${work}, and cannot reach ${joinNames(away.map(({ name }) => name))}`
 }
 
 /** The address of a staying member that answers here, of the first few. */
 async function otherMember({ members }: ClusterJson): Promise<URL | undefined> {
   const staying = members
     .filter(
-      ({ name, status, liveness }) => status === 'member' && liveness === 'up' && machineName(name) === name,
+      ({ name, status, liveness }) => status === 'member' && liveness === 'up' && hostName(name) === name,
     )
     .slice(0, 3)
   const found = staying[(await Promise.all(staying.map(probe))).indexOf('running')]

@@ -1,6 +1,6 @@
 import type { RingJson } from '../../cluster-json.js'
 import type { Invocation } from '../../config.js'
-import { bytesText } from '../../findings/amounts.js'
+import { bytesText } from '../../diagnostics/amounts.js'
 import { UsageError } from '../errors.js'
 import { ask, json } from '../remote/http.js'
 import { printJson, printLine, table, wrapped } from '../terminal.js'

@@ -1,7 +1,7 @@
 import type { Invocation } from '../../config.js'
 import { checkAuditLog } from '../../io/audit-log.js'
 import { checkCertificate } from '../../io/certificate.js'
-import { surroundings, UsageError } from '../errors.js'
+import { systemErrorText, UsageError } from '../errors.js'
 import type { ComposedNode } from '../startup/compose.js'
 import { CoreProcesses, processesOf, withCores } from '../startup/core-processes.js'
 import { prepareDataDirectory } from '../startup/data-directory.js'
@@ -10,42 +10,42 @@ import { exposure, type NodeConfig, nodeConfig, secretOf } from '../startup/node
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
 /** A reader of the log gets so long for its last lines. */
-const LAST_LINES_MS = 1_000
+const LOG_FLUSH_MS = 1_000
 /** What is written to the standard streams at the end is out by then, and process.exit, which would wait for what hangs, comes later (src/main.ts). */
 const LINGER_MS = 400
 
 /** `rotunda start`: one node, until it is told to stop. */
 export async function start(invocation: Invocation): Promise<number> {
-  let atOnce = () => process.exit(1)
-  const asked = untilAsked(invocation.settings.stopWithParent, () => atOnce())
+  let forceExit = () => process.exit(1)
+  const stopRequested = untilStopRequested(invocation.settings.stopWithParent, () => forceExit())
   const { warnings } = invocation
   await serve({
     config: configOf(invocation),
     processes: undefined,
     warnings,
-    asked,
-    endsBy: (end) => {
-      atOnce = end
+    stopRequested,
+    setForceExit: (end) => {
+      forceExit = end
     },
   })
   return 0
 }
 
-export interface Serving {
+export interface ServeOptions {
   readonly config: NodeConfig
   /** Of its member, which share what the machine has, where this is a further one. Undefined: it is the first, and looks after the others. */
   readonly processes: number | undefined
   readonly warnings: readonly string[]
-  readonly asked: Promise<'asked'>
+  readonly stopRequested: Promise<'asked'>
   /** Says how the process can end at once from now on. */
-  endsBy(end: () => never): void
+  setForceExit(end: () => never): void
   /** It answers clients and other nodes; again where it begins anew. */
-  serves?(node: ComposedNode): void
+  onServing?(node: ComposedNode): void
 }
 
 /** One process of a node, until it is told to stop, or has left the cluster. */
-export async function serve({ config: given, ...serving }: Serving): Promise<'asked' | 'left'> {
-  const { asked, endsBy } = serving
+export async function serve({ config: given, ...serving }: ServeOptions): Promise<'asked' | 'left'> {
+  const { stopRequested, setForceExit } = serving
   const isFirst = serving.processes === undefined
   const wanted = await withPorts(given)
   if (wanted.tls !== undefined) await checkCertificate(wanted.tls)
@@ -59,35 +59,43 @@ export async function serve({ config: given, ...serving }: Serving): Promise<'as
   const readable = process.stdout.isTTY === true
   const log = processLog({ level: config.logLevel, node: config.name, readable })
   const { endProcess } = await import('../../kernel/index.js')
-  const { giveUp } = await import('../startup/fatal-exit.js')
+  const { fatalExit } = await import('../startup/fatal-exit.js')
   const processes = serving.processes ?? processesOf(config)
   const cores = isFirst
     ? new CoreProcesses({ config: { ...config, secretFile: secret.path }, log, processes })
     : undefined
-  endsBy(() => {
+  setForceExit(() => {
     cores?.kill()
     return endProcess(1)
   })
   // Whatever is thrown where nobody expected it leaves the node in a state that nobody knows. The disk is safe to stop on.
   process.on('uncaughtException', (error) => {
-    const reason = surroundings(error) ?? `a bug, whose stack is in the log: ${error}`
-    giveUp(log, 'uncaught', reason, { error })
+    const reason = systemErrorText(error) ?? `a bug, whose stack is in the log: ${error}`
+    fatalExit(log, 'uncaught', reason, { error })
   })
   if (isFirst)
     for (const warning of [...warnings, ...secret.warnings, ...exposure(config)])
       log.warn('unsafe', { warning })
   for (const warning of serving.warnings) log.warn('configuration', { warning })
   const { runNode } = await import('../startup/run-node.js')
-  const { giveBackWhenIdle } = await import('../startup/idle-memory.js')
-  giveBackWhenIdle()
+  const { releaseMemoryWhenIdle } = await import('../startup/idle-memory.js')
+  releaseMemoryWhenIdle()
   try {
-    const end = await runNode({ config, secret, log, asked, processes, cores, serves: serving.serves })
+    const end = await runNode({
+      config,
+      secret,
+      log,
+      stopRequested,
+      processes,
+      cores,
+      onServing: serving.onServing,
+    })
     // Its other processes have partitions to hand over, too.
-    if (end === 'left') await Promise.race([cores?.gone(), asked])
+    if (end === 'left') await Promise.race([cores?.gone(), stopRequested])
     return end
   } finally {
     await cores?.stop()
-    await log.written(LAST_LINES_MS)
+    await log.written(LOG_FLUSH_MS)
     if (config.stopWithParent) process.stdin.destroy()
     // Where a call to the disk never comes back, neither would the end of the event loop, nor process.exit.
     setTimeout(() => endProcess(Number(process.exitCode)), LINGER_MS).unref()
@@ -105,9 +113,9 @@ function configOf(invocation: Invocation): NodeConfig {
 }
 
 /** Resolves when somebody wants this process to stop. Asked a second time it ends at once. */
-function untilAsked(stopWithParent: boolean, atOnce: () => never): Promise<'asked'> {
+function untilStopRequested(stopWithParent: boolean, forceExit: () => never): Promise<'asked'> {
   return new Promise((resolve) => {
-    onStopSignals(() => resolve('asked'), atOnce)
+    onStopSignals(() => resolve('asked'), forceExit)
     if (stopWithParent) onParentGone(() => resolve('asked'))
     onNpmGone(() => resolve('asked'))
   })

@@ -2,15 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson, RingJson } from '../../cluster-json.js'
 import type { Invocation } from '../../config.js'
 import { isCoreName } from '../../core-names.js'
-import { clocks } from '../../findings/agreement.js'
-import { count } from '../../findings/amounts.js'
-import { machinesOf, named, sharedAddresses } from '../../findings/members.js'
-import { Arrivals, type Arrived, moveLines } from '../../findings/rebalance.js'
+import { count } from '../../diagnostics/amounts.js'
+import { clocks } from '../../diagnostics/configuration.js'
+import { joinNames, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
+import { moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { Fault } from '../errors.js'
 import { ask, json } from '../remote/http.js'
-import { lookBy, Ways } from '../remote/member-routes.js'
+import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
-import { CLEAR, jsonText, oneLine, personReads, print, printLine, table } from '../terminal.js'
+import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, table } from '../terminal.js'
 
 type Settings = Invocation['settings']
 
@@ -33,7 +33,7 @@ async function watch(settings: Settings): Promise<never> {
     const text = await statusNow(settings).catch((error: Error) => `rotunda: ${oneLine(error.message)}`)
     const time = new Date().toISOString().slice(11, 19)
     if (settings.json) await printLine(text)
-    else if (personReads()) await print(`${CLEAR}${time} UTC  ${text}\n`)
+    else if (isInteractive()) await print(`${CLEAR}${time} UTC  ${text}\n`)
     else await printLine(`${time} UTC  ${text}\n`)
     await sleep(WATCH_MS)
   }
@@ -73,10 +73,10 @@ async function measureMove(
   url: URL,
   first: ClusterJson,
   timeoutMs: number | undefined,
-): Promise<Arrived | undefined> {
-  const [arrivals, ways] = [new Arrivals(), new Ways(url)]
+): Promise<TransferProgress | undefined> {
+  const [arrivals, routes] = [new TransferMeter(), new MemberRoutes(url)]
   const look = async (cluster: ClusterJson) =>
-    arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
+    arrivals.look(performance.now(), await bytesAwaited(routes, cluster))
   await look(first)
   for (let pauses = 0; pauses < 2 && arrivals.arrived !== undefined; pauses++) {
     await sleep(PACE_MS)
@@ -89,7 +89,7 @@ async function measureMove(
 
 async function clockLines(url: URL, { condition }: ClusterJson): Promise<string[]> {
   if (condition == null) return []
-  const look = await lookBy(url, CLOCK_MS)
+  const look = await surveyCluster(url, CLOCK_MS)
   return typeof look === 'string' ? [] : clocks(look).map(({ problem }) => problem)
 }
 
@@ -103,14 +103,14 @@ function copiesOwned({ members, partitions }: RingJson): Map<string, number> {
 function statusText(
   cluster: ClusterJson,
   owned: ReadonlyMap<string, number>,
-  arrived: Arrived | undefined,
+  arrived: TransferProgress | undefined,
   wrongClocks: readonly string[],
 ): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
-  const machines = machinesOf(members)
-  const hasCores = machines.some((cores) => cores.length > 1)
-  const rows = machines.map((cores) => {
+  const hosts = processesByHost(members)
+  const hasCores = hosts.some((cores) => cores.length > 1)
+  const rows = hosts.map((cores) => {
     const [member] = cores
     return [
       member.name,
@@ -137,10 +137,10 @@ function statusText(
   const lines = [
     `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
     ...work.filter((each) => each !== false),
-    ...heldBack(cluster),
+    ...upgradeBlockers(cluster),
     ...sharedAddresses(members).map(
       ({ names, address }) =>
-        `${named(names)} tell clients the same address, ${address}: give each its own with --advertise`,
+        `${joinNames(names)} tell clients the same address, ${address}: give each its own with --advertise`,
     ),
     ...refused,
     ...wrongClocks,
@@ -174,7 +174,7 @@ function inUse({ versions }: ClusterJson): string {
 }
 
 /** Because of whom the members do not use what others of them speak already. */
-function heldBack({ members, versions }: ClusterJson): string[] {
+function upgradeBlockers({ members, versions }: ClusterJson): string[] {
   if (versions === undefined) return []
   // A machine that has not come yet has no address, and has said nothing.
   const present = members.filter(({ status, address }) => status !== 'removed' && address !== '')

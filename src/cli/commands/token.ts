@@ -8,7 +8,7 @@ import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
 import { UsageError } from '../errors.js'
 import { hasToken, isReadableByAll } from '../remote/credentials.js'
 import { ask, json } from '../remote/http.js'
-import { complain, printJson, printLine, table } from '../terminal.js'
+import { printError, printJson, printLine, table } from '../terminal.js'
 
 interface Token {
   readonly id: string
@@ -49,13 +49,13 @@ export async function createToken(invocation: Invocation): Promise<number> {
   else if (byCertificate)
     await printLine(`Certificates with the name ${made.name} have the scopes ${made.scopes.join(' ')}.`)
   else await printLine(printsToken ? token : `The token is in ${out}.`)
-  if (!asJson) complain(`${made.name} ${allows}`)
+  if (!asJson) printError(`${made.name} ${allows}`)
   if (printsToken && isReadableByAll(fstatSync(process.stdout.fd)))
-    complain(
+    printError(
       'others may read the file that the token went to: run chmod 600 on it, or use --out FILE next time',
     )
   if (!made.demanded)
-    complain(
+    printError(
       'until this node is started with --require-auth, it also serves requests without a token, all but those about tokens',
     )
   return 0

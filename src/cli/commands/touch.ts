@@ -3,7 +3,7 @@ import { NOTHING_AT_PATH } from '../../errors.js'
 import { Fault, UsageError } from '../errors.js'
 import { ask, codeOf, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
-import { personReads, printJson, printLine } from '../terminal.js'
+import { isInteractive, printJson, printLine } from '../terminal.js'
 
 /** `rotunda touch BUCKET KEY --ttl TIME`: extends the life of a value. */
 export async function touch({ settings, operands }: Invocation): Promise<number> {
@@ -26,7 +26,7 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
   if (answer.status !== 204 || answer.headers['rotunda-api'] === undefined) throw refusal(answer, url)
   const expiresAt = expiryOf(answer)
   if (settings.json) await printJson({ expiresAt: expiresAt ?? null })
-  else if (personReads())
+  else if (isInteractive())
     await printLine(
       `Touched ${name}. ${expiresAt === undefined ? 'It never expires.' : expirySentence(expiresAt)}`,
     )

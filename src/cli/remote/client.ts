@@ -3,17 +3,17 @@ import type { Client } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
 import { Fault } from '../errors.js'
-import { tokenShown, trusted } from './credentials.js'
+import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 
 /** A client that has reached a node. Throws a Fault that says why there is none. */
-export async function reach(url: URL, options: { readonly timeoutMs: number }): Promise<Client> {
+export async function connectClient(url: URL, options: { readonly timeoutMs: number }): Promise<Client> {
   if (url.username !== '' || url.password !== '')
     throw new Fault('this command shows no user and password to a proxy; give it the address of a node')
   // Who cannot be reached at all is told in the words of the other commands.
   await ask(url, { method: 'GET', path: '/health/live' })
   try {
-    return await connect(url.href, { ...options, ...tokenShown(), tls: trusted() })
+    return await connect(url.href, { ...options, ...tokenOption(), tls: tlsOptions() })
   } catch (error) {
     throw faultOf(error)
   }
@@ -32,7 +32,7 @@ interface Page {
 }
 
 /** All keys of a bucket in the order of their bytes, also those that are no text. */
-export async function* listed(client: Client, bucket: string, prefix?: string): AsyncGenerator<Uint8Array> {
+export async function* listKeys(client: Client, bucket: string, prefix?: string): AsyncGenerator<Uint8Array> {
   let cursor: string | undefined
   do {
     const fields = { op: 'list', bucket, prefix, limit: PAGE_KEYS, cursor }

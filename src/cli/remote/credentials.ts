@@ -5,10 +5,10 @@ import { type Stats, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
 import { UsageError } from '../errors.js'
-import { complain } from '../terminal.js'
+import { printError } from '../terminal.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'
-const LONGEST_FILE_BYTES = 16 * 1024
+const MAX_FILE_BYTES = 16 * 1024
 
 let token: string | undefined
 
@@ -23,7 +23,7 @@ export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = proc
   }
   token = found
   if (path !== undefined && isReadableByAll(statSync(path)))
-    complain(`others may read the token file ${path}; run: chmod 600 ${path}`)
+    printError(`others may read the token file ${path}; run: chmod 600 ${path}`)
 }
 
 /** A group may read a token, as it may read the secret. Modes say nothing about pipes, or on Windows. */
@@ -33,7 +33,7 @@ export function isReadableByAll(file: Stats): boolean {
 
 function textOf(path: string): string {
   try {
-    return readTextFile(path, LONGEST_FILE_BYTES)
+    return readTextFile(path, MAX_FILE_BYTES)
   } catch (error) {
     if (!(error instanceof TextFileError)) throw error
     throw new UsageError(`--token-file: the file ${path} ${error.message}`)
@@ -45,7 +45,7 @@ export function hasToken(): boolean {
 }
 
 /** For the client library. */
-export function tokenShown(): { readonly token?: string } {
+export function tokenOption(): { readonly token?: string } {
   return token === undefined ? {} : { token }
 }
 
@@ -59,16 +59,16 @@ export function credentials(): { readonly Authorization?: string } {
 /** All authorities of a system take a quarter of a megabyte. */
 const MAX_PEM_BYTES = 4 * 1024 * 1024
 
-interface Shown {
+interface ClientCertificate {
   readonly cert: string
   readonly key: string
 }
 
 let authorities: string | undefined
-let shown: Shown | undefined
+let clientCertificate: ClientCertificate | undefined
 
 /** Throws UsageError where the file holds no certificate. */
-export function trustOnly(path: string): void {
+export function useCa(path: string): void {
   try {
     const text = readTextFile(path, MAX_PEM_BYTES)
     // What OpenSSL cannot read it leaves out without a word, and then nobody is trusted.
@@ -81,7 +81,7 @@ export function trustOnly(path: string): void {
 }
 
 /** Throws UsageError where the two are no certificate with its key. */
-export function show(certPath: string | undefined, keyPath = certPath): void {
+export function useClientCertificate(certPath: string | undefined, keyPath = certPath): void {
   if (certPath === undefined || keyPath === undefined)
     throw new UsageError('--key needs --cert FILE, the certificate to which the key belongs')
   const pair = { cert: readPemFile('--cert', certPath), key: readPemFile('--key', keyPath) }
@@ -95,7 +95,7 @@ export function show(certPath: string | undefined, keyPath = certPath): void {
     const why = (error as Error).message.replace(/^.*:/, '')
     throw new UsageError(`--cert ${certPath} and --key ${keyPath} are no certificate with its key (${why})`)
   }
-  shown = pair
+  clientCertificate = pair
 }
 
 function readPemFile(flag: string, path: string): string {
@@ -108,6 +108,6 @@ function readPemFile(flag: string, path: string): string {
 }
 
 /** For the options of a request by TLS. */
-export function trusted(): { readonly ca?: string } & Partial<Shown> {
-  return { ...(authorities !== undefined && { ca: authorities }), ...shown }
+export function tlsOptions(): { readonly ca?: string } & Partial<ClientCertificate> {
+  return { ...(authorities !== undefined && { ca: authorities }), ...clientCertificate }
 }

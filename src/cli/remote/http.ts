@@ -4,9 +4,9 @@ import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../errors.js'
 import { limits } from '../../limits.js'
 import { VERSION } from '../../version.js'
 import { Fault, UsageError } from '../errors.js'
-import { credentials, trusted } from './credentials.js'
+import { credentials, tlsOptions } from './credentials.js'
 
-export interface Question {
+export interface HttpRequest {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
   /** Below the URL's own path, with its leading slash. */
   readonly path: string
@@ -21,34 +21,35 @@ export interface Question {
   readonly agent?: Agent
 }
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Buffer
 }
 
 /** The way there and back, and a node that is slow to notice its own deadline. */
-const WAY_MS = 5_000
+const NETWORK_MARGIN_MS = 5_000
 /** All siblings of a key in base64, twice over. */
 const LONGEST_ANSWER_BYTES = 4 * limits.siblingBytes
 
-export async function ask(url: URL, question: Question): Promise<Answer> {
+export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
   const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
-  const allowedMs = question.withinMs ?? (question.timeoutMs ?? limits.defaultTimeoutMs) + WAY_MS
+  const allowedMs =
+    httpRequest.withinMs ?? (httpRequest.timeoutMs ?? limits.defaultTimeoutMs) + NETWORK_MARGIN_MS
   const signal = AbortSignal.timeout(allowedMs)
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const sent = request(address(url, question), {
-        method: question.method,
-        headers: headers(question),
-        agent: question.agent ?? false,
-        ...trusted(),
+      const sent = request(address(url, httpRequest), {
+        method: httpRequest.method,
+        headers: headers(httpRequest),
+        agent: httpRequest.agent ?? false,
+        ...tlsOptions(),
         signal,
         maxHeaderSize: 2 * limits.headBytes,
       })
       sent.once('response', resolve)
       sent.once('error', reject)
-      sent.end(question.body)
+      sent.end(httpRequest.body)
     })
     return { status: response.statusCode ?? 0, headers: response.headers, body: await wholeBody(response) }
   } catch (error) {
@@ -57,12 +58,13 @@ export async function ask(url: URL, question: Question): Promise<Answer> {
       ? `${url.origin} did not answer within ${allowedMs} ms: is a node of Rotunda there, and up?`
       : unreachable(url, error)
     // Anything else comes before the request is on its way.
-    const isOpen = question.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
+    const isOpen =
+      httpRequest.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
     throw new Fault(isOpen ? `${why} What was asked may have been done all the same.` : why)
   }
 }
 
-function address(url: URL, { path, query = {} }: Question): URL {
+function address(url: URL, { path, query = {} }: HttpRequest): URL {
   // Assigning to pathname would resolve `..` in keys; those go through /v1/kv64 (see keys.ts), so that nothing is swallowed here.
   const full = new URL(`${url.origin}${url.pathname.replace(/\/$/, '')}${path}`)
   for (const [name, value] of Object.entries(query))
@@ -72,7 +74,7 @@ function address(url: URL, { path, query = {} }: Question): URL {
   return full
 }
 
-function headers({ method, headers: own = {}, body }: Question): Record<string, string> {
+function headers({ method, headers: own = {}, body }: HttpRequest): Record<string, string> {
   const all: Record<string, string> = { 'User-Agent': `rotunda/${VERSION}`, ...credentials() }
   for (const [name, value] of Object.entries(own)) if (value !== undefined) all[name] = value
   if (method === 'PUT' || method === 'POST') all['Content-Length'] = String(body?.length ?? 0)
@@ -139,7 +141,7 @@ interface ErrorBody {
 }
 
 /** What a person can do next, where the node's own sentence does not say it. */
-const NEXT: Partial<Record<ErrorCode, string>> = {
+const ADVICE: Partial<Record<ErrorCode, string>> = {
   UNAUTHENTICATED:
     'name a file with one by --token-file, or set ROTUNDA_TOKEN; "rotunda token create" makes the first with --secret-file',
   NOT_FOUND: 'see who is there with "rotunda status"',
@@ -153,24 +155,24 @@ const NEXT: Partial<Record<ErrorCode, string>> = {
 
 /** The same sentence for an error that the client library met. */
 export function withAdvice(code: string, message: string): string {
-  const next = nextOf(code, message)
+  const next = adviceFor(code, message)
   return `${code}: ${message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
 }
 
-function nextOf(code: string, message: string): string | undefined {
+function adviceFor(code: string, message: string): string | undefined {
   if (message.includes('"rotunda doctor"')) return undefined
   // More time would not have helped.
   if (code === 'TIMEOUT' && message.includes('connection to it was lost')) return 'read the key to see'
-  return NEXT[code as ErrorCode]
+  return ADVICE[code as ErrorCode]
 }
 
 /** A token would not help. The other sentences about certificates say what does. */
-function nextOfCertificate(message: string): string | undefined {
+function certificateAdvice(message: string): string | undefined {
   return /none was shown/.test(message) ? 'show one with --cert FILE and --key FILE' : undefined
 }
 
 /** The error to throw for an answer outside of what the command expects. */
-export function refusal(answer: Answer, url: URL): Error {
+export function refusal(answer: HttpResponse, url: URL): Error {
   const error = errorBody(answer)
   if (error === undefined) return noNode(answer, url)
   if (isOfNoPath(error, url)) return noPath(url)
@@ -180,19 +182,19 @@ export function refusal(answer: Answer, url: URL): Error {
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
-  const next = /certificate/.test(message) ? nextOfCertificate(message) : nextOf(code, message)
+  const next = /certificate/.test(message) ? certificateAdvice(message) : adviceFor(code, message)
   const told = `${message.replace(/\.$/, '')}${facts}`
   const line = `${code}: ${told}${next === undefined ? '.' : `; ${next}`}`
   return answer.status === 400 ? new UsageError(line) : new Fault(line)
 }
 
 /** What nodes say of a key that is there, or that was written, always has a context; other servers say 200 and 204 too. */
-export function isOfNode({ headers }: Answer): boolean {
+export function isFromNode({ headers }: HttpResponse): boolean {
   return headers['rotunda-context'] !== undefined
 }
 
 /** Something else answers there, or a node to other nodes. */
-function noNode({ status }: Answer, { origin }: URL): Fault {
+function noNode({ status }: HttpResponse, { origin }: URL): Fault {
   return new Fault(
     `${origin} does not answer like a node of Rotunda (HTTP ${status}): check --url; nodes serve clients where --listen says, at port 7400 by default`,
   )
@@ -213,11 +215,11 @@ function noPath({ origin, pathname }: URL): Fault {
 }
 
 /** The code of an answer that is an error of a node. */
-export function codeOf(answer: Answer): string | undefined {
+export function codeOf(answer: HttpResponse): string | undefined {
   return answer.status < 400 ? undefined : errorBody(answer)?.code
 }
 
-function errorBody({ headers, body }: Answer): ErrorBody | undefined {
+function errorBody({ headers, body }: HttpResponse): ErrorBody | undefined {
   if (!headers['content-type']?.startsWith('application/json')) return undefined
   const error = (parse(body) as { error?: Partial<ErrorBody> } | undefined)?.error
   return typeof error?.code === 'string' && typeof error.message === 'string'
@@ -234,11 +236,11 @@ function parse(body: Buffer): unknown {
 }
 
 /** What was asked for, or for a key of which only deletions are left, those. */
-const SHOWING = [200, 300, 404]
+const STATUSES_WITH_JSON = [200, 300, 404]
 
 /** The JSON object of a successful answer, which has at least these members. */
-export function json<T extends object>(answer: Answer, url: URL, members: readonly (keyof T)[]): T {
-  const content = SHOWING.includes(answer.status) ? parse(answer.body) : undefined
+export function json<T extends object>(answer: HttpResponse, url: URL, members: readonly (keyof T)[]): T {
+  const content = STATUSES_WITH_JSON.includes(answer.status) ? parse(answer.body) : undefined
   const fits = typeof content === 'object' && content !== null && members.every((name) => name in content)
   if (!fits) throw refusal(answer, url)
   return content as T

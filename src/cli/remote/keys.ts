@@ -1,11 +1,11 @@
 /** Where a key is on a node, and how it is shown and typed. Keys are bytes: those that are no text are spelled in base64url, and --key64 says so. */
 
 import type { Settings } from '../../config.js'
-import { timeText } from '../../findings/replicas.js'
+import { timeText } from '../../diagnostics/replicas.js'
 import { plainJson } from '../../io/plain-json.js'
 import { UsageError } from '../errors.js'
-import { personReads, printJson, printLine } from '../terminal.js'
-import { type Answer, isOfNode, refusal } from './http.js'
+import { isInteractive, printJson, printLine } from '../terminal.js'
+import { type HttpResponse, isFromNode, refusal } from './http.js'
 
 /** The path of a key. `.` and `..`, which URL parsers on the way swallow, go in base64url. */
 export function kvPath(bucket: string, key: string, isKey64 = false): string {
@@ -42,16 +42,16 @@ export function shownKey(bucket: string, key: string): string {
 }
 
 /** What put and delete print once the write is acknowledged: nothing for programs, unless they ask for the context. */
-export async function reportWrite(answer: Answer, settings: Settings, sentence: string): Promise<void> {
-  if (answer.status !== 204 || !isOfNode(answer)) throw refusal(answer, settings.url)
+export async function reportWrite(answer: HttpResponse, settings: Settings, sentence: string): Promise<void> {
+  if (answer.status !== 204 || !isFromNode(answer)) throw refusal(answer, settings.url)
   const context = answer.headers['rotunda-context']
   if (settings.json) await printJson({ context: context ?? null })
   else if (settings.showContext) await printLine(String(context ?? ''))
-  else if (personReads()) await printLine(sentence)
+  else if (isInteractive()) await printLine(sentence)
 }
 
 /** In ISO 8601; undefined if the value never expires. */
-export function expiryOf({ headers }: Answer): string | undefined {
+export function expiryOf({ headers }: HttpResponse): string | undefined {
   return headers['rotunda-expires']?.toString()
 }
 

@@ -8,30 +8,30 @@
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { ClusterJson, MemberJson } from '../../cluster-json.js'
-import { type Look, lookAt, takesNames, type View } from '../../findings/look.js'
+import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { clientAddress } from '../../wire/client-address.js'
 import { Fault } from '../errors.js'
-import { type Answer, ask, codeOf, json, type Question } from './http.js'
+import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 
-export interface Way {
+export interface Route {
   readonly url: URL
   /** Requests name the member that is meant. */
   readonly isNamed: boolean
 }
 
 /** A member's own address is not waited for longer: it may lie behind something that swallows whatever comes. */
-const LOOK_MS = 2_000
+const PROBE_TIMEOUT_MS = 2_000
 /** A balancer would send one of so many requests to another node. */
-const LOOKS = 4
+const PROBES = 4
 
-export class Ways {
+export class MemberRoutes {
   readonly #url: URL
   readonly #agentOf: ((url: URL) => Agent) | undefined
   #members: readonly KnownMember[] = []
   /** By id and address: whether the member answers there. */
-  readonly #own = new Map<string, Promise<Way | undefined>>()
+  readonly #own = new Map<string, Promise<Route | undefined>>()
   /** Addresses that led to nobody when they were tried last. */
   readonly #failed = new Set<string>()
 
@@ -42,52 +42,56 @@ export class Ways {
   }
 
   /** Those who are members now. */
-  know(members: readonly KnownMember[]): void {
+  setMembers(members: readonly KnownMember[]): void {
     this.#members = members
   }
 
   /** In the order in which to try them; none: it cannot be asked. Throws a Fault where nobody could tell who answers. */
-  async to(member: KnownMember): Promise<readonly Way[]> {
+  async to(member: KnownMember): Promise<readonly Route[]> {
     const own = await this.#ownOf(member)
-    if (!takesNames(member)) return own === undefined ? [] : [own]
+    if (!supportsMemberProxy(member)) return own === undefined ? [] : [own]
     const given = { url: this.#url, isNamed: true }
     if (own === undefined) return [given]
     return this.#failed.has(own.url.href) ? [given, own] : [own, given]
   }
 
   /** For a question whose answer says who gives it. */
-  async first(member: KnownMember): Promise<Way> {
-    if (takesNames(member)) return (await this.to(member))[0]!
+  async first(member: KnownMember): Promise<Route> {
+    if (supportsMemberProxy(member)) return (await this.to(member))[0]!
     return { url: this.#addressOf(member) ?? this.#url, isNamed: false }
   }
 
   /** One request, by this way. Undefined: it does not lead to the member now. */
-  async ask({ url, isNamed }: Way, member: KnownMember, question: Question): Promise<Answer | undefined> {
-    const query = isNamed ? { ...question.query, member: member.id } : question.query
+  async ask(
+    { url, isNamed }: Route,
+    member: KnownMember,
+    httpRequest: HttpRequest,
+  ): Promise<HttpResponse | undefined> {
+    const query = isNamed ? { ...httpRequest.query, member: member.id } : httpRequest.query
     const agent = this.#agentOf === undefined ? {} : { agent: this.#agentOf(url) }
-    const answer = await ask(url, { ...question, ...agent, query: query ?? {} }).catch(faultIsNothing)
-    const isLost = answer === undefined || (isNamed && !isOf(answer, member.id))
+    const answer = await ask(url, { ...httpRequest, ...agent, query: query ?? {} }).catch(ignoreFault)
+    const isLost = answer === undefined || (isNamed && !isFromMember(answer, member.id))
     if (isLost) this.#failed.add(url.href)
     else this.#failed.delete(url.href)
     return isLost ? undefined : answer
   }
 
-  #ownOf(member: KnownMember): Promise<Way | undefined> {
+  #ownOf(member: KnownMember): Promise<Route | undefined> {
     const { id, address } = member
     const known = this.#own.get(`${id} ${address}`)
     if (known !== undefined) return known
-    const way = takesNames(member) ? this.#named(member) : this.#plain(member)
-    this.#own.set(`${id} ${address}`, way)
-    return way
+    const route = supportsMemberProxy(member) ? this.#named(member) : this.#plain(member)
+    this.#own.set(`${id} ${address}`, route)
+    return route
   }
 
-  async #named(member: KnownMember): Promise<Way | undefined> {
+  async #named(member: KnownMember): Promise<Route | undefined> {
     const url = this.#addressOf(member)
     if (url === undefined) return undefined
     return (await selfAt(url, { member: member.id })) === member.id ? { url, isNamed: true } : undefined
   }
 
-  async #plain(member: KnownMember): Promise<Way | undefined> {
+  async #plain(member: KnownMember): Promise<Route | undefined> {
     const { id, name, address } = member
     const twin = this.#members.find((other) => other.id !== id && other.address === address)
     if (twin !== undefined && address !== '')
@@ -96,9 +100,9 @@ export class Ways {
       )
     for (const url of [this.#addressOf(member), this.#url]) {
       if (url === undefined) continue
-      let looks = 0
-      while (looks < LOOKS && (await selfAt(url, {})) === id) looks++
-      if (looks === LOOKS) return { url, isNamed: false }
+      let probes = 0
+      while (probes < PROBES && (await selfAt(url, {})) === id) probes++
+      if (probes === PROBES) return { url, isNamed: false }
     }
     return undefined
   }
@@ -112,16 +116,16 @@ export class Ways {
 }
 
 /** Has the member answered that was named? Builds that know no names refuse them; a proxy may keep back who answered, and then it was the right one. */
-export function isOf(answer: Answer, member: string): boolean {
+export function isFromMember(answer: HttpResponse, member: string): boolean {
   if (codeOf(answer) === 'NOT_PASSED_ON') return false
   if (answer.status === 400 && answer.body.includes('Unknown parameter \\"member\\"')) return false
   return (answer.headers['rotunda-member'] ?? member) === member
 }
 
 /** Who says that it answers there; undefined: nobody does in time. */
-async function selfAt(url: URL, query: Question['query'] & object): Promise<string | undefined> {
-  const question = { method: 'GET', path: '/v1/cluster', query, withinMs: LOOK_MS } as const
-  const answer = await ask(url, question).catch(faultIsNothing)
+async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<string | undefined> {
+  const httpRequest = { method: 'GET', path: '/v1/cluster', query, withinMs: PROBE_TIMEOUT_MS } as const
+  const answer = await ask(url, httpRequest).catch(ignoreFault)
   if (answer?.status !== 200) return undefined
   try {
     return (JSON.parse(answer.body.toString()) as { self?: string }).self
@@ -130,16 +134,16 @@ async function selfAt(url: URL, query: Question['query'] & object): Promise<stri
   }
 }
 
-function faultIsNothing(error: unknown): undefined {
+function ignoreFault(error: unknown): undefined {
   if (!(error instanceof Fault)) throw error
 }
 
 /** Asks all members for `rotunda doctor`, through the node that --url names. */
 
 /** A sentence where the node is no member yet, and says for what it waits. Throws a Fault where nobody answers. */
-export async function lookBy(url: URL, timeoutMs: number | undefined): Promise<Look | string> {
+export async function surveyCluster(url: URL, timeoutMs: number | undefined): Promise<Survey | string> {
   const own = (await view(url, undefined, timeoutMs))!
-  return lookAt(own, (member) => view(url, member, timeoutMs))
+  return surveyMembers(own, (member) => view(url, member, timeoutMs))
 }
 
 async function view(
@@ -150,13 +154,16 @@ async function view(
   const timeout = timeoutMs === undefined ? undefined : `${timeoutMs}`
   const query = member === undefined ? {} : { member, timeout }
   const askedMs = wallMs()
-  const question = { method: 'GET', path: '/v1/cluster', query, timeoutMs } as const
-  const answer = await ask(url, question).catch((error: unknown) => {
+  const httpRequest = { method: 'GET', path: '/v1/cluster', query, timeoutMs } as const
+  const answer = await ask(url, httpRequest).catch((error: unknown) => {
     if (member === undefined || !(error instanceof Fault)) throw error
     return undefined
   })
   const answeredMs = wallMs()
-  if (answer === undefined || (member !== undefined && (answer.status !== 200 || !isOf(answer, member))))
+  if (
+    answer === undefined ||
+    (member !== undefined && (answer.status !== 200 || !isFromMember(answer, member)))
+  )
     return undefined
   return { cluster: json<ClusterJson>(answer, url, ['self', 'members']), askedMs, answeredMs }
 }

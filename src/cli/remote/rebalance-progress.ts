@@ -1,20 +1,20 @@
 /** Tells people, as long as they wait, how far partitions are on their way to other owners. */
 import type { ClusterJson, MoveJson } from '../../cluster-json.js'
-import { bytesText } from '../../findings/amounts.js'
+import { bytesText } from '../../diagnostics/amounts.js'
 import {
-  Arrivals,
-  type Arrived,
   barText,
   bytesToArrive,
   type MovedBytes,
   moveLines,
   shareMoved,
-} from '../../findings/rebalance.js'
-import { personReads, printLine } from '../terminal.js'
-import { type Answer, ask, json } from './http.js'
-import { isOf, type KnownMember, Ways } from './member-routes.js'
+  TransferMeter,
+  type TransferProgress,
+} from '../../diagnostics/rebalance.js'
+import { isInteractive, printLine } from '../terminal.js'
+import { ask, type HttpResponse, json } from './http.js'
+import { isFromMember, type KnownMember, MemberRoutes } from './member-routes.js'
 
-const LOOK_MS = 500
+const POLL_MS = 500
 /** Between two lines where no person looks on. */
 const LINE_MS = 5_000
 
@@ -25,16 +25,16 @@ export async function untilMoved(
   timeoutMs: number | undefined,
   isSilent: boolean,
 ): Promise<void> {
-  const told = isSilent ? SILENT : personReads() ? await movingBar() : lines()
-  const arrivals = new Arrivals()
-  const ways = new Ways(url)
+  const reporter = isSilent ? SILENT : isInteractive() ? await progressBar() : lines()
+  const arrivals = new TransferMeter()
+  const routes = new MemberRoutes(url)
   for (;;) {
     const cluster = json<ClusterJson>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
     const { transfers, move } = cluster
-    if (transfers === 0 || move == null) return told.end()
-    if (!isSilent) arrivals.look(performance.now(), await bytesAwaited(ways, cluster))
-    await told.show(move, arrivals.arrived)
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+    if (transfers === 0 || move == null) return reporter.end()
+    if (!isSilent) arrivals.look(performance.now(), await bytesAwaited(routes, cluster))
+    await reporter.show(move, arrivals.arrived)
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }
 
@@ -43,21 +43,21 @@ export async function look(
   url: URL,
   member: string | undefined,
   timeoutMs: number | undefined,
-): Promise<Answer> {
-  const question = { method: 'GET', path: '/v1/cluster', timeoutMs } as const
-  if (member === undefined) return ask(url, question)
-  const answer = await ask(url, { ...question, query: { member } })
-  return answer.status === 200 && isOf(answer, member) ? answer : ask(url, question)
+): Promise<HttpResponse> {
+  const httpRequest = { method: 'GET', path: '/v1/cluster', timeoutMs } as const
+  if (member === undefined) return ask(url, httpRequest)
+  const answer = await ask(url, { ...httpRequest, query: { member } })
+  return answer.status === 200 && isFromMember(answer, member) ? answer : ask(url, httpRequest)
 }
 
-export interface Teller {
-  show(move: MoveJson, arrived: Arrived | undefined): void | Promise<void>
+export interface ProgressReporter {
+  show(move: MoveJson, arrived: TransferProgress | undefined): void | Promise<void>
   end(): void | Promise<void>
 }
 
-const SILENT: Teller = { show() {}, end() {} }
+const SILENT: ProgressReporter = { show() {}, end() {} }
 
-function lines(): Teller {
+function lines(): ProgressReporter {
   let toldMs = Number.NEGATIVE_INFINITY
   return {
     async show(move, arrived) {
@@ -77,7 +77,7 @@ const FULL = 1_000
 const CELLS = 16
 const EXIT_INTERRUPTED = 130
 
-export async function movingBar(): Promise<Teller> {
+export async function progressBar(): Promise<ProgressReporter> {
   const { SingleBar } = await import('cli-progress')
   const stream = process.stdout
   const shown = new SingleBar({ format: '{bar} {text}', barsize: CELLS, hideCursor: true, stream })
@@ -114,27 +114,30 @@ export async function movingBar(): Promise<Teller> {
  */
 
 /** Of larger clusters not all are asked: every look is a request to each of them. */
-const ASKED = 64
+const MAX_MEMBERS_ASKED = 64
 /** A member that takes longer is left out of this look. */
-const PATIENCE_MS = 1_000
+const TIMEOUT_MS = 1_000
 
 /** Bytes that have still to arrive, about; undefined: nobody can tell. */
-export async function bytesAwaited(ways: Ways, { members, move }: ClusterJson): Promise<number | undefined> {
+export async function bytesAwaited(
+  routes: MemberRoutes,
+  { members, move }: ClusterJson,
+): Promise<number | undefined> {
   if (move?.bytesArrived === undefined) return undefined
-  const others = members.filter(({ liveness }) => liveness === 'up').slice(0, ASKED)
-  return bytesToArrive(move, await Promise.all(others.map((member) => moveAt(ways, member))))
+  const others = members.filter(({ liveness }) => liveness === 'up').slice(0, MAX_MEMBERS_ASKED)
+  return bytesToArrive(move, await Promise.all(others.map((member) => moveAt(routes, member))))
 }
 
-async function moveAt(ways: Ways, member: KnownMember): Promise<MovedBytes> {
-  const late = new Promise<undefined>((resolve) => setTimeout(resolve, PATIENCE_MS, undefined).unref())
-  return Promise.race([late, askMove(ways, member).catch(() => undefined)])
+async function moveAt(routes: MemberRoutes, member: KnownMember): Promise<MovedBytes> {
+  const late = new Promise<undefined>((resolve) => setTimeout(resolve, TIMEOUT_MS, undefined).unref())
+  return Promise.race([late, askMove(routes, member).catch(() => undefined)])
 }
 
 /** Of this member, whoever else its address may lead to. */
-async function askMove(ways: Ways, member: KnownMember): Promise<MovedBytes> {
-  const way = await ways.first(member)
-  const answer = await ways.ask(way, member, { method: 'GET', path: '/v1/cluster', withinMs: PATIENCE_MS })
+async function askMove(routes: MemberRoutes, member: KnownMember): Promise<MovedBytes> {
+  const route = await routes.first(member)
+  const answer = await routes.ask(route, member, { method: 'GET', path: '/v1/cluster', withinMs: TIMEOUT_MS })
   if (answer === undefined) return undefined
-  const { self, move } = json<ClusterJson>(answer, way.url, ['self', 'members'])
+  const { self, move } = json<ClusterJson>(answer, route.url, ['self', 'members'])
   return self === member.id ? move : undefined
 }

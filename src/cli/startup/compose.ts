@@ -3,7 +3,7 @@ import { statSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { hostPortText } from '../../config-parsers.js'
 import { coreAddress } from '../../core-address.js'
-import { type FileShares, shareFiles } from '../../findings/file-shares.js'
+import { type FileBudget, fileBudget } from '../../diagnostics/file-budget.js'
 import { AuditLog } from '../../io/audit-log.js'
 import { RenewedCertificate } from '../../io/certificate.js'
 import { eventLoopScheduler, systemClock } from '../../io/clock.js'
@@ -48,7 +48,7 @@ export type MakeNode = (ports: NodePorts, options: NodeOptions, config: NodeConf
 const ALONE: Sharing = { processes: 1 }
 
 /** The last lines of the audit log get so long: its disk may stand still. */
-const LAST_ACTS_MS = 1_000
+const AUDIT_FLUSH_MS = 1_000
 
 export async function composeNode(
   config: NodeConfig,
@@ -178,13 +178,13 @@ function auditOf(config: NodeConfig, { path, keys }: Secret, log: Log): AuditLog
 export async function endAudit(audit: AuditLog, failure: StartFailure | undefined): Promise<void> {
   const what = failure && { reason: failure.message }
   audit.record({ act: 'stop', by: null, from: null, what, outcome: 'done' })
-  await audit.close(LAST_ACTS_MS)
+  await audit.close(AUDIT_FLUSH_MS)
 }
 
-function filesFor(log: Log): FileShares {
+function filesFor(log: Log): FileBudget {
   const openFiles = openFilesLimit()
-  const files = shareFiles(openFiles)
-  if (files.clients < limits.clientConnectionsFew) {
+  const files = fileBudget(openFiles)
+  if (files.clients < limits.clientConnectionsWarning) {
     const advice = 'raise the number of open files: ulimit -n, or LimitNOFILE of a systemd unit'
     log.warn('few-files', { openFiles, clientConnections: files.clients, advice })
   }

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isLoopback } from '../../config-parsers.js'
-import { asksForValue, coreAsked } from '../../core-address.js'
+import { asksForValue, requestedCore } from '../../core-address.js'
 import { coreName, coreNumber } from '../../core-names.js'
 import { usableCores } from '../../io/resources.js'
 import { HandoffChannel, type HandoffMessage } from '../../io/socket-handoff.js'
@@ -20,13 +20,13 @@ import { hasData } from './data-directory.js'
 import type { NodeConfig } from './node-config.js'
 
 const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
-const FIRST_PAUSE_MS = 500
-const LONGEST_PAUSE_MS = 30_000
+const INITIAL_BACKOFF_MS = 500
+const MAX_BACKOFF_MS = 30_000
 /** One that lived at least this long did not die of its own start. */
-const LIVED_MS = 60_000
+const STABLE_UPTIME_MS = 60_000
 
 /** The first and only message to such a process. */
-export interface CoreOrder {
+export interface CoreStartMessage {
   readonly config: NodeConfig
   /** That share the machine. */
   readonly processes: number
@@ -36,7 +36,7 @@ export interface CoreOrder {
  * What such a process says: that it takes connections which are for it; that it can answer any client; its metrics, when it is asked; and before it ends, if it does not come back, that it
  * has left.
  */
-export type CoreWord = 'serving' | 'ready' | 'left' | { readonly metrics: Families }
+export type CoreMessage = 'serving' | 'ready' | 'left' | { readonly metrics: Families }
 
 type Families = CoreMetrics['families'] | undefined
 
@@ -49,7 +49,7 @@ const STOP_MS = 15_000
 /** One that hangs must not hide the others. */
 const METRICS_MS = 1_000
 
-export interface CoreProcessesParts {
+export interface CoreProcessesDeps {
   /** Of the member. */
   readonly config: NodeConfig
   readonly log: Log
@@ -59,25 +59,25 @@ export interface CoreProcessesParts {
 interface Core {
   readonly number: number
   child: ChildProcess | undefined
-  passage: HandoffChannel | undefined
+  handoff: HandoffChannel | undefined
   startedMs: number
   pauseMs: number
   timer: NodeJS.Timeout | undefined
-  state: 'away' | Extract<CoreWord, string>
+  state: 'away' | Extract<CoreMessage, string>
   /** It has been asked for its metrics. */
   metrics: Promise<Families> | undefined
   tellMetrics: (families: Families) => void
 }
 
 export class CoreProcesses {
-  readonly #parts: CoreProcessesParts
+  readonly #parts: CoreProcessesDeps
   readonly #cores = new Map<string, Core>()
   #wanted: readonly string[] = []
   #turn = 0
   #isStopping = false
   #ended: () => void = () => {}
 
-  constructor(parts: CoreProcessesParts) {
+  constructor(parts: CoreProcessesDeps) {
     this.#parts = parts
   }
 
@@ -95,12 +95,12 @@ export class CoreProcesses {
   socketHandoff(door: HandoffMessage['door']): SocketHandoff<Socket> {
     return (begun) => {
       if (this.#cores.size === 0) return undefined
-      const asked = coreAsked(begun)
+      const asked = requestedCore(begun)
       const isForAny = asked === undefined && door === 'clients' && asksForValue(begun)
       const wanted = isForAny ? this.#next() : asked
       const core = [...this.#cores.values()].find(({ number }) => number === wanted)
       if (core === undefined || !(isForAny ? isReady(core) : isServing(core))) return undefined
-      return (socket) => core.passage?.take(socket, { door, begun })
+      return (socket) => core.handoff?.take(socket, { door, begun })
     }
   }
 
@@ -160,9 +160,9 @@ export class CoreProcesses {
     const core: Core = {
       number,
       child: undefined,
-      passage: undefined,
+      handoff: undefined,
       startedMs: 0,
-      pauseMs: FIRST_PAUSE_MS,
+      pauseMs: INITIAL_BACKOFF_MS,
       timer: undefined,
       state: 'away',
       metrics: undefined,
@@ -180,17 +180,17 @@ export class CoreProcesses {
       detached: process.platform !== 'win32',
       serialization: 'advanced',
     })
-    const passage = new HandoffChannel(child)
+    const handoff = new HandoffChannel(child)
     core.child = child
-    core.passage = passage
+    core.handoff = handoff
     core.startedMs = performance.now()
-    const order: CoreOrder = { config: coreConfig(config, core.number), processes }
-    child.on('message', (word: CoreWord) => {
+    const order: CoreStartMessage = { config: coreConfig(config, core.number), processes }
+    child.on('message', (word: CoreMessage) => {
       if (typeof word === 'object') core.tellMetrics(word.metrics)
       else if (!this.#isStopping) core.state = word
     })
     child.on('error', () => {})
-    child.once('close', () => passage.close())
+    child.once('close', () => handoff.close())
     child.once('exit', (code, signal) => this.#exited(name, core, signal ?? `exit code ${code}`))
     child.send(order, () => {})
   }
@@ -205,10 +205,10 @@ export class CoreProcesses {
     if (this.#isStopping) return
     // The member may have been given another process under the name of one that left.
     if (hasLeft) return this.want(this.#wanted)
-    if (performance.now() - core.startedMs > LIVED_MS) core.pauseMs = FIRST_PAUSE_MS
+    if (performance.now() - core.startedMs > STABLE_UPTIME_MS) core.pauseMs = INITIAL_BACKOFF_MS
     this.#parts.log.warn('core-ended', { core: name, how, againInMs: core.pauseMs })
     core.timer = setTimeout(() => this.#start(name, core), core.pauseMs)
-    core.pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * core.pauseMs)
+    core.pauseMs = Math.min(MAX_BACKOFF_MS, 2 * core.pauseMs)
   }
 }
 
@@ -216,8 +216,8 @@ function isServing({ state }: Core): boolean {
   return state === 'serving' || state === 'ready'
 }
 
-function isReady({ state, passage }: Core): boolean {
-  return state === 'ready' && passage?.hangs === false
+function isReady({ state, handoff }: Core): boolean {
+  return state === 'ready' && handoff?.hangs === false
 }
 
 /** Asked once, whoever waits: one that hangs is asked no more. */

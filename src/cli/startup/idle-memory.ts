@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { releaseMemory } from '../../kernel/index.js'
 
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 /** Of a core, since the last look: below it nobody is kept waiting. */
 const IDLE_SHARE = 0.05
 /** It has worked for so long since the last time, and may have left something to give back. */
@@ -31,10 +31,10 @@ export class IdleMemory {
     this.#ports = ports
   }
 
-  /** Every `LOOK_MS`. Collects at the first look that finds nothing to do, and gives back at the next: V8 has let go by then. */
+  /** Every `POLL_MS`. Collects at the first look that finds nothing to do, and gives back at the next: V8 has let go by then. */
   look(): void {
     const usedMs = this.#ports.usedMs()
-    const isIdle = usedMs - this.#lookedMs < LOOK_MS * IDLE_SHARE
+    const isIdle = usedMs - this.#lookedMs < POLL_MS * IDLE_SHARE
     this.#lookedMs = usedMs
     if (!isIdle) this.#isCollected = false
     else if (this.#isCollected) {
@@ -51,9 +51,9 @@ export class IdleMemory {
 }
 
 /** For a process that belongs to the node alone. */
-export function giveBackWhenIdle(): void {
+export function releaseMemoryWhenIdle(): void {
   const memory = new IdleMemory({ usedMs, collect: collector(), release: releaseMemory })
-  setInterval(() => memory.look(), LOOK_MS).unref()
+  setInterval(() => memory.look(), POLL_MS).unref()
 }
 
 function usedMs(): number {

@@ -40,17 +40,17 @@ export async function listen(api: Api, address: HostPort): Promise<void> {
 
 /** The node listens there itself, later; what it hears then is a word of the system's alone. */
 export async function checkPeerListen(address: HostPort): Promise<void> {
-  const why = await obstacle(address.host, address.port)
+  const why = await listenError(address.host, address.port)
   if (why !== undefined) throw cannotListen('peer-listen', address, why)
 }
 
 /** Whether this process could listen there now. */
 export async function isPortFree(host: string, port: number): Promise<boolean> {
-  return (await obstacle(host, port)) === undefined
+  return (await listenError(host, port)) === undefined
 }
 
 /** Why this process cannot listen there now. */
-export function obstacle(host: string, port: number): Promise<NodeJS.ErrnoException | undefined> {
+export function listenError(host: string, port: number): Promise<NodeJS.ErrnoException | undefined> {
   return listening(host, port).then(
     () => undefined,
     (error) => error,

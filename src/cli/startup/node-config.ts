@@ -79,9 +79,9 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     listen,
     peerListen,
     peerLinks: settings.peerLinks,
-    advertise: told(settings.advertise, 'advertise') ?? reachable(listen, 'advertise'),
+    advertise: advertised(settings.advertise, 'advertise') ?? reachable(listen, 'advertise'),
     peerAdvertise: fittingHandshake(
-      told(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
+      advertised(settings.peerAdvertise, 'peer-advertise') ?? reachable(peerListen, 'peer-advertise'),
     ),
     allowHosts: settings.allowHost,
     allowOrigins: settings.allowOrigin,
@@ -170,7 +170,7 @@ function required(wanted: { name: string | undefined; data: string | undefined }
 }
 
 /** What others are told, as the operator says it; on another machine "all addresses" would be that machine's own. */
-function told(address: HostPort | undefined, flag: string): HostPort | undefined {
+function advertised(address: HostPort | undefined, flag: string): HostPort | undefined {
   if (address !== undefined && isWildcard(address.host))
     throw new UsageError(
       `--${flag} is what others connect to: it needs an address of this machine, not ${address.host}`,

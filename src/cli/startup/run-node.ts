@@ -12,13 +12,13 @@ import { VERSION } from '../../version.js'
 import { Fault, UsageError } from '../errors.js'
 import { type ComposedNode, composeNode, endAudit } from './compose.js'
 import type { CoreProcesses } from './core-processes.js'
-import { giveUp } from './fatal-exit.js'
+import { fatalExit } from './fatal-exit.js'
 import { checkPeerListen, listen } from './listen.js'
 import type { NodeConfig } from './node-config.js'
 import { setAside } from './storage.js'
 
 /** A stop that takes longer than this hangs: requests in flight get half of it, the rest is fast. */
-const LONGEST_STOP_MS = 20_000
+const STOP_TIMEOUT_MS = 20_000
 
 type End = 'asked' | StartFailure
 
@@ -26,16 +26,16 @@ export interface Run {
   readonly config: NodeConfig
   readonly secret: Secret
   readonly log: ProcessLog
-  readonly asked: Promise<'asked'>
+  readonly stopRequested: Promise<'asked'>
   /** That share the machine. */
   readonly processes: number
   /** The others of this member, where it is this one that looks after them. */
   readonly cores: CoreProcesses | undefined
-  readonly serves: ((node: ComposedNode) => void) | undefined
+  readonly onServing: ((node: ComposedNode) => void) | undefined
 }
 
 /**
- * Runs the node until `asked` resolves, then stops it. Throws Fault or UsageError where it cannot start or go on. A directory that
+ * Runs the node until `stopRequested` resolves, then stops it. Throws Fault or UsageError where it cannot start or go on. A directory that
  * turns out to be an old copy is set aside, and the node goes on with an empty one, which the other members fill.
  */
 export async function runNode(run: Run): Promise<'asked' | 'left'> {
@@ -63,7 +63,15 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
   }
 }
 
-async function runOnce({ config, secret, log, asked, processes, cores, serves }: Run): Promise<End> {
+async function runOnce({
+  config,
+  secret,
+  log,
+  stopRequested,
+  processes,
+  cores,
+  onServing,
+}: Run): Promise<End> {
   await checkPeerListen(config.peerListen)
   const composed = await composeNode(config, secret, log, { processes, cores })
   const { node, api } = composed
@@ -73,22 +81,25 @@ async function runOnce({ config, secret, log, asked, processes, cores, serves }:
   })
   await listen(api, config.listen)
   const started = new Promise<StartFailure | undefined>((resolve) => node.start(resolve))
-  serves?.(composed)
-  const early = await Promise.race([started, broken, asked])
+  onServing?.(composed)
+  const early = await Promise.race([started, broken, stopRequested])
   if (early === undefined) log.info('ready', readyFields(config))
-  const end = early ?? (await Promise.race([broken, asked.then(() => drain(api, config, log))]))
+  const end = early ?? (await Promise.race([broken, stopRequested.then(() => drain(api, config, log))]))
   if (end === 'asked') log.info('stopping')
   else if (end.kind === 'left') log.info('stopping', { reason: end.message })
   else log.error('stopping', { reason: end.message })
   // No new requests, those in flight finish, then the node closes. Where its storage is stuck neither can.
-  const late = setTimeout(() => giveUp(log, 'gave-up', 'stopping takes too long; giving up'), LONGEST_STOP_MS)
+  const late = setTimeout(
+    () => fatalExit(log, 'gave-up', 'stopping takes too long; giving up'),
+    STOP_TIMEOUT_MS,
+  )
   const isStuck = end !== 'asked' && end.kind === 'stuck'
   const stopNode = () => new Promise<void>((resolve) => node.stop(resolve))
   // A node that has left serves nothing any more. Its port closes last, which tells `leave --wait` that its directory is free.
   const hasLeft = end !== 'asked' && end.kind === 'left'
   if (hasLeft) await stopNode()
   await composed.api.close(isStuck ? limits.closeDrainMs : undefined)
-  if (isStuck) giveUp(log, 'gave-up', end.message)
+  if (isStuck) fatalExit(log, 'gave-up', end.message)
   if (!hasLeft) await stopNode()
   await endAudit(composed.audit, end === 'asked' ? undefined : end)
   clearTimeout(late)

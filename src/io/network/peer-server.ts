@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
-import { takeConnection, whenHeard } from '../../accept-connection.js'
+import { readFirstBytes, takeConnection } from '../../accept-connection.js'
 import { limits } from '../../limits.js'
 import type { Hello, SocketHandoff } from '../../ports/network.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
@@ -134,7 +134,7 @@ export class PeerServer {
     this.#unproven.set(socket, deadline.unref())
     socket.on('close', () => this.#forget(socket))
     socket.on('error', () => socket.destroy())
-    whenHeard(socket, (begun) => {
+    readFirstBytes(socket, (begun) => {
       const handOff = this.#options.socketHandoff?.(begun)
       if (handOff !== undefined) return handOff(socket)
       socket.unshift(begun)

@@ -7,7 +7,7 @@
  */
 
 import type { RefusedNode } from '../../cluster-json.js'
-import { coreName, isCoreName, machineName } from '../../core-names.js'
+import { coreName, hostName, isCoreName } from '../../core-names.js'
 import { limits } from '../../limits.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
@@ -137,7 +137,7 @@ export class MembershipService implements Service {
     const withOtherSecret = membership.state.facts
       .filter(({ id, name }) => ids.has(id) && !isCoreName(name))
       .map(({ id, name, peerAddress }) => {
-        const reason = `${machineName(membership.own.name)} refuses ${name}: their secrets differ`
+        const reason = `${hostName(membership.own.name)} refuses ${name}: their secrets differ`
         return { id, name, peerAddress, build: '', why: 'other-secret', reason } as const
       })
     return [...withOtherSecret, ...this.versions.refusedNodes]

@@ -26,7 +26,7 @@ export class Admission {
     this.#limiter = new Limiter(nowMs, {
       targetMs: limits.queueTargetMs,
       intervalMs: limits.queueIntervalMs,
-      least: limits.requestsAtLeast,
+      least: limits.minAdmittedRequests,
       most: limits.requestsInFlight,
     })
   }

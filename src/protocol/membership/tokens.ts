@@ -175,7 +175,7 @@ function decodeRecord(reader: ByteReader): TokenRecord {
     const exactScope = scope === 'status' && prefix.length > 1 ? EXACT_SCOPES[prefix[0]!] : undefined
     grants.push(exactScope ? { scope: exactScope, prefix: prefix.slice(1), exact: true } : { scope, prefix })
   }
-  if (grants.length > limits.tokenGrants) throw new WireError('a token has more scopes than it may')
+  if (grants.length > limits.tokenScopes) throw new WireError('a token has more scopes than it may')
   const record = { hash, name, madeMs, endsMs, revoked: state === 'revoked', grants }
   return state === 'byCertificate' ? { ...record, byCertificate: true } : record
 }

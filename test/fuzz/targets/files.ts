@@ -1,9 +1,9 @@
 /** Files: RocksDB's own, backups, and what people write. */
 
 import * as range from '../../../src/cli/commands/backup/range-file.js'
-import { entryIn, lineOf, NoEntry } from '../../../src/cli/commands/import-export/entry.js'
+import { entryIn, InvalidEntry, lineOf } from '../../../src/cli/commands/import-export/entry.js'
 import { UsageError } from '../../../src/cli/errors.js'
-import { JsonMistake, parseJsonObject } from '../../../src/cli/json-object.js'
+import { JsonSyntaxError, parseJsonObject } from '../../../src/cli/json-object.js'
 import { configurationFile } from '../../../src/cli/resolve.js'
 import { CODECS } from '../../../src/client/codecs.js'
 import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb-log.js'
@@ -122,7 +122,7 @@ const configurations: Target = {
     )
     const text = decoded(() => decodeText(bytes), TextFileError)
     if (text === undefined) return
-    const members = decoded(() => parseJsonObject(text), JsonMistake)
+    const members = decoded(() => parseJsonObject(text), JsonSyntaxError)
     if (members !== undefined) sameAsJson(text, members)
   },
 }
@@ -147,7 +147,7 @@ const lines: Target = {
   seeds: () => LINES.map((line) => Buffer.from(line)),
   words: [...JSON_WORDS, 'key64', 'value64', 'versions', '"value":', ',"meta":{}', '{"value":""}'],
   run(bytes) {
-    const entry = decoded(() => entryIn(bytes.toString()), NoEntry)
+    const entry = decoded(() => entryIn(bytes.toString()), InvalidEntry)
     if (entry === undefined) return
     const line = lineOf(entry)
     if (line.includes('\n')) throw new Error('an entry takes more than a line')

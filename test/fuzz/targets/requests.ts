@@ -1,7 +1,7 @@
 /** Fuzzes the parsers of client requests. */
 import { isDeepStrictEqual } from 'node:util'
 
-import { coreAsked, coreProtocol, isHeard } from '../../../src/core-address.js'
+import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../src/core-address.js'
 import { RotundaError } from '../../../src/errors.js'
 import { limits } from '../../../src/limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/msgpack.js'
@@ -274,8 +274,8 @@ const firstBytes: Target = {
   ],
   words: ['rotunda/', 'GET /2/'],
   run(bytes) {
-    if (!isHeard(bytes)) return
-    const core = coreAsked(bytes)
+    if (!hasRoutingBytes(bytes)) return
+    const core = requestedCore(bytes)
     if (core !== undefined && !(core > 0 && core < 1_000)) throw new Error(`process ${core} is asked for`)
   },
 }

@@ -10,15 +10,15 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   index: ['*'],
   testing: ['embedded', 'client', 'node', 'io', 'ports', 'base'],
   embedded: ['cli', 'server', 'client', 'node', 'io', 'ports', 'base'],
-  cli: ['findings', 'server', 'node', 'io', 'client', 'protocol', 'wire', 'kernel', 'ports', 'base'],
+  cli: ['diagnostics', 'server', 'node', 'io', 'client', 'protocol', 'wire', 'kernel', 'ports', 'base'],
   server: ['node', 'protocol', 'wire', 'kernel', 'ports', 'base'],
   node: ['protocol', 'wire', 'kernel', 'ports', 'base'],
   protocol: ['wire', 'kernel', 'base'],
   wire: ['kernel', 'base', '?ports'],
   io: ['ports', 'wire', 'kernel', 'base', 'native'],
   adapters: ['client', 'base'],
-  findings: ['wire', 'base'],
-  dashboard: ['findings', 'client', 'base'],
+  diagnostics: ['wire', 'base'],
+  dashboard: ['diagnostics', 'client', 'base'],
   client: ['base'],
   kernel: ['base', 'native'],
   ports: ['base'],
@@ -26,8 +26,17 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Layers without Node's own modules, and those without packages. */
-const NO_NODE = new Set(['protocol', 'wire', 'ports', 'client', 'findings', 'dashboard', 'node', 'kernel'])
-const NO_PACKAGE = new Set(['protocol', 'wire', 'ports', 'findings', 'dashboard', 'node', 'kernel', 'base'])
+const NO_NODE = new Set(['protocol', 'wire', 'ports', 'client', 'diagnostics', 'dashboard', 'node', 'kernel'])
+const NO_PACKAGE = new Set([
+  'protocol',
+  'wire',
+  'ports',
+  'diagnostics',
+  'dashboard',
+  'node',
+  'kernel',
+  'base',
+])
 
 /** Base files that pure layers lean on are pure themselves. */
 const PURE_BASE = new Set(['src/limits.ts', 'src/errors.ts'])

@@ -2,30 +2,30 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Invocation } from '../../../config.js'
-import { inTurn } from '../../concurrency.js'
+import { forEachConcurrently } from '../../concurrency.js'
 import { Fault } from '../../errors.js'
-import { complain, printJson, printLine } from '../../terminal.js'
-import { Bar, keysOf, size } from './bar.js'
+import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { Members } from './members.js'
+import { keysOf, ProgressBar, size } from './progress-bar.js'
 import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile, writeRange } from './range-file.js'
 import { RangeSource } from './range-source.js'
 
 /** Ranges under way: enough that no node waits for the one that asks. */
-const AT_ONCE = 6
+const CONCURRENCY = 6
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
   if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
   const members = await Members.find(settings.url)
   try {
-    const begun = await prepared(directory, members)
-    const manifest = await copied(directory, begun, members)
+    const begun = await prepareManifest(directory, members)
+    const manifest = await copyRanges(directory, begun, members)
     const { absent } = manifest
     if (settings.json) await printJson(manifest)
     else await printLine(summary(directory, manifest))
     if (absent.length === 0) return 0
-    complain(
+    printError(
       `${absent.join(', ')} could not be asked for everything: what only they held is not in the backup. Take another one, into another directory, when they answer again`,
     )
     return 1
@@ -44,7 +44,7 @@ async function ofDataDirectory(
   if (settings.json) await printJson(manifest)
   else await printLine(summary(directory, manifest))
   for (const damaged of manifest.absent)
-    complain(`${damaged} is damaged: the backup holds what could be read of it, and can be restored`)
+    printError(`${damaged} is damaged: the backup holds what could be read of it, and can be restored`)
   return manifest.absent.length === 0 ? 0 : 1
 }
 
@@ -53,10 +53,10 @@ function summary(directory: string, { rows, bytes, content }: manifests.Manifest
 }
 
 /** The manifest of a backup that was begun here and not ended, or a new one. */
-async function prepared(directory: string, members: Members): Promise<manifests.Manifest> {
+async function prepareManifest(directory: string, members: Members): Promise<manifests.Manifest> {
   await mkdir(directory, { recursive: true, mode: 0o700 })
   const found = await manifests.load(directory)
-  if (found !== undefined) return resumed(directory, found, members)
+  if (found !== undefined) return checkResumable(directory, found, members)
   const others = (await readdir(directory)).filter((name) => !name.endsWith(PARTIAL))
   if (others.length > 0)
     throw new Fault(`${directory} is not empty, and holds no backup: name another directory`)
@@ -81,7 +81,7 @@ async function prepared(directory: string, members: Members): Promise<manifests.
   return manifest
 }
 
-function resumed(directory: string, found: manifests.Manifest, members: Members): manifests.Manifest {
+function checkResumable(directory: string, found: manifests.Manifest, members: Members): manifests.Manifest {
   if (found.ended !== null)
     throw new Fault(`${directory} holds the backup of ${found.begun}, which is whole: name another directory`)
   if (found.directory !== undefined)
@@ -93,20 +93,20 @@ function resumed(directory: string, found: manifests.Manifest, members: Members)
   return found
 }
 
-async function copied(
+async function copyRanges(
   directory: string,
   begun: manifests.Manifest,
   members: Members,
 ): Promise<manifests.Manifest> {
   const source = new RangeSource(members, await members.ring())
-  const bar = new Bar('Backup', RANGES)
+  const bar = new ProgressBar('Backup', RANGES)
   let absent: readonly string[] = begun.absent
   const ends = new Map<number, RangeEnd>()
   try {
-    await inTurn(Array(RANGES).keys(), AT_ONCE, async (range) => {
+    await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
       const head = { backup: begun.backup, cluster: begun.cluster, range }
       const end =
-        (await finished(directory, begun, range)) ??
+        (await finishedRange(directory, begun, range)) ??
         (await writeRange(directory, head, source.read(range), bar))
       ends.set(range, end)
       bar.step()
@@ -127,7 +127,7 @@ async function copied(
 }
 
 /** A file that an earlier run has written, if it is whole and of this backup. */
-async function finished(
+async function finishedRange(
   directory: string,
   { backup: name }: manifests.Manifest,
   range: number,

@@ -13,9 +13,9 @@ import { WireError } from '../../../wire/bytes.js'
 import { Fault, UsageError } from '../../errors.js'
 import { hasData, ownerOf } from '../../startup/data-directory.js'
 import { mysqlServer, setAsideAtMs } from '../../startup/storage.js'
-import { complain } from '../../terminal.js'
-import { Bar } from './bar.js'
+import { printError } from '../../terminal.js'
 import * as manifests from './manifest.js'
+import { ProgressBar } from './progress-bar.js'
 import { PARTIAL, RANGES, type RangeEnd, writeRange } from './range-file.js'
 import { join as mergeObjects } from './range-source.js'
 import { StoredRows } from './stored-rows.js'
@@ -51,7 +51,7 @@ function databasesIn(data: string): string[] {
   const all = [data, ...subdirectories(data, (name) => CORE_DIRECTORY.test(name))]
   for (const directory of all)
     for (const aside of subdirectories(directory, (name) => setAsideAtMs(name) !== undefined))
-      complain(`${aside} is not included: name it with --data for a backup of its own`)
+      printError(`${aside} is not included: name it with --data for a backup of its own`)
   const found = all.filter(hasData)
   if (found.length === 0) throw new UsageError(`--data: ${data} is no data directory of a node`)
   return found
@@ -142,7 +142,7 @@ async function copy(
 ): Promise<manifests.Manifest> {
   await manifests.save(out, begun)
   const { backup, cluster } = begun
-  const bar = new Bar('Backup', RANGES)
+  const bar = new ProgressBar('Backup', RANGES)
   const ends = new Map<number, RangeEnd>()
   try {
     for (let range = 0; range < RANGES; range++) {

@@ -5,13 +5,13 @@ import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, RingJson } from '../../../cluster-json.js'
 import { Fault } from '../../errors.js'
-import { type Answer, ask, json, type Question, refusal } from '../../remote/http.js'
-import { type KnownMember, type Way, Ways } from '../../remote/member-routes.js'
+import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
+import { type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 
 export type Member = KnownMember
 
 /** The table in force, as one node has it. */
-export interface RingSeen {
+export interface RingSnapshot {
   readonly q: number
   readonly digest: string
   /** For each partition the ids of those who are read. */
@@ -19,21 +19,21 @@ export interface RingSeen {
 }
 
 /** How long one request may take a member, and all attempts together. */
-const PATIENCE_MS = 60_000
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 2_000
+const TIMEOUT_MS = 60_000
+const INITIAL_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 2_000
 /** A member that cannot be reached is tried so often, in every way; then it is away. */
 const REACHED_TRIES = 4
 /** Nodes behind one address may know different tables for a moment, and one of them may just have gone. */
-const LOOKS = 20
+const RING_ATTEMPTS = 20
 const ROUNDS = 4
 /** Busy, or starting; or a balancer that has not noticed yet that a node is gone, and sends the next request elsewhere. */
-const FOR_NOW = [502, 503, 504]
+const RETRY_STATUSES = [502, 503, 504]
 
 export class Members {
   readonly #url: URL
   readonly #agents: readonly [Agent, SecureAgent]
-  readonly #ways: Ways
+  readonly #routes: MemberRoutes
   #cluster: ClusterJson
   #members: readonly Member[] = []
   /** Ids of those whose patience was in vain: they are asked once, until they answer. */
@@ -44,9 +44,9 @@ export class Members {
     const kept = { keepAlive: true, maxSockets: 16 }
     const [plain, secure] = [new Agent(kept), new SecureAgent(kept)]
     this.#agents = [plain, secure]
-    this.#ways = new Ways(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
+    this.#routes = new MemberRoutes(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
     this.#cluster = cluster
-    this.#look(cluster)
+    this.#updateMembers(cluster)
   }
 
   static async find(url: URL): Promise<Members> {
@@ -79,12 +79,12 @@ export class Members {
   }
 
   /** Who is a member now, and the table in force: as the node that was named has it, or else the first that answers. */
-  async ring(): Promise<RingSeen> {
-    const own = await Promise.all(this.#members.map((member) => this.#ways.to(member)))
+  async ring(): Promise<RingSnapshot> {
+    const own = await Promise.all(this.#members.map((member) => this.#routes.to(member)))
     const urls = new Map([this.#url, ...own.flat().map(({ url }) => url)].map((url) => [url.href, url]))
     let fault: unknown
     for (let round = 0; round < ROUNDS; round++) {
-      if (round > 0) await sleep(FIRST_PAUSE_MS * 2 ** (round + 1))
+      if (round > 0) await sleep(INITIAL_BACKOFF_MS * 2 ** (round + 1))
       for (const url of urls.values()) {
         try {
           return await this.#ringOf(url)
@@ -97,8 +97,8 @@ export class Members {
     throw fault
   }
 
-  async #ringOf(url: URL): Promise<RingSeen> {
-    for (let looks = 0; looks < LOOKS; looks++) {
+  async #ringOf(url: URL): Promise<RingSnapshot> {
+    for (let attempts = 0; attempts < RING_ATTEMPTS; attempts++) {
       const cluster = await clusterOf(url)
       // Another node may listen at its address by now.
       if (cluster.clusterId !== this.clusterId)
@@ -107,11 +107,11 @@ export class Members {
       const ring = json<RingJson>(answer, url, ['members', 'partitions', 'ringDigest'])
       if (ring.ringDigest === cluster.ringDigest) {
         this.#cluster = cluster
-        this.#look(cluster)
+        this.#updateMembers(cluster)
         const owners = ring.partitions.map((indices) => indices.map((index) => ring.members[index]!.id))
         return { q: ring.q, digest: ring.ringDigest, owners }
       }
-      await sleep(FIRST_PAUSE_MS)
+      await sleep(INITIAL_BACKOFF_MS)
     }
     throw new Fault(`the table of owners at ${url.origin} keeps changing`)
   }
@@ -126,25 +126,25 @@ export class Members {
   }
 
   /** Tried again while it is busy or starting; undefined: it is away. Anything else than success is a Fault. */
-  async ask(member: Member, question: Question): Promise<Answer | undefined> {
-    const untilMs = performance.now() + PATIENCE_MS
-    let pauseMs = FIRST_PAUSE_MS
+  async ask(member: Member, httpRequest: HttpRequest): Promise<HttpResponse | undefined> {
+    const untilMs = performance.now() + TIMEOUT_MS
+    let pauseMs = INITIAL_BACKOFF_MS
     let unreached = 0
     for (;;) {
-      const ways = await this.#ways.to(member)
-      const way: Way | undefined = ways[unreached % ways.length]
-      const answer = way && (await this.#ways.ask(way, member, question))
+      const routes = await this.#routes.to(member)
+      const route: Route | undefined = routes[unreached % routes.length]
+      const answer = route && (await this.#routes.ask(route, member, httpRequest))
       if (answer === undefined) unreached++
       else if (answer.status === 200) {
         this.#silent.delete(member.id)
         return answer
-      } else if (!FOR_NOW.includes(answer.status)) throw refusal(answer, this.#url)
+      } else if (!RETRY_STATUSES.includes(answer.status)) throw refusal(answer, this.#url)
       if (unreached >= REACHED_TRIES || performance.now() >= untilMs || this.#silent.has(member.id)) {
         this.#silent.add(member.id)
         return undefined
       }
       await sleep(pauseMs)
-      pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)
+      pauseMs = Math.min(MAX_BACKOFF_MS, pauseMs * 2)
     }
   }
 
@@ -153,22 +153,22 @@ export class Members {
     const cluster = await clusterOf(this.#url).catch((error: unknown) => {
       if (!(error instanceof Fault)) throw error
     })
-    if (cluster !== undefined && cluster.clusterId === this.clusterId) this.#look(cluster)
+    if (cluster !== undefined && cluster.clusterId === this.clusterId) this.#updateMembers(cluster)
     return this.member(id) !== undefined
   }
 
   /** A machine that has not come yet has nothing, and nobody could ask it. */
-  #look({ members }: ClusterJson): void {
+  #updateMembers({ members }: ClusterJson): void {
     this.#members = members.filter(({ status, address }) => status !== 'removed' && address !== '')
-    this.#ways.know(this.#members)
+    this.#routes.setMembers(this.#members)
   }
 }
 
-async function page(url: URL, path: string): Promise<Answer> {
+async function page(url: URL, path: string): Promise<HttpResponse> {
   for (let round = 1; ; round++) {
     const answer = await ask(url, { method: 'GET', path })
-    if (!FOR_NOW.includes(answer.status) || round === ROUNDS) return answer
-    await sleep(FIRST_PAUSE_MS * 2 ** round)
+    if (!RETRY_STATUSES.includes(answer.status) || round === ROUNDS) return answer
+    await sleep(INITIAL_BACKOFF_MS * 2 ** round)
   }
 }
 

@@ -17,7 +17,7 @@ import { syncFile } from '../../../io/files.js'
 import { crc32c } from '../../../kernel/index.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../../wire/backup-rows.js'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.js'
-import type { Bar } from './bar.js'
+import type { ProgressBar } from './progress-bar.js'
 
 export const RANGES = 256
 const MAGIC = Buffer.from('RTNDBKUP')
@@ -29,8 +29,8 @@ export const BLOCK_HEAD_BYTES = 21
 export const END_BYTES = 1 + 8 + 8 + 32 + 32
 const TEXT_BYTES = 64
 /** The longest head; the most that a block may hold: one object of the largest kind goes alone. */
-const MOST_HEAD_BYTES = 1024
-const MOST_BLOCK_BYTES = 64 * 1024 * 1024
+const MAX_HEAD_BYTES = 1024
+const MAX_BLOCK_BYTES = 64 * 1024 * 1024
 
 export interface RangeHead {
   /** Names of the backup and of the cluster, 32 hex digits each. */
@@ -84,7 +84,7 @@ export function decodePrefix(bytes: Uint8Array): { readonly length: number; read
   const reader = new ByteReader(bytes)
   if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new WireError('it does not begin as one')
   const found = { length: reader.u32(), seed: reader.u32() }
-  if (found.length > MOST_HEAD_BYTES) throw new WireError('its head is damaged')
+  if (found.length > MAX_HEAD_BYTES) throw new WireError('its head is damaged')
   return found
 }
 
@@ -115,10 +115,7 @@ export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'e
   if (kind === END) return 'end'
   if (kind !== BLOCK || bytes.length < BLOCK_HEAD_BYTES) throw new WireError('the head of a block is damaged')
   const head = { number: reader.u32(), rows: reader.u32(), length: reader.u32(), checksum: reader.u32() }
-  if (
-    reader.u32() !== crc32c(bytes.subarray(0, BLOCK_HEAD_BYTES - 4), seed) ||
-    head.length > MOST_BLOCK_BYTES
-  )
+  if (reader.u32() !== crc32c(bytes.subarray(0, BLOCK_HEAD_BYTES - 4), seed) || head.length > MAX_BLOCK_BYTES)
     throw new WireError('the head of a block is damaged')
   return head
 }
@@ -239,7 +236,7 @@ export async function writeRange(
   directory: string,
   head: RangeHead,
   pages: AsyncIterable<readonly CopiedRow[]>,
-  bar: Bar,
+  bar: ProgressBar,
 ): Promise<RangeEnd> {
   const writer = await RangeFileWriter.create(directory, head)
   try {

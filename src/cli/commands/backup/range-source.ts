@@ -13,11 +13,11 @@ import { digestOf, mergeObjects, mergeObjectsBound } from '../../../kernel/index
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
 import { Fault } from '../../errors.js'
-import type { Member, Members, RingSeen } from './members.js'
+import type { Member, Members, RingSnapshot } from './members.js'
 
 const PAGE_MS = 20_000
 const TRIES = 60
-const AGAIN_MS = 500
+const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 const HASH_BITS = 16
 
@@ -32,22 +32,22 @@ interface Chunk extends Range {
 }
 
 /** All that one member shows of a range. */
-interface Shown {
+interface MemberRows {
   readonly rows: readonly CopiedRow[]
   readonly incomplete: boolean
 }
 
 /** The chunk cannot be read as things are now; in a while it may be. */
-class NotNow extends Error {}
+class RetryLater extends Error {}
 
 export class RangeSource {
   /** Names of members that could not be asked for something. */
   readonly absent = new Set<string>()
   readonly #members: Members
-  #ring: RingSeen
+  #ring: RingSnapshot
   #turn = 0
 
-  constructor(members: Members, ring: RingSeen) {
+  constructor(members: Members, ring: RingSnapshot) {
     this.#members = members
     this.#ring = ring
   }
@@ -69,10 +69,10 @@ export class RangeSource {
       try {
         return await this.#attempt(from, end)
       } catch (error) {
-        if (!(error instanceof NotNow)) throw error
+        if (!(error instanceof RetryLater)) throw error
         why = error.message
       }
-      if (tries > 0) await sleep(AGAIN_MS)
+      if (tries > 0) await sleep(RETRY_MS)
       this.#ring = await this.#members.ring()
     }
     throw new Fault(
@@ -84,9 +84,9 @@ export class RangeSource {
     const ring = this.#ring
     const partition = partitionOf(from, ring.q)
     const whole = { from, to: earlier(endOfPartition(partition, ring.q), end) }
-    const kept = await this.#kept(whole)
+    const hints = await this.#hints(whole)
     const owners = this.#ownersOf(ring, partition)
-    const first = await this.#firstPage(owners, { from, to: kept.to }, ring)
+    const first = await this.#firstPage(owners, { from, to: hints.to }, ring)
     const { to } = first
     const others = owners.filter((owner) => owner !== first.owner)
     const shown = await Promise.all(
@@ -95,20 +95,20 @@ export class RangeSource {
     const complete = shown.filter((one) => one !== undefined && !one.incomplete).length
     const needed = quorum(ring.owners[partition]!.length)
     const got = complete + (first.page.incomplete ? 0 : 1)
-    if (got < needed) throw new NotNow(`${got} of their owners can be read, and ${needed} are needed`)
-    const further = [...shown.flatMap((one) => one?.rows ?? []), ...kept.rows.filter(isBefore(to))]
+    if (got < needed) throw new RetryLater(`${got} of their owners can be read, and ${needed} are needed`)
+    const further = [...shown.flatMap((one) => one?.rows ?? []), ...hints.rows.filter(isBefore(to))]
     return { from, to, rows: further.length === 0 ? first.page.rows : joined(first.page.rows, further) }
   }
 
   /** Another one begins each time: the rows themselves come from all of them in turn. */
-  #ownersOf({ owners }: RingSeen, partition: number): Member[] {
+  #ownersOf({ owners }: RingSnapshot, partition: number): Member[] {
     const ids = owners[partition]!
     this.#turn++
     return ids.flatMap((_, index) => this.#members.member(ids[(index + this.#turn) % ids.length]!) ?? [])
   }
 
   /** What is kept for others, as far as all could show it. */
-  async #kept({ from, to }: Range): Promise<Chunk> {
+  async #hints({ from, to }: Range): Promise<Chunk> {
     const pages = await Promise.all(
       this.#members.all.map((member) => this.#soundPage(member, 'kept', { from, to })),
     )
@@ -121,42 +121,47 @@ export class RangeSource {
   async #soundPage(member: Member, of: string, range: Range): Promise<CopiedPage | undefined> {
     const page = await this.#page(member, of, range)
     if (page?.incomplete !== true) return page
-    await sleep(AGAIN_MS)
+    await sleep(RETRY_MS)
     const again = await this.#page(member, of, range)
     if (again?.incomplete === true) this.absent.add(member.name)
     return again
   }
 
-  async #firstPage(owners: readonly Member[], range: Range, ring: RingSeen) {
+  async #firstPage(owners: readonly Member[], range: Range, ring: RingSnapshot) {
     for (const owner of owners) {
       const page = await this.#page(owner, 'rows', range)
       if (page === undefined) continue
-      if (page.ring !== ring.digest) throw new NotNow('the table of owners keeps changing')
+      if (page.ring !== ring.digest) throw new RetryLater('the table of owners keeps changing')
       return { owner, page, to: page.next.length === 0 ? range.to : page.next }
     }
-    throw new NotNow('none of their owners can be reached')
+    throw new RetryLater('none of their owners can be reached')
   }
 
   /** What another owner holds that differs from the first one's rows; undefined: it is away. */
   async #compared(
     owner: Member,
     range: Range,
-    ring: RingSeen,
+    ring: RingSnapshot,
     first: CopiedPage,
-  ): Promise<Shown | undefined> {
+  ): Promise<MemberRows | undefined> {
     const digests = await this.#pages(owner, 'digests', range, ring)
     if (digests === undefined || isAlike(first.rows, digests.rows)) return digests && { ...digests, rows: [] }
     return this.#pages(owner, 'rows', range, ring)
   }
 
-  async #pages(owner: Member, of: string, { from, to }: Range, ring: RingSeen): Promise<Shown | undefined> {
+  async #pages(
+    owner: Member,
+    of: string,
+    { from, to }: Range,
+    ring: RingSnapshot,
+  ): Promise<MemberRows | undefined> {
     const rows: CopiedRow[] = []
     let incomplete = false
     let at = from
     for (;;) {
       const page = await this.#page(owner, of, { from: at, to })
       if (page === undefined) return undefined
-      if (page.ring !== ring.digest) throw new NotNow('the table of owners keeps changing')
+      if (page.ring !== ring.digest) throw new RetryLater('the table of owners keeps changing')
       for (const row of page.rows) rows.push(row)
       incomplete ||= page.incomplete
       if (page.next.length === 0) return { rows, incomplete }
@@ -204,7 +209,7 @@ function joined(rows: readonly CopiedRow[], further: readonly CopiedRow[]): Copi
 export function join(one: Uint8Array, other: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(mergeObjectsBound(one, other))
   const length = mergeObjects(one, other, bytes)
-  if (length <= 0) throw new NotNow('an owner showed a damaged object')
+  if (length <= 0) throw new RetryLater('an owner showed a damaged object')
   return bytes.subarray(0, length)
 }
 

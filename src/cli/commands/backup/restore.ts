@@ -7,18 +7,18 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Invocation } from '../../../config.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
-import { inTurn } from '../../concurrency.js'
+import { forEachConcurrently } from '../../concurrency.js'
 import { Fault } from '../../errors.js'
 import { json } from '../../remote/http.js'
-import { complain, printJson, printLine } from '../../terminal.js'
-import { Bar, count, keysOf } from './bar.js'
+import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { type Manifest, replaceFile } from './manifest.js'
 import { type Member, Members } from './members.js'
+import { count, keysOf, ProgressBar } from './progress-bar.js'
 import { type Block, RANGES, rangeName, readRangeFile, type Verdict } from './range-file.js'
 
 /** Ranges under way: while a block of one is with a node, the next of another is read. */
-const AT_ONCE = 4
+const CONCURRENCY = 4
 
 interface DamagedFile {
   readonly name: string
@@ -49,7 +49,7 @@ interface Restore {
   readonly salvage: boolean
   readonly target: RestoreTarget
   readonly progress: RestoreProgress
-  readonly bar: Bar
+  readonly bar: ProgressBar
   readonly counts: { keys: number; written: number; known: number; held: number }
   readonly damaged: DamagedFile[]
 }
@@ -64,12 +64,12 @@ export async function restore({ settings, operands }: Invocation): Promise<numbe
     const target = await RestoreTarget.find(members, manifest, allowReaped)
     const progress = await RestoreProgress.load(directory, of)
     const skipped = progress.size
-    if (skipped > 0) complain(`goes on where it was stopped: ${skipped} of ${RANGES} ranges are done`)
-    const bar = new Bar('Restore', RANGES)
+    if (skipped > 0) printError(`goes on where it was stopped: ${skipped} of ${RANGES} ranges are done`)
+    const bar = new ProgressBar('Restore', RANGES)
     const counts = { keys: 0, written: 0, known: 0, held: 0 }
     const work = { directory, manifest, salvage, target, progress, bar, counts, damaged: [] }
     try {
-      await inTurn(Array(RANGES).keys(), AT_ONCE, (range) => restoreRange(work, range))
+      await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, (range) => restoreRange(work, range))
     } finally {
       bar.stop()
     }
@@ -149,9 +149,9 @@ async function told(report: Report, json: boolean): Promise<number> {
     const what = restored
       ? `${keysOf(intact)} of it ${intact === 1 ? 'was' : 'were'} restored`
       : 'nothing of it was restored; --salvage restores what can be read'
-    complain(`${name} is damaged (${damage.join('; ')}): ${what}`)
+    printError(`${name} is damaged (${damage.join('; ')}): ${what}`)
   }
-  if (held > 0) complain(heldText(held, canTell))
+  if (held > 0) printError(heldText(held, canTell))
   return held > 0 || damaged.length > 0 ? 1 : 0
 }
 
@@ -176,7 +176,7 @@ export interface Outcome {
   readonly failed: number
 }
 
-interface Way {
+interface Route {
   readonly member: Member
   readonly mark: HistoryMark | undefined
 }
@@ -187,21 +187,21 @@ const TRIES = 5
 
 export class RestoreTarget {
   readonly #members: Members
-  readonly #ways: readonly Way[]
+  readonly #routes: readonly Route[]
   /** A member vouches for what it lets pass; else every key is looked at as one that may have been deleted. */
   readonly canTell: boolean
   readonly #allowReaped: boolean
   #turn = 0
 
-  private constructor(members: Members, ways: readonly Way[], canTell: boolean, allowReaped: boolean) {
+  private constructor(members: Members, routes: readonly Route[], canTell: boolean, allowReaped: boolean) {
     this.#members = members
-    this.#ways = ways
+    this.#routes = routes
     this.canTell = canTell
     this.#allowReaped = allowReaped
   }
 
   static async find(members: Members, manifest: Manifest, allowReaped: boolean): Promise<RestoreTarget> {
-    const ways = await Promise.all(
+    const routes = await Promise.all(
       members.all.map(async (member) => {
         const history = await members.history(member)
         const noted = manifest.members.find(({ id }) => id === member.id)
@@ -212,7 +212,7 @@ export class RestoreTarget {
         return { member, mark, isHere: history !== undefined, knowsAll: history?.fromFoundation === true }
       }),
     )
-    const here = ways.filter(({ isHere }) => isHere)
+    const here = routes.filter(({ isHere }) => isHere)
     const able = here.filter(({ mark, knowsAll }) => mark !== undefined || knowsAll)
     if (here.length === 0)
       throw new Fault('no member of the cluster can be asked: see how they are with "rotunda status"')
@@ -223,7 +223,7 @@ export class RestoreTarget {
   async send({ count, rows }: Block): Promise<Outcome> {
     let last: Outcome | undefined
     for (let tries = 0; tries < TRIES; tries++) {
-      const { member, mark } = this.#ways[this.#turn++ % this.#ways.length]!
+      const { member, mark } = this.#routes[this.#turn++ % this.#routes.length]!
       const answer = await this.#members.ask(member, {
         method: 'POST',
         path: '/v1/cluster/restore',
@@ -252,9 +252,9 @@ export class RestoreTarget {
 /** How far a restore has come, beside the backup: stopped and begun again, it goes on. At its end the file goes. */
 
 /** An older one is not gone on with: what was there a day ago may have been lost since, and would not be restored again. */
-const LONGEST_MS = 24 * 3_600_000
+const MAX_PROGRESS_AGE_MS = 24 * 3_600_000
 
-interface Kept {
+interface SavedProgress {
   readonly backup: string
   readonly cluster: string
   readonly allowReaped: boolean
@@ -263,7 +263,7 @@ interface Kept {
   readonly done: Readonly<Record<string, number>>
 }
 
-export type RestoreOf = Pick<Kept, 'backup' | 'cluster' | 'allowReaped'>
+export type RestoreOf = Pick<SavedProgress, 'backup' | 'cluster' | 'allowReaped'>
 
 export class RestoreProgress {
   readonly #path: string
@@ -272,24 +272,24 @@ export class RestoreProgress {
   readonly #done = new Map<number, number>()
   #saving: Promise<void> = Promise.resolve()
   /** Where nothing can be written beside the backup, the restore goes without. */
-  #isKept = true
+  #canSave = true
 
-  private constructor(path: string, of: RestoreOf, kept: Kept | undefined) {
+  private constructor(path: string, of: RestoreOf, saved: SavedProgress | undefined) {
     this.#path = path
     this.#of = of
-    this.#begunMs = kept?.begunMs ?? Date.now()
-    for (const [range, held] of Object.entries(kept?.done ?? {})) this.#done.set(Number(range), held)
+    this.#begunMs = saved?.begunMs ?? Date.now()
+    for (const [range, held] of Object.entries(saved?.done ?? {})) this.#done.set(Number(range), held)
   }
 
   static async load(directory: string, of: RestoreOf): Promise<RestoreProgress> {
     const path = join(directory, `restore-${of.cluster.slice(0, 16)}.progress`)
-    const kept = await readFile(path, 'utf8').then(parsed, () => undefined)
+    const saved = await readFile(path, 'utf8').then(parsed, () => undefined)
     const isOurs =
-      kept?.backup === of.backup &&
-      kept.cluster === of.cluster &&
-      kept.allowReaped === of.allowReaped &&
-      Date.now() - kept.begunMs < LONGEST_MS
-    return new RestoreProgress(path, of, isOurs ? kept : undefined)
+      saved?.backup === of.backup &&
+      saved.cluster === of.cluster &&
+      saved.allowReaped === of.allowReaped &&
+      Date.now() - saved.begunMs < MAX_PROGRESS_AGE_MS
+    return new RestoreProgress(path, of, isOurs ? saved : undefined)
   }
 
   get size(): number {
@@ -313,17 +313,17 @@ export class RestoreProgress {
   }
 
   async #save(): Promise<void> {
-    if (!this.#isKept) return
-    const kept: Kept = { ...this.#of, begunMs: this.#begunMs, done: Object.fromEntries(this.#done) }
-    await replaceFile(this.#path, JSON.stringify(kept)).catch(() => {
-      this.#isKept = false
+    if (!this.#canSave) return
+    const saved: SavedProgress = { ...this.#of, begunMs: this.#begunMs, done: Object.fromEntries(this.#done) }
+    await replaceFile(this.#path, JSON.stringify(saved)).catch(() => {
+      this.#canSave = false
     })
   }
 }
 
-function parsed(text: string): Kept | undefined {
+function parsed(text: string): SavedProgress | undefined {
   try {
-    return JSON.parse(text) as Kept
+    return JSON.parse(text) as SavedProgress
   } catch {
     return undefined
   }

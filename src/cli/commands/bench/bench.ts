@@ -3,19 +3,19 @@ import { randomBytes } from 'node:crypto'
 import type { Client } from '../../../client/client.js'
 import type { Invocation } from '../../../config.js'
 import { isLoopback } from '../../../config-parsers.js'
-import { count } from '../../../findings/amounts.js'
-import { Room } from '../../concurrency.js'
-import { faultOf, listed, reach } from '../../remote/client.js'
+import { count } from '../../../diagnostics/amounts.js'
+import { ConcurrencyLimiter } from '../../concurrency.js'
+import { connectClient, faultOf, listKeys } from '../../remote/client.js'
 import { onStopSignals } from '../../stop-signal.js'
-import { complain, LiveLine, printJson, printLine, table } from '../../terminal.js'
+import { LiveLine, printError, printJson, printLine, table } from '../../terminal.js'
 import { Histogram } from './histogram.js'
-import { Load, type Wish } from './load.js'
+import { Load, type Workload } from './load.js'
 
 const BUCKET = 'rotunda-bench'
 const TIMEOUT_MS = 5_000
 const EXIT_INTERRUPTED = 130
 /** Before and after measuring. */
-const AT_ONCE = 256
+const CONCURRENCY = 256
 /** Clocks differ, and what is under way at the end takes a while. */
 const LEFT_AFTER_MS = 600_000
 const OF_A_RUN = /^([0-9a-z]{8})-[0-9a-f]{8}\//
@@ -25,7 +25,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
   // Keys say until when they are in use: what is older was left by one that was killed.
   const run = `${(Date.now() + seconds * 1_000).toString(36)}-${randomBytes(4).toString('hex')}/`
   const keyOf = (number: number) => `${run}${number}`
-  const wish: Wish = {
+  const workload: Workload = {
     bucket: BUCKET,
     keyOf,
     keys,
@@ -35,7 +35,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
     rate,
     seconds,
   }
-  const client = await reach(url, { timeoutMs: TIMEOUT_MS })
+  const client = await connectClient(url, { timeoutMs: TIMEOUT_MS })
   let load: Load | undefined
   let isStopped = false
   onStopSignals(
@@ -45,23 +45,23 @@ export async function bench({ settings }: Invocation): Promise<number> {
     },
     () => {
       process.stderr.write('\n')
-      complain(
+      printError(
         `stopped at once: keys stay in the bucket ${BUCKET}; the next bench after a while deletes them`,
       )
       process.exit(EXIT_INTERRUPTED)
     },
   )
   try {
-    await fill(new Load(client, wish), wish, () => isStopped)
+    await fill(new Load(client, workload), workload, () => isStopped)
     if (!isStopped) {
-      load = new Load(client, wish)
+      load = new Load(client, workload)
       const idle = performance.eventLoopUtilization()
       const line = new LiveLine(liveText(load, seconds))
       await load.run().finally(() => line.end())
       const busy = performance.eventLoopUtilization(idle).utilization
       const circumstances = { busy, isLocal: isLoopback(url.hostname.replace(/^\[|\]$/g, '')) }
-      if (settings.json) await printJson(resultJson(load, wish, circumstances))
-      else await printLine(resultText(load, wish, circumstances))
+      if (settings.json) await printJson(resultJson(load, workload, circumstances))
+      else await printLine(resultText(load, workload, circumstances))
     }
   } catch (error) {
     throw faultOf(error)
@@ -73,7 +73,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
 }
 
 /** Reads are to find something. One write at least shows whether there can be any. */
-async function fill(load: Load, { keys, keyOf, reads }: Wish, isStopped: () => boolean): Promise<void> {
+async function fill(load: Load, { keys, keyOf, reads }: Workload, isStopped: () => boolean): Promise<void> {
   await load.write(keyOf(0))
   const wanted = reads === 0 ? 1 : keys
   let written = 1
@@ -94,7 +94,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
   const line = new LiveLine(() => `last it deletes its keys: ${deleted}`)
   const decoder = new TextDecoder()
   async function* own() {
-    for await (const bytes of listed(client, BUCKET)) {
+    for await (const bytes of listKeys(client, BUCKET)) {
       const key = decoder.decode(bytes)
       const untilMs = Number.parseInt(OF_A_RUN.exec(key)?.[1] ?? 'zzzzzzzzz', 36)
       if (key.startsWith(run) || untilMs + LEFT_AFTER_MS < Date.now()) yield key
@@ -107,7 +107,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
       deleted++
     })
   } catch (error) {
-    complain(
+    printError(
       `keys stay in the bucket ${BUCKET}; the next bench after a while deletes them: ${(error as Error).message}`,
     )
   } finally {
@@ -117,17 +117,17 @@ async function cleanUp(client: Client, run: string): Promise<void> {
 
 /** Throws the first error, once nothing is under way any more. */
 async function each(keys: Iterable<string> | AsyncIterable<string>, work: (key: string) => Promise<void>) {
-  const room = new Room(AT_ONCE, Number.POSITIVE_INFINITY)
+  const limiter = new ConcurrencyLimiter(CONCURRENCY, Number.POSITIVE_INFINITY)
   let failed: { readonly error: unknown } | undefined
   for await (const key of keys) {
     if (failed !== undefined) break
-    await room.begin(0, () =>
+    await limiter.begin(0, () =>
       work(key).catch((error) => {
         failed ??= { error }
       }),
     )
   }
-  await room.empty()
+  await limiter.empty()
   if (failed !== undefined) throw failed.error
 }
 
@@ -175,7 +175,7 @@ function ms(valueUs: number): string {
   return `${(valueUs / 1_000).toFixed(valueUs < 10_000 ? 2 : valueUs < 100_000 ? 1 : 0)} ms`
 }
 
-export function resultText(load: Load, wish: Wish, circumstances: Circumstances): string {
+export function resultText(load: Load, workload: Workload, circumstances: Circumstances): string {
   const kinds: [string, Histogram][] = [
     ['reads', load.reads],
     ['writes', load.writes],
@@ -188,20 +188,20 @@ export function resultText(load: Load, wish: Wish, circumstances: Circumstances)
     ])
   const codes = [...load.failed].map(([code, times]) => `${code} ${number(times)}`).join(', ')
   const failed = load.failures === 0 ? [] : [`${number(load.failures)} failed: ${codes}`]
-  const below = [...failed, ...remarks(load, wish, circumstances)]
+  const below = [...failed, ...remarks(load, workload, circumstances)]
   return [
-    `${number(load.answered)} requests in ${load.seconds.toFixed(1)} s, ${pace(wish)}`,
+    `${number(load.answered)} requests in ${load.seconds.toFixed(1)} s, ${pace(workload)}`,
     '',
     table(['', 'PER SECOND', ...Object.keys(SHOWN), 'max'], rows),
     ...(below.length === 0 ? [] : ['', ...below]),
   ].join('\n')
 }
 
-function pace({ inFlight, rate }: Wish): string {
+function pace({ inFlight, rate }: Workload): string {
   return rate === undefined ? `${inFlight} under way at a time` : `${number(rate)} due a second`
 }
 
-function remarks(load: Load, { rate, inFlight }: Wish, { busy, isLocal }: Circumstances): string[] {
+function remarks(load: Load, { rate, inFlight }: Workload, { busy, isLocal }: Circumstances): string[] {
   const share = Math.round(100 * busy)
   return [
     ...(load.unsent > 0
@@ -218,7 +218,7 @@ function remarks(load: Load, { rate, inFlight }: Wish, { busy, isLocal }: Circum
   ]
 }
 
-export function resultJson(load: Load, wish: Wish, circumstances: Circumstances): object {
+export function resultJson(load: Load, workload: Workload, circumstances: Circumstances): object {
   const of = (histogram: Histogram) => ({
     count: histogram.total,
     perSecond: rounded(histogram.total / load.seconds),
@@ -227,7 +227,7 @@ export function resultJson(load: Load, wish: Wish, circumstances: Circumstances)
       ['max', histogram.largestUs / 1_000],
     ]),
   })
-  const { keys, valueBytes, inFlight, rate = null } = wish
+  const { keys, valueBytes, inFlight, rate = null } = workload
   return {
     seconds: rounded(load.seconds),
     ...{ keys, valueBytes, inFlight, rate },
@@ -235,7 +235,7 @@ export function resultJson(load: Load, wish: Wish, circumstances: Circumstances)
     writes: of(load.writes),
     failed: Object.fromEntries(load.failed),
     unsent: load.unsent,
-    remarks: remarks(load, wish, circumstances),
+    remarks: remarks(load, workload, circumstances),
   }
 }
 

@@ -5,7 +5,7 @@ import type { Client } from '../../../client/client.js'
 import { RotundaError } from '../../../client/errors.js'
 import { Histogram } from './histogram.js'
 
-export interface Wish {
+export interface Workload {
   readonly bucket: string
   /** Of the key with this number. */
   readonly keyOf: (number: number) => string
@@ -25,21 +25,21 @@ export class Load {
   /** How many failed with which code. */
   readonly failed = new Map<string, number>()
   readonly #client: Client
-  readonly #wish: Wish
+  readonly #workload: Workload
   /** More than one value has, so that they differ. */
   readonly #bytes: Uint8Array
   readonly #pace: Pace
 
-  constructor(client: Client, wish: Wish) {
+  constructor(client: Client, workload: Workload) {
     this.#client = client
-    this.#wish = wish
-    this.#bytes = randomText(wish.valueBytes + 4_096)
-    this.#pace = new Pace(wish.rate, wish.seconds * 1_000)
+    this.#workload = workload
+    this.#bytes = randomText(workload.valueBytes + 4_096)
+    this.#pace = new Pace(workload.rate, workload.seconds * 1_000)
   }
 
   /** Resolves when all is answered. */
   async run(): Promise<void> {
-    await Promise.all(Array.from({ length: this.#wish.inFlight }, () => this.#worker()))
+    await Promise.all(Array.from({ length: this.#workload.inFlight }, () => this.#worker()))
   }
 
   /** What is under way is still answered. */
@@ -62,7 +62,7 @@ export class Load {
 
   /** Requests that were due and never sent. */
   get unsent(): number {
-    const { rate } = this.#wish
+    const { rate } = this.#workload
     return rate === undefined ? 0 : Math.max(0, Math.floor(rate * this.seconds) - this.#pace.due)
   }
 
@@ -75,7 +75,7 @@ export class Load {
   }
 
   async #request(sinceMs: number): Promise<void> {
-    const { reads, keys, bucket, keyOf } = this.#wish
+    const { reads, keys, bucket, keyOf } = this.#workload
     const isRead = Math.random() < reads
     const key = keyOf(Math.floor(Math.random() * keys))
     try {
@@ -90,7 +90,7 @@ export class Load {
   }
 
   async write(key: string): Promise<void> {
-    const { bucket, valueBytes } = this.#wish
+    const { bucket, valueBytes } = this.#workload
     const at = Math.floor(Math.random() * (this.#bytes.length - valueBytes))
     const value = this.#bytes.subarray(at, at + valueBytes)
     const operation = this.#client.operation()

@@ -9,8 +9,8 @@
 import { isUtf8 } from 'node:buffer'
 import { time } from '../../../config-parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
-import { JsonMistake, parseJsonObject } from '../../json-object.js'
-import { complain } from '../../terminal.js'
+import { JsonSyntaxError, parseJsonObject } from '../../json-object.js'
+import { printError } from '../../terminal.js'
 
 export interface Version {
   readonly value: Uint8Array
@@ -29,7 +29,7 @@ export interface Entry {
 }
 
 /** Why a line is no entry, for whoever wrote it. */
-export class NoEntry extends Error {
+export class InvalidEntry extends Error {
   override name = 'NoEntry'
 }
 
@@ -98,26 +98,26 @@ const OF_ENTRY = ['key', 'key64', 'versions', ...OF_VERSION]
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Throws NoEntry. */
+/** Throws InvalidEntry. */
 export function entryIn(line: string): Entry {
   const fields = parsed(line)
   const key = bytesOf(fields, 'key', 'key64')
   if (typeof key !== 'string' && !(key instanceof Uint8Array))
-    throw new NoEntry(`its key is ${JSON.stringify(key)}: write it as a text, "${String(key)}"`)
-  if (key.length === 0) throw new NoEntry('its key is empty')
+    throw new InvalidEntry(`its key is ${JSON.stringify(key)}: write it as a text, "${String(key)}"`)
+  if (key.length === 0) throw new InvalidEntry('its key is empty')
   const { versions } = fields
   if (versions === undefined) {
     refuseUnknown(fields, OF_ENTRY)
     return { key: Buffer.from(key), versions: [versionIn(fields, () => sourceOf(line, 'value'))] }
   }
   const isList = Array.isArray(versions) && versions.length > 0
-  if (!isList) throw new NoEntry('its versions are no list of some')
+  if (!isList) throw new InvalidEntry('its versions are no list of some')
   refuseUnknown(fields, ['key', 'key64', 'versions'])
   const sources = elementsOf(sourceOf(line, 'versions'))
   return {
     key: Buffer.from(key),
     versions: versions.map((version: unknown, index) => {
-      if (!isObject(version)) throw new NoEntry('one of its versions is no object')
+      if (!isObject(version)) throw new InvalidEntry('one of its versions is no object')
       refuseUnknown(version, OF_VERSION)
       return versionIn(version, () => sourceOf(sources[index]!, 'value'))
     }),
@@ -133,10 +133,10 @@ function parsed(line: string): Fields {
   try {
     value = JSON.parse(line)
   } catch {
-    throw new NoEntry(mistakeIn(line))
+    throw new InvalidEntry(mistakeIn(line))
   }
   if (isObject(value)) return value
-  throw new NoEntry('it is no JSON object such as {"key": "a", "value": "b"}')
+  throw new InvalidEntry('it is no JSON object such as {"key": "a", "value": "b"}')
 }
 
 /** What this reader says is the same on every version of Node. */
@@ -149,7 +149,7 @@ function mistakeIn(line: string): string {
     parseJsonObject(line)
     return 'it is no JSON'
   } catch (error) {
-    if (!(error instanceof JsonMistake)) throw error
+    if (!(error instanceof JsonSyntaxError)) throw error
     return `it is no JSON (column ${error.at + 1}): ${error.message.replace('the file ends', 'the line ends')}`
   }
 }
@@ -157,7 +157,7 @@ function mistakeIn(line: string): string {
 function refuseUnknown(fields: Fields, known: readonly string[]): void {
   const unknown = Object.keys(fields).find((name) => !known.includes(name))
   if (unknown !== undefined)
-    throw new NoEntry(
+    throw new InvalidEntry(
       `nothing is known of its field ${JSON.stringify(unknown.slice(0, 40))}; there are ${known.join(', ')}`,
     )
 }
@@ -165,15 +165,16 @@ function refuseUnknown(fields: Fields, known: readonly string[]): void {
 /** The text, or the bytes of the field that has them in base64, in either alphabet. */
 function bytesOf(fields: Fields, name: string, name64: string): unknown {
   const [plain, encoded] = [fields[name], fields[name64]]
-  if (plain === undefined && encoded === undefined) throw new NoEntry(`it has no ${name}`)
-  if (plain !== undefined && encoded !== undefined) throw new NoEntry(`it has both ${name} and ${name64}`)
+  if (plain === undefined && encoded === undefined) throw new InvalidEntry(`it has no ${name}`)
+  if (plain !== undefined && encoded !== undefined)
+    throw new InvalidEntry(`it has both ${name} and ${name64}`)
   if (encoded === undefined) {
     if (typeof plain === 'string' && /\p{Surrogate}/u.test(plain))
-      throw new NoEntry(`its ${name} has half of a surrogate pair, which has no bytes`)
+      throw new InvalidEntry(`its ${name} has half of a surrogate pair, which has no bytes`)
     return plain
   }
   if (typeof encoded !== 'string' || !/^[\w+/-]*={0,2}$/.test(encoded))
-    throw new NoEntry(`its ${name64} is no base64`)
+    throw new InvalidEntry(`its ${name64} is no base64`)
   return Buffer.from(encoded, 'base64')
 }
 
@@ -184,12 +185,12 @@ function versionIn(fields: Fields, source: () => string): Version {
   const value = isBytes ? given : Buffer.from(isJson ? source() : given)
   const { contentType = isJson ? JSON_TYPE : undefined, contentEncoding, meta } = fields
   for (const [name, text] of Object.entries({ contentType, contentEncoding }))
-    if (text !== undefined && typeof text !== 'string') throw new NoEntry(`its ${name} is no text`)
+    if (text !== undefined && typeof text !== 'string') throw new InvalidEntry(`its ${name} is no text`)
   if (
     meta !== undefined &&
     !(isObject(meta) && Object.values(meta).every((text) => typeof text === 'string'))
   )
-    throw new NoEntry('its meta is no object of texts')
+    throw new InvalidEntry('its meta is no object of texts')
   return { value, contentType, contentEncoding, meta, ...expiryIn(fields) } as Version
 }
 
@@ -198,7 +199,7 @@ function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
   try {
     return { expiresAt: time(typeof expiresAt === 'string' ? expiresAt : JSON.stringify(expiresAt)) }
   } catch (error) {
-    throw new NoEntry(`its expiresAt ${(error as Error).message}`)
+    throw new InvalidEntry(`its expiresAt ${(error as Error).message}`)
   }
 }
 
@@ -239,26 +240,26 @@ function endOfText(json: string, start = json.indexOf('"')): number {
 
 /** What an import or an export had to leave out, each with its reason: the first ones by name, the others by their number. */
 
-const MOST_TOLD = 20
+const MAX_REPORTED = 20
 
-export interface Left {
+export interface SkippedEntry {
   /** A line, a file or a key. */
   readonly what: string
   readonly reason: string
 }
 
-export class LeftOut {
-  readonly told: Left[] = []
+export class SkippedEntries {
+  readonly told: SkippedEntry[] = []
   count = 0
 
   add(what: string, reason: string): void {
     this.count++
-    if (this.told.length < MOST_TOLD) this.told.push({ what, reason })
+    if (this.told.length < MAX_REPORTED) this.told.push({ what, reason })
   }
 
-  complain(): void {
-    for (const { what, reason } of this.told) complain(`${what}: ${reason}`)
+  printError(): void {
+    for (const { what, reason } of this.told) printError(`${what}: ${reason}`)
     const more = this.count - this.told.length
-    if (more > 0) complain(`and ${more} more`)
+    if (more > 0) printError(`and ${more} more`)
   }
 }

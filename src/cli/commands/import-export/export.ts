@@ -2,20 +2,20 @@
 
 import type { Client } from '../../../client/client.js'
 import type { Invocation } from '../../../config.js'
-import { bytesText, duration } from '../../../findings/amounts.js'
+import { bytesText, duration } from '../../../diagnostics/amounts.js'
 import { limits } from '../../../limits.js'
-import { faultOf, listed, reach } from '../../remote/client.js'
-import { complain, jsonText, LiveLine, oneLine, print } from '../../terminal.js'
-import { type Entry, LeftOut, NoEntry } from './entry.js'
+import { connectClient, faultOf, listKeys } from '../../remote/client.js'
+import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
+import { type Entry, InvalidEntry, SkippedEntries } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
 
 /** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
 export async function exportEntries({ settings, operands }: Invocation): Promise<number> {
   const [bucket, to] = operands as [string, string]
-  const client = await reach(settings.url, { timeoutMs: PATIENCE_MS })
+  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
   const sink = (await isDirectoryMeant(to)) ? await toDirectory(to) : await toLines(to)
   const reader = new Reader(client, bucket, sink)
   const begunMs = performance.now()
@@ -24,7 +24,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   const stopped = () => {
     line.end()
     sink.abandon()
-    complain('stopped: what was exported is not whole')
+    printError('stopped: what was exported is not whole')
     process.exit(EXIT_INTERRUPTED)
   }
   process.once('SIGINT', stopped)
@@ -40,9 +40,9 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
     await client.close()
   }
   const { keys, bytes, leftOut } = reader
-  leftOut.complain()
+  leftOut.printError()
   if (keys + leftOut.count === 0)
-    complain(`no key is in ${bucket}${settings.prefix ? ' that begins so' : ''}`)
+    printError(`no key is in ${bucket}${settings.prefix ? ' that begins so' : ''}`)
   const told = settings.json
     ? jsonText({
         ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },
@@ -69,15 +69,15 @@ function summaryText(bucket: string, to: string, { keys, bytes, leftOut }: Reade
 
 /** Reads the keys of a bucket, many at a time, and gives them on in their order. */
 
-const MOST_AT_ONCE = 256
+const MAX_CONCURRENCY = 256
 /** Values that are read ahead take about so much, as far as the last ones tell. */
-const BYTES_AT_ONCE = 32 * 1024 * 1024
+const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
 export class Reader {
   readonly #client: Client
   readonly #bucket: string
   readonly #sink: Sink
-  readonly leftOut = new LeftOut()
+  readonly leftOut = new SkippedEntries()
   keys = 0
   bytes = 0
   /** Nothing is known of them at first. */
@@ -92,9 +92,9 @@ export class Reader {
   /** Throws what a call of the client was refused with. */
   async read(prefix: string | undefined): Promise<void> {
     const ahead: Promise<() => Promise<void>>[] = []
-    for await (const key of listed(this.#client, this.#bucket, prefix)) {
+    for await (const key of listKeys(this.#client, this.#bucket, prefix)) {
       ahead.push(this.#made(key))
-      while (ahead.length >= Math.min(MOST_AT_ONCE, BYTES_AT_ONCE / this.#largestBytes))
+      while (ahead.length >= Math.min(MAX_CONCURRENCY, MAX_BYTES_IN_FLIGHT / this.#largestBytes))
         await (await ahead.shift()!)()
     }
     for (const made of ahead) await (await made)()
@@ -118,7 +118,7 @@ export class Reader {
       }
     } catch (error) {
       return async () => {
-        if (!(error instanceof NoEntry)) throw error
+        if (!(error instanceof InvalidEntry)) throw error
         this.leftOut.add(Buffer.from(key).toString(), error.message)
       }
     }

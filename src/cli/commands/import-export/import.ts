@@ -7,19 +7,19 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import type { Client } from '../../../client/client.js'
 import { RotundaError } from '../../../client/errors.js'
 import type { Invocation } from '../../../config.js'
-import { bytesText, count, duration } from '../../../findings/amounts.js'
+import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import { whyUnreadable } from '../../../io/text-file.js'
 import { limits } from '../../../limits.js'
-import { Room } from '../../concurrency.js'
+import { ConcurrencyLimiter } from '../../concurrency.js'
 import { Fault } from '../../errors.js'
-import { faultOf, reach } from '../../remote/client.js'
-import { complain, LiveLine, oneLine, printJson, printLine } from '../../terminal.js'
+import { connectClient, faultOf } from '../../remote/client.js'
+import { LiveLine, oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { load as backupIn } from '../backup/manifest.js'
-import { type Entry, entryIn, LeftOut, NoEntry } from './entry.js'
+import { type Entry, entryIn, InvalidEntry, SkippedEntries } from './entry.js'
 import { linesOf } from './lines.js'
 
 /** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
 interface Source {
@@ -31,14 +31,14 @@ interface Source {
 export async function importEntries({ settings, operands }: Invocation): Promise<number> {
   const [bucket, from] = operands as [string, string]
   const source = await sourceOf(from)
-  const client = await reach(settings.url, { timeoutMs: PATIENCE_MS })
+  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
   const begunMs = performance.now()
   const writer = new Writer(client, bucket)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(writer, source.share(), seconds()))
   const stopped = () => {
     line.end()
-    complain(`stopped: ${count(writer.keys, 'key')} stored; the same command again stores them all`)
+    printError(`stopped: ${count(writer.keys, 'key')} stored; the same command again stores them all`)
     process.exit(EXIT_INTERRUPTED)
   }
   process.once('SIGINT', stopped)
@@ -55,10 +55,11 @@ export async function importEntries({ settings, operands }: Invocation): Promise
     await client.close()
   }
   const { keys, bytes, leftOut } = writer
-  leftOut.complain()
+  leftOut.printError()
   if (writer.expired > 0)
-    complain(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
-  if (keys + leftOut.count === 0) complain(`nothing is in ${from}${settings.prefix ? ' that begins so' : ''}`)
+    printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
+  if (keys + leftOut.count === 0)
+    printError(`nothing is in ${from}${settings.prefix ? ' that begins so' : ''}`)
   const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
   else await printLine(summaryText(bucket, writer, seconds()))
@@ -113,7 +114,7 @@ function itemOf(place: string, text: string | undefined): Item {
     const entry = entryIn(text)
     return { place, key: entry.key, bytes: text.length, entry: () => entry }
   } catch (error) {
-    if (!(error instanceof NoEntry)) throw error
+    if (!(error instanceof InvalidEntry)) throw error
     return { place, reason: error.message }
   }
 }
@@ -146,14 +147,14 @@ async function* placed(
 /** Puts entries into a bucket, many at a time. */
 
 /** Writes under way, and bytes of their values: enough that no node waits for the one that asks. */
-const AT_ONCE = 256
-const BYTES_AT_ONCE = 32 * 1024 * 1024
+const CONCURRENCY = 256
+const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
 /** What the same key and value would always be answered with: the others go on. */
-const OF_ONE = new Set(['BAD_KEY', 'BAD_PARAM', 'TOO_LARGE', 'TOO_MANY_SIBLINGS'])
-const OF_ALL = new Set(['UNAUTHENTICATED', 'FORBIDDEN'])
+const PER_KEY_ERRORS = new Set(['BAD_KEY', 'BAD_PARAM', 'TOO_LARGE', 'TOO_MANY_SIBLINGS'])
+const FATAL_ERRORS = new Set(['UNAUTHENTICATED', 'FORBIDDEN'])
 /** So many others without one success between them, and nothing is to be hoped for. */
-const HOPELESS = 64
+const MAX_CONSECUTIVE_FAILURES = 64
 
 /** Something to be stored, or why it is not. */
 export type Item = {
@@ -173,41 +174,41 @@ export type Item = {
 export class Writer {
   readonly #client: Client
   readonly #bucket: string
-  readonly #room = new Room(AT_ONCE, BYTES_AT_ONCE)
+  readonly #limiter = new ConcurrencyLimiter(CONCURRENCY, MAX_BYTES_IN_FLIGHT)
   /** The last write of each key that is under way. */
   readonly #last = new Map<string, Promise<void>>()
-  readonly leftOut = new LeftOut()
+  readonly leftOut = new SkippedEntries()
   keys = 0
   bytes = 0
   /** Stored keys whose expiry has passed: no read shows them. */
   expired = 0
   #failedInARow = 0
-  #trouble: Error | undefined
+  #fatalError: Error | undefined
   /** Ends what is under way, too: it would only wait for the same. */
   readonly #ended = new AbortController()
 
   constructor(client: Client, bucket: string) {
     this.#client = client
     this.#bucket = bucket
-    setMaxListeners(AT_ONCE, this.#ended.signal)
+    setMaxListeners(CONCURRENCY, this.#ended.signal)
   }
 
   /** Throws what would befall all others, too. */
   async store(items: AsyncIterable<Item>): Promise<void> {
     try {
       for await (const item of items) {
-        if (this.#trouble !== undefined) break
+        if (this.#fatalError !== undefined) break
         if (item.reason !== undefined) this.leftOut.add(item.place, item.reason)
-        else await this.#room.begin(item.bytes, () => this.#inTurn(item))
+        else await this.#limiter.begin(item.bytes, () => this.#storeInOrder(item))
       }
     } finally {
-      await this.#room.empty()
+      await this.#limiter.empty()
     }
-    if (this.#trouble !== undefined) throw faultOf(this.#trouble)
+    if (this.#fatalError !== undefined) throw faultOf(this.#fatalError)
   }
 
   /** After the one before it of the same key: at the same moment neither would replace the other. */
-  async #inTurn(item: Exclude<Item, { reason: string }>): Promise<void> {
+  async #storeInOrder(item: Exclude<Item, { reason: string }>): Promise<void> {
     const name = Buffer.from(item.key).toString('latin1')
     const before = this.#last.get(name)
     const own = before === undefined ? this.#store(item) : before.then(() => this.#store(item))
@@ -238,7 +239,7 @@ export class Writer {
   }
 
   #failed(place: string, error: Error): void {
-    if (this.#trouble !== undefined) return
+    if (this.#fatalError !== undefined) return
     if (!(error instanceof RotundaError)) {
       // A file that has gone since, or may not be read. Anything else is a bug.
       if ('syscall' in error) this.leftOut.add(place, `it ${whyUnreadable(error as NodeJS.ErrnoException)}`)
@@ -246,13 +247,13 @@ export class Writer {
       return
     }
     this.leftOut.add(place, error.message)
-    if (OF_ONE.has(error.code)) return
+    if (PER_KEY_ERRORS.has(error.code)) return
     this.#failedInARow++
-    if (OF_ALL.has(error.code) || this.#failedInARow >= HOPELESS) this.#end(error)
+    if (FATAL_ERRORS.has(error.code) || this.#failedInARow >= MAX_CONSECUTIVE_FAILURES) this.#end(error)
   }
 
-  #end(trouble: Error): void {
-    this.#trouble = trouble
+  #end(fatalError: Error): void {
+    this.#fatalError = fatalError
     this.#ended.abort()
   }
 }

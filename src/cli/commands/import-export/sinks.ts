@@ -5,13 +5,13 @@ import { basename, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { Fault, naming } from '../../errors.js'
+import { Fault, withPath } from '../../errors.js'
 import { print } from '../../terminal.js'
-import { type Entry, lineOf, NoEntry } from './entry.js'
+import { type Entry, InvalidEntry, lineOf } from './entry.js'
 
 /** Where the entries of an export go. */
 export interface Sink {
-  /** For several entries at a time; what it gives is taken in the order of the keys. Throws NoEntry for one that cannot be there. */
+  /** For several entries at a time; what it gives is taken in the order of the keys. Throws InvalidEntry for one that cannot be there. */
   readonly make: (entry: Entry) => Promise<string>
   readonly take: (made: string) => Promise<void>
   readonly end: () => Promise<void>
@@ -57,7 +57,7 @@ async function file(to: string) {
   const stream = handle.createWriteStream()
   const input = /\.gz$/i.test(to) ? createGzip() : new PassThrough()
   const done = pipeline(input, stream).catch((error) => {
-    throw naming(error, to)
+    throw withPath(error, to)
   })
   // A write that waits for room is never called back once the pipeline has failed.
   let failWrite: ((error: unknown) => void) | undefined
@@ -95,7 +95,7 @@ const LONGEST_NAME_BYTES = 255
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is refused
 const NOT_ON_WINDOWS = /[\x00-\x1f<>:"|?*\\]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i
 
-/** The parts of the path that the key names. Throws NoEntry for one that is no path below a directory. */
+/** The parts of the path that the key names. Throws InvalidEntry for one that is no path below a directory. */
 export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.platform): string[] {
   const parts = isUtf8(key) ? Buffer.from(key).toString().split('/') : []
   const fits = (part: string) =>
@@ -104,7 +104,7 @@ export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.pla
     !part.includes('\0') &&
     !(platform === 'win32' && NOT_ON_WINDOWS.test(part))
   if (parts.length > 0 && parts.every(fits)) return parts
-  throw new NoEntry('it cannot be the name of a file; a FILE instead of a directory takes every key')
+  throw new InvalidEntry('it cannot be the name of a file; a FILE instead of a directory takes every key')
 }
 
 export async function toDirectory(to: string): Promise<Sink> {
@@ -122,7 +122,7 @@ export async function toDirectory(to: string): Promise<Sink> {
 }
 
 /** Directories that were made and looked at lately: keys come in order. */
-const MOST_KNOWN = 1_000
+const MAX_CACHED_DIRECTORIES = 1_000
 
 class Files {
   readonly #root: string
@@ -134,7 +134,7 @@ class Files {
 
   async write(parts: readonly string[], versions: Entry['versions']): Promise<void> {
     if (versions.length > 1)
-      throw new NoEntry(
+      throw new InvalidEntry(
         `it has ${versions.length} siblings, and a file holds one; a FILE instead of a directory takes them all`,
       )
     const name = parts.at(-1)!
@@ -144,17 +144,18 @@ class Files {
       // Through no link, and in nobody's place.
       await create(path, value)
     } catch (error) {
-      if (!isThere(error)) throw asNoEntry(error)
-      await this.#makeWay(path, name)
+      if (!isThere(error)) throw asInvalidEntry(error)
+      await this.#removeExisting(path, name)
       await create(path, value)
     }
   }
 
   /** Takes away the file that an earlier export has left. */
-  async #makeWay(path: string, name: string): Promise<void> {
+  async #removeExisting(path: string, name: string): Promise<void> {
     const there = await lstat(path)
-    if (there.isDirectory()) throw new NoEntry('a directory has its name, for keys that go on behind a slash')
-    if (!there.isFile()) throw new NoEntry('something that is no file has its name')
+    if (there.isDirectory())
+      throw new InvalidEntry('a directory has its name, for keys that go on behind a slash')
+    if (!there.isFile()) throw new InvalidEntry('something that is no file has its name')
     await this.#isSame(path, name)
     await rm(path)
   }
@@ -164,7 +165,7 @@ class Files {
     const name = parts.join('/')
     const known = this.#known.get(name)
     if (known !== undefined) return known
-    if (this.#known.size >= MOST_KNOWN) this.#known.clear()
+    if (this.#known.size >= MAX_CACHED_DIRECTORIES) this.#known.clear()
     const made = this.#made(parts)
     this.#known.set(name, made)
     return made
@@ -177,9 +178,9 @@ class Files {
     try {
       await mkdir(path)
     } catch (error) {
-      if (!isThere(error)) throw asNoEntry(error)
+      if (!isThere(error)) throw asInvalidEntry(error)
       if (!(await lstat(path)).isDirectory())
-        throw new NoEntry(`${JSON.stringify(parts.join('/'))} is no directory, but a file or a link`)
+        throw new InvalidEntry(`${JSON.stringify(parts.join('/'))} is no directory, but a file or a link`)
       await this.#isSame(path, name)
     }
     return path
@@ -189,7 +190,9 @@ class Files {
   async #isSame(path: string, name: string): Promise<void> {
     const known = basename(await realpath(path))
     if (known !== name)
-      throw new NoEntry(`${JSON.stringify(known)} is there, and the file system does not tell them apart`)
+      throw new InvalidEntry(
+        `${JSON.stringify(known)} is there, and the file system does not tell them apart`,
+      )
   }
 }
 
@@ -199,7 +202,7 @@ async function create(path: string, value: Uint8Array): Promise<void> {
     await writeFile(path, value, { flag: 'wx' })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall !== 'open') await rm(path, { force: true })
-    throw naming(error, path)
+    throw withPath(error, path)
   }
 }
 
@@ -209,9 +212,9 @@ function isThere(error: unknown): boolean {
 }
 
 /** What this name meets, and others do not. */
-function asNoEntry(error: unknown): unknown {
+function asInvalidEntry(error: unknown): unknown {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENAMETOOLONG' || code === 'EILSEQ' || code === 'EINVAL'
-    ? new NoEntry('its name is too long for the file system, or has signs that it does not take')
+    ? new InvalidEntry('its name is too long for the file system, or has signs that it does not take')
     : error
 }

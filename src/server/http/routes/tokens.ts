@@ -28,8 +28,8 @@ const SCOPE = {
 } as const
 
 const SCOPES_FIELD = field<readonly string[]>(
-  { type: 'array', minItems: 1, maxItems: limits.tokenGrants, items: SCOPE },
-  `is a list of 1 to ${limits.tokenGrants} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so, or read=BUCKET for one`,
+  { type: 'array', minItems: 1, maxItems: limits.tokenScopes, items: SCOPE },
+  `is a list of 1 to ${limits.tokenScopes} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so, or read=BUCKET for one`,
 )
 
 const ENDS: Field<number> = {

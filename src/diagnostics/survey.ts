@@ -19,15 +19,15 @@ export interface Report {
 }
 
 /** A member, as the asked node shows it, and what it says itself; undefined: it did not answer in time, or is not up. */
-export interface Seen extends MemberJson {
+export interface SurveyedMember extends MemberJson {
   readonly report: Report | undefined
 }
 
-export interface Look {
+export interface Survey {
   /** Who was asked. */
   readonly asked: string
   /** Those that belong to the cluster now, by name. */
-  readonly members: readonly Seen[]
+  readonly members: readonly SurveyedMember[]
 }
 
 /** What a member answered, and when, by the wall clock here. */
@@ -44,13 +44,13 @@ export type Ask = (member: string | undefined) => Promise<View | undefined>
 const AT_ONCE = 16
 
 /** A sentence where the node is no member yet, and says for what it waits. `own`: what the asked node has said. */
-export async function lookAt(own: View, ask: Ask): Promise<Look | string> {
+export async function surveyMembers(own: View, ask: Ask): Promise<Survey | string> {
   const { cluster } = own
   if (cluster.waitsFor != null) return cluster.waitsFor
   const present = cluster.members
     .filter(({ status }) => status !== 'removed')
     .sort((one, other) => (one.name < other.name ? -1 : 1))
-  const members: Seen[] = []
+  const members: SurveyedMember[] = []
   for (let from = 0; from < present.length; from += AT_ONCE) {
     const some = present.slice(from, from + AT_ONCE).map(async (member) => {
       if (member.id === cluster.self) return { ...member, report: reportOf(own) }
@@ -76,6 +76,6 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
 }
 
 /** Does its build take requests that another node passes on to it? */
-export function takesNames({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
+export function supportsMemberProxy({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
   return (speaks?.wire[1] ?? 1) >= WIRE_OF_MEMBER_PROXY
 }

@@ -4,9 +4,9 @@ import { bytesText, count, duration } from './amounts.js'
 
 /** The pace is taken over so long, and not before there have been looks for so long. */
 const WINDOW_MS = 10_000
-const LEAST_MS = 1_000
+const MIN_WINDOW_MS = 1_000
 
-export interface Arrived {
+export interface TransferProgress {
   readonly bytes: number
   readonly of: number
   /** Lately; 0: nothing arrives, or nobody knows yet. */
@@ -25,7 +25,7 @@ export function bytesToArrive(own: MovedBytes, others: readonly MovedBytes[]): n
   return Math.max(0, total - moves.reduce((sum, move) => sum + (move?.bytesArrived ?? 0), 0))
 }
 
-export class Arrivals {
+export class TransferMeter {
   /** As it was reckoned when it was looked at first, or later when more came to it. */
   #total = 0
   #looks: { readonly atMs: number; readonly awaited: number }[] = []
@@ -38,12 +38,12 @@ export class Arrivals {
   }
 
   /** Undefined: nobody can tell. */
-  get arrived(): Arrived | undefined {
+  get arrived(): TransferProgress | undefined {
     const [first, last] = [this.#looks[0], this.#looks.at(-1)]
     if (first === undefined || last === undefined) return undefined
     const passedMs = last.atMs - first.atMs
     const perSecond =
-      passedMs < LEAST_MS ? 0 : Math.max(0, ((first.awaited - last.awaited) * 1_000) / passedMs)
+      passedMs < MIN_WINDOW_MS ? 0 : Math.max(0, ((first.awaited - last.awaited) * 1_000) / passedMs)
     const leftSeconds = perSecond > 0 ? last.awaited / perSecond : undefined
     return { bytes: this.#total - last.awaited, of: this.#total, perSecond, leftSeconds }
   }
@@ -53,12 +53,12 @@ export class Arrivals {
 const NAMED = 3
 
 /** What has still to arrive, where all members were asked; else how much it is as a whole. */
-function size({ bytesMoving }: MoveJson, arrived: Arrived | undefined): string {
+function size({ bytesMoving }: MoveJson, arrived: TransferProgress | undefined): string {
   const bytes = arrived === undefined ? bytesMoving : arrived.of - arrived.bytes
   return bytes == null ? '' : `, about ${bytesText(bytes)}`
 }
 
-function rateText({ perSecond, leftSeconds }: MoveJson, arrived: Arrived | undefined): string {
+function rateText({ perSecond, leftSeconds }: MoveJson, arrived: TransferProgress | undefined): string {
   if (arrived?.leftSeconds !== undefined)
     return `; ${bytesText(arrived.perSecond)} a second, some ${duration(arrived.leftSeconds)} left`
   if (perSecond === null) return ''
@@ -67,14 +67,14 @@ function rateText({ perSecond, leftSeconds }: MoveJson, arrived: Arrived | undef
 }
 
 /** How far the present change is, and what to do where it stands still. */
-export function moveLines(move: MoveJson, arrived?: Arrived): string[] {
+export function moveLines(move: MoveJson, arrived?: TransferProgress): string[] {
   const { partitions, left } = move
   const head = `${left} of ${count(partitions, 'partition')} still on the way to other owners`
-  return [`${head}${size(move, arrived)}${rateText(move, arrived)}`, ...standstill(move)]
+  return [`${head}${size(move, arrived)}${rateText(move, arrived)}`, ...blockerLines(move)]
 }
 
 /** One line for each member that is away and has something to do first. */
-function standstill({ waitsFor }: MoveJson): string[] {
+function blockerLines({ waitsFor }: MoveJson): string[] {
   const away = waitsFor.filter(({ isThere }) => !isThere)
   const lines = away.slice(0, NAMED).map(({ name, task, partitions }) => {
     const what = `${count(partitions, 'partition')} wait${partitions === 1 ? 's' : ''} for ${name}, which cannot be reached`
@@ -87,13 +87,13 @@ function standstill({ waitsFor }: MoveJson): string[] {
 /** How far partitions are on their way to other owners, for a bar and in one line beside it. */
 
 /** In bytes where they are known; never all of it, for the end is when nothing moves any more. */
-export function shareMoved({ partitions, left }: MoveJson, arrived: Arrived | undefined): number {
+export function shareMoved({ partitions, left }: MoveJson, arrived: TransferProgress | undefined): number {
   const ofPartitions = partitions === 0 ? 0 : (partitions - left) / partitions
   const ofBytes = arrived === undefined || arrived.of === 0 ? 0 : arrived.bytes / arrived.of
   return Math.min(0.99, Math.max(ofPartitions, ofBytes))
 }
 
-export function barText(move: MoveJson, arrived: Arrived | undefined): string {
+export function barText(move: MoveJson, arrived: TransferProgress | undefined): string {
   const { partitions, left, waitsFor } = move
   const head = `${partitions - left} of ${partitions} partitions`
   const away = [...new Set(waitsFor.filter(({ isThere }) => !isThere).map(({ name }) => name))]
@@ -110,7 +110,7 @@ function shorter(part: string, whole: string): string {
   return whole.endsWith(` ${unit}`) ? `${number} of ${whole}` : `${part} of ${whole}`
 }
 
-function pace({ bytes, of, perSecond, leftSeconds }: Arrived): string {
+function pace({ bytes, of, perSecond, leftSeconds }: TransferProgress): string {
   if (bytes >= 0.99 * of) return 'the last cutovers are being acknowledged'
   if (leftSeconds === undefined) return 'time left unknown'
   return `${bytesText(perSecond)}/s, ${duration(leftSeconds)} left`

@@ -1,13 +1,13 @@
 /** Work in the background that should go on by itself. What waits for a member that is away is told with that member. */
 import { bytesText, duration } from './amounts.js'
-import { type Check, isWhole, ofEach } from './finding.js'
+import { allMembersHealthy, type Check, perMember } from './finding.js'
 
-const HINTS_STILL_SECONDS = 5 * 60
+const HINTS_STALLED_SECONDS = 5 * 60
 /** A large cluster's round of comparisons takes minutes, and hints go first for ten. */
 const COMPARED_SECONDS = 30 * 60
-const REAPING_STILL_SECONDS = 30 * 60
+const GC_STALLED_SECONDS = 30 * 60
 
-const hintsNearLimit = ofEach(({ name }, { hints: { bytes, limitBytes } }) => {
+const hintsNearLimit = perMember(({ name }, { hints: { bytes, limitBytes } }) => {
   return (
     bytes > limitBytes / 2 && {
       urgency: 'soon',
@@ -18,10 +18,10 @@ const hintsNearLimit = ofEach(({ name }, { hints: { bytes, limitBytes } }) => {
   )
 })
 
-const hintsStuck = ofEach(({ name }, { hints: { stillSeconds } }, { pendingHints }) => {
+const hintsStuck = perMember(({ name }, { hints: { stillSeconds } }, { pendingHints }) => {
   return (
     pendingHints > 0 &&
-    stillSeconds >= HINTS_STILL_SECONDS && {
+    stillSeconds >= HINTS_STALLED_SECONDS && {
       urgency: 'later',
       problem: `${name} has replayed none of its ${pendingHints} hints for ${duration(stillSeconds)}, with every member up`,
       remedy: 'Look at its disk, and in its log for hint-damaged and storage-row-unreadable',
@@ -29,7 +29,7 @@ const hintsStuck = ofEach(({ name }, { hints: { stillSeconds } }, { pendingHints
   )
 })
 
-const neverCompared = ofEach(({ name }, { comparedSeconds, storage: { tablesDamaged } }) => {
+const neverCompared = perMember(({ name }, { comparedSeconds, storage: { tablesDamaged } }) => {
   return (
     comparedSeconds >= COMPARED_SECONDS &&
     tablesDamaged === 0 && {
@@ -41,11 +41,11 @@ const neverCompared = ofEach(({ name }, { comparedSeconds, storage: { tablesDama
   )
 })
 
-const tombstonesStay = ofEach(({ name }, { reapingStillSeconds }, { tombstones, reapingStoppedBy }) => {
+const gcStalled = perMember(({ name }, { reapingStillSeconds }, { tombstones, reapingStoppedBy }) => {
   const because = reapingStoppedBy.map((member) => `${member.name} (${member.reason})`).join(', ')
   return (
     tombstones > 0 &&
-    reapingStillSeconds >= REAPING_STILL_SECONDS && {
+    reapingStillSeconds >= GC_STALLED_SECONDS && {
       urgency: 'later',
       problem: `tombstone GC on ${name} has removed nothing for ${duration(reapingStillSeconds)}${because && `: ${because}`}`,
       remedy:
@@ -54,11 +54,11 @@ const tombstonesStay = ofEach(({ name }, { reapingStillSeconds }, { tombstones, 
   )
 })
 
-export const hints: Check = (look) => {
-  const full = hintsNearLimit(look)
-  return full.length > 0 || !isWhole(look) ? full : hintsStuck(look)
+export const hints: Check = (survey) => {
+  const full = hintsNearLimit(survey)
+  return full.length > 0 || !allMembersHealthy(survey) ? full : hintsStuck(survey)
 }
 
-export const comparisons: Check = (look) => (isWhole(look) ? neverCompared(look) : [])
+export const antiEntropy: Check = (survey) => (allMembersHealthy(survey) ? neverCompared(survey) : [])
 
-export const deletes: Check = (look) => (isWhole(look) ? tombstonesStay(look) : [])
+export const tombstoneGc: Check = (survey) => (allMembersHealthy(survey) ? gcStalled(survey) : [])

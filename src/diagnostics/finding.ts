@@ -1,6 +1,6 @@
 import type { ConditionJson } from '../cluster-json.js'
-import type { Look, Report, Seen } from './look.js'
-import { machinesOf } from './members.js'
+import { processesByHost } from './members.js'
+import type { Report, Survey, SurveyedMember } from './survey.js'
 
 /** `now`: clients fail, or what is left has to bear it alone. `soon`: it will come to that. `later`: by day. */
 export const URGENCIES = ['now', 'soon', 'later'] as const
@@ -16,16 +16,16 @@ export interface Finding {
 }
 
 /** Looks for one kind of trouble. */
-export type Check = (look: Look) => readonly Finding[]
+export type Check = (survey: Survey) => readonly Finding[]
 
-type CheckOfOne = (
-  member: Seen,
+type MemberCheck = (
+  member: SurveyedMember,
   condition: ConditionJson,
   report: Report,
 ) => Omit<Finding, 'members'> | false | undefined
 
 /** A check of each member that says how it is, by itself. */
-export function ofEach(check: CheckOfOne): Check {
+export function perMember(check: MemberCheck): Check {
   return ({ members }) =>
     members.flatMap((member) => {
       const { report } = member
@@ -35,17 +35,17 @@ export function ofEach(check: CheckOfOne): Check {
 }
 
 /** The same of what the processes of a member share: the most urgent that one of them finds. */
-export function ofEachMachine(check: CheckOfOne): Check {
-  const each = ofEach(check)
-  return (look) =>
-    machinesOf(look.members).flatMap((members) => {
-      const found = each({ ...look, members })
+export function perHost(check: MemberCheck): Check {
+  const each = perMember(check)
+  return (survey) =>
+    processesByHost(survey.members).flatMap((members) => {
+      const found = each({ ...survey, members })
       return URGENCIES.flatMap((urgency) => found.filter((one) => one.urgency === urgency)).slice(0, 1)
     })
 }
 
 /** Every member is there, for all who say something: nothing waits for anybody. */
-export function isWhole({ members }: Look): boolean {
+export function allMembersHealthy({ members }: Survey): boolean {
   return members.every(({ liveness, incomplete, report }) => {
     return /^(self|up)$/.test(liveness) && !incomplete && !report?.misses.length
   })

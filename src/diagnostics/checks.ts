@@ -1,25 +1,43 @@
 /** All that `rotunda doctor` and the page look at. Of findings that are equally urgent the first one's check goes first. */
-import { addresses, builds, clocks, clusters, links, namesakes, secrets, strangers } from './agreement.js'
+
+import { antiEntropy, hints, tombstoneGc } from './background.js'
+import {
+  addresses,
+  builds,
+  clocks,
+  clusters,
+  duplicateNames,
+  links,
+  refusedNodes,
+  secrets,
+} from './configuration.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
-import type { Look } from './look.js'
-import { named } from './members.js'
-import { away, cutOff, missingMembers, network, notCome, unableToServe, unknown } from './presence.js'
+import { joinNames } from './members.js'
+import {
+  away,
+  cutOff,
+  missingMembers,
+  network,
+  pendingJoins,
+  unableToServe,
+  unknown,
+} from './reachability.js'
 import {
   certificates,
   clientAuthorities,
   disk,
   exposure,
+  freeSpace,
   memory,
   openFiles,
   processor,
-  room,
 } from './resources.js'
-import { comparisons, deletes, hints } from './upkeep.js'
+import type { Survey } from './survey.js'
 
 /** By what they look at, in the words of the line that says that all is well. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
-  members: [network, secrets, unableToServe, clusters, away, cutOff, notCome, unknown],
-  disks: [room, disk],
+  members: [network, secrets, unableToServe, clusters, away, cutOff, pendingJoins, unknown],
+  disks: [freeSpace, disk],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],
@@ -27,14 +45,14 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   access: [exposure],
   'links between nodes': [links],
   clocks: [clocks],
-  addresses: [addresses, namesakes, strangers],
+  addresses: [addresses, duplicateNames, refusedNodes],
   builds: [builds],
   'hinted handoff': [hints],
-  'anti-entropy': [comparisons],
-  'tombstone GC': [deletes],
+  'anti-entropy': [antiEntropy],
+  'tombstone GC': [tombstoneGc],
 }
 
-export const LOOKED_AT = Object.keys(CHECKS)
+export const CHECK_TOPICS = Object.keys(CHECKS)
 
 /** Checks whose remedies may stop a member. While others are missing, that can cost the quorum or the last copy within reach. */
 const STOPPING = new Set([
@@ -47,18 +65,18 @@ const STOPPING = new Set([
   exposure,
   links,
   addresses,
-  namesakes,
+  duplicateNames,
   builds,
 ])
 
 /** The most urgent first. */
-export function findingsOf(look: Look): readonly Finding[] {
-  const missing = missingMembers(look).map(({ name }) => name)
-  const caution = `but stop no member while ${named(missing)} ${missing.length === 1 ? 'is' : 'are'} away`
+export function findingsOf(survey: Survey): readonly Finding[] {
+  const missing = missingMembers(survey).map(({ name }) => name)
+  const caution = `but stop no member while ${joinNames(missing)} ${missing.length === 1 ? 'is' : 'are'} away`
   const all = Object.values(CHECKS)
     .flat()
     .flatMap((check) => {
-      const found = check(look)
+      const found = check(survey)
       if (missing.length === 0 || !STOPPING.has(check)) return found
       return found.map((finding) => ({ ...finding, remedy: `${finding.remedy} (${caution})` }))
     })
@@ -66,7 +84,7 @@ export function findingsOf(look: Look): readonly Finding[] {
 }
 
 /** Of a node that is no member yet: `waitsFor` is its own sentence. */
-export function notBegun(waitsFor: string): Finding {
+export function notJoinedFinding(waitsFor: string): Finding {
   return {
     urgency: 'now',
     members: [],

@@ -1,5 +1,5 @@
 /** A member that uses several cores is told as one process for each: n1, n1/2, n1/3. People mean all of them by n1. */
-import { isCoreName, machineName } from '../core-names.js'
+import { hostName, isCoreName } from '../core-names.js'
 
 interface Process {
   readonly id: string
@@ -8,20 +8,20 @@ interface Process {
 }
 
 /** Members by name, each with its processes, itself first. Processes that it has no more are left out. */
-export function machinesOf<P extends Process>(processes: readonly P[]): (readonly [P, ...P[]])[] {
+export function processesByHost<P extends Process>(processes: readonly P[]): (readonly [P, ...P[]])[] {
   const further = processes.filter(({ name, status }) => isCoreName(name) && status !== 'removed')
   return processes
     .filter(({ name }) => !isCoreName(name))
     .sort((one, other) => (one.name < other.name ? -1 : 1))
-    .map((machine) => {
-      const own = further.filter(({ name }) => machineName(name) === machine.name)
-      return machine.status === 'removed' ? [machine] : [machine, ...own]
+    .map((host) => {
+      const own = further.filter(({ name }) => hostName(name) === host.name)
+      return host.status === 'removed' ? [host] : [host, ...own]
     })
 }
 
 /** All processes of the member to which this one belongs. */
 export function coresOf<P extends Process>(processes: readonly P[], id: string): readonly P[] {
-  return machinesOf(processes).find((machine) => machine.some((process) => process.id === id)) ?? []
+  return processesByHost(processes).find((host) => host.some((process) => process.id === id)) ?? []
 }
 
 interface Addressed {
@@ -44,6 +44,6 @@ export function sharedAddresses(
 }
 
 /** "n1", "n1 and n2", "n1, n2 and n3". */
-export function named(names: readonly string[]): string {
+export function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join() : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
 }

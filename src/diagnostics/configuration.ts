@@ -1,18 +1,18 @@
 /** What members should have in common, and what each should have alone: clocks, builds, addresses. */
 
-import { machineName } from '../core-names.js'
-import { type Check, ofEach } from './finding.js'
-import { machinesOf, named, sharedAddresses } from './members.js'
+import { hostName } from '../core-names.js'
+import { type Check, perMember } from './finding.js'
+import { joinNames, processesByHost, sharedAddresses } from './members.js'
 
 /** Requests and repairs do not go by clocks; expiry, logs, `writtenAt` and certificates do. */
-const APART_MS = 1_000
+const MAX_SKEW_MS = 1_000
 
 /** Against the clock in the middle, so that one that is wrong is named, and not those that are right. */
 export const clocks: Check = ({ members }) => {
-  const known = machinesOf(members).flatMap((machine) => {
-    const clocks = machine.flatMap(({ report }) => report?.clock ?? [])
+  const known = processesByHost(members).flatMap((host) => {
+    const clocks = host.flatMap(({ report }) => report?.clock ?? [])
     const [surest] = clocks.toSorted((one, other) => one.uncertainMs - other.uncertainMs)
-    return surest === undefined ? [] : [{ name: machine[0].name, ...surest }]
+    return surest === undefined ? [] : [{ name: host[0].name, ...surest }]
   })
   const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
   // Of two in the middle, the one that is nearer to the clock of the machine that asks.
@@ -23,7 +23,7 @@ export const clocks: Check = ({ members }) => {
   return known.flatMap(({ name, aheadMs, uncertainMs }) => {
     const apartMs = aheadMs - middle.aheadMs
     const unsureMs = uncertainMs + middle.uncertainMs
-    if (Math.abs(apartMs) - unsureMs <= APART_MS) return []
+    if (Math.abs(apartMs) - unsureMs <= MAX_SKEW_MS) return []
     const way = apartMs > 0 ? 'ahead of' : 'behind'
     return {
       urgency: 'soon',
@@ -45,7 +45,9 @@ export const builds: Check = ({ members }) => {
     if (build !== undefined) byBuild.set(build, [...(byBuild.get(build) ?? []), name])
   }
   if (byBuild.size < 2) return []
-  const shown = [...byBuild].map(([build, names]) => `${named(names)} with ${build || 'an unnamed build'}`)
+  const shown = [...byBuild].map(
+    ([build, names]) => `${joinNames(names)} with ${build || 'an unnamed build'}`,
+  )
   return [
     {
       urgency: 'later',
@@ -65,7 +67,7 @@ export const links: Check = ({ members }) => {
     {
       urgency: 'later',
       members: names,
-      problem: `Other members talk to ${named(names)} in the clear, and whoever is between them can read along`,
+      problem: `Other members talk to ${joinNames(names)} in the clear, and whoever is between them can read along`,
       remedy:
         'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operations.md#the-network',
     },
@@ -76,12 +78,12 @@ export const addresses: Check = ({ members }) =>
   sharedAddresses(members).map(({ names, address }) => ({
     urgency: 'soon',
     members: names,
-    problem: `${named(names)} tell clients the same address, ${address}`,
+    problem: `${joinNames(names)} tell clients the same address, ${address}`,
     remedy: 'Start each with an address of its own: --advertise HOST:PORT',
   }))
 
 /** Parts of the cluster that did not reach each other let two machines in under one name. `away` tells of one that is not there. */
-export const namesakes: Check = ({ members }) => {
+export const duplicateNames: Check = ({ members }) => {
   const there = members.filter(({ liveness }) => /^(self|up)$/.test(liveness))
   const twice = there.filter(({ name }, at) => there.findIndex((one) => one.name === name) < at)
   return twice.map(({ name, id, address }) => ({
@@ -93,7 +95,7 @@ export const namesakes: Check = ({ members }) => {
 }
 
 /** Their own sentence says what to do. */
-export const clusters = ofEach(({ name }, { knownElsewhere }) => {
+export const clusters = perMember(({ name }, { knownElsewhere }) => {
   if (knownElsewhere === null) return false
   const [what, ...todo] = knownElsewhere.split('. ')
   return {
@@ -108,7 +110,7 @@ export const secrets: Check = ({ members }) => {
   const refusals = members.flatMap(({ name, report }) =>
     (report?.refused ?? [])
       .filter(({ why }) => why === 'other-secret')
-      .map((one) => ({ ...one, by: machineName(name) })),
+      .map((one) => ({ ...one, by: hostName(name) })),
   )
   return members.flatMap(({ id, name }) => {
     const refusal = refusals.find((one) => one.id === id)
@@ -124,7 +126,7 @@ export const secrets: Check = ({ members }) => {
 }
 
 /** Several members may have refused the same node. */
-export const strangers: Check = ({ members }) => {
+export const refusedNodes: Check = ({ members }) => {
   const refused = new Map<string, { member: string; reason: string }>()
   for (const { name, report } of members)
     for (const { id, why, reason } of report?.refused ?? [])

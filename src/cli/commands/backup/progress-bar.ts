@@ -1,7 +1,7 @@
 /** How far a backup or a restore has come, on standard error, where a person looks at it. */
 import { SingleBar } from 'cli-progress'
 
-export class Bar {
+export class ProgressBar {
   readonly #bar: SingleBar
   #rows = 0
   #bytes = 0

@@ -1,20 +1,20 @@
 /** Who is there: members that are away, that some do not reach, that have not come, or do not say how they are. */
 
 import type { MemberJson } from '../cluster-json.js'
-import { isCoreName, machineName } from '../core-names.js'
+import { hostName, isCoreName } from '../core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
-import type { Look, Seen } from './look.js'
-import { takesNames } from './look.js'
-import { named } from './members.js'
+import { joinNames } from './members.js'
+import type { Survey, SurveyedMember } from './survey.js'
+import { supportsMemberProxy } from './survey.js'
 
 /** It serves no requests for want of others. What its own storage lacks is told by other checks. */
-export const unableToServe: Check = (look) =>
-  look.members.flatMap(({ name, report }) => {
+export const unableToServe: Check = (survey) =>
+  survey.members.flatMap(({ name, report }) => {
     const { reasons = [], storage } = report?.condition ?? {}
     if (reasons.length === 0 || storage?.state !== 'open' || storage.stalledSeconds > 0) return []
-    const missing = missingMembers(look)
-    const isOfSecrets = missing.length > 0 && missing.every((member) => isRefused(look, member))
+    const missing = missingMembers(survey)
+    const isOfSecrets = missing.length > 0 && missing.every((member) => isRefused(survey, member))
     return {
       urgency: 'now',
       members: [name],
@@ -26,51 +26,52 @@ export const unableToServe: Check = (look) =>
   })
 
 /** Members, not their further processes, that no answering member reaches. */
-export function missingMembers(look: Look): readonly Seen[] {
-  return look.members.filter(
-    (member) => member.address !== '' && !isCoreName(member.name) && !isReached(look, member),
+export function missingMembers(survey: Survey): readonly SurveyedMember[] {
+  return survey.members.filter(
+    (member) => member.address !== '' && !isCoreName(member.name) && !isReached(survey, member),
   )
 }
 
 /** The missing members may be the other side of a network partition: there are several, or the rest is no majority. */
-function mayBeSplit(look: Look): boolean {
-  const missing = missingMembers(look).length
-  const machines = look.members.filter(({ name }) => !isCoreName(name))
-  const reached = machines.filter((member) => isReached(look, member)).length
-  return missing > 1 || (missing === 1 && 2 * reached <= machines.length)
+function mayBeSplit(survey: Survey): boolean {
+  const missing = missingMembers(survey).length
+  const hosts = survey.members.filter(({ name }) => !isCoreName(name))
+  const reached = hosts.filter((member) => isReached(survey, member)).length
+  return missing > 1 || (missing === 1 && 2 * reached <= hosts.length)
 }
 
 /** It runs, and another check says why members do not talk to it. */
-function isRefused({ members }: Look, { id }: MemberJson): boolean {
+function isRefused({ members }: Survey, { id }: MemberJson): boolean {
   return members.some(({ report }) =>
     report?.refused.some((one) => one.id === id && one.why === 'other-secret'),
   )
 }
 
-export const network: Check = (look) => {
-  const missing = missingMembers(look).filter((member) => !isRefused(look, member))
+export const network: Check = (survey) => {
+  const missing = missingMembers(survey).filter((member) => !isRefused(survey, member))
   const [first] = missing
-  if (first === undefined || !mayBeSplit(look)) return []
+  if (first === undefined || !mayBeSplit(survey)) return []
   const names = missing.map(({ name }) => name)
   return [
     {
       urgency: 'now',
       members: names,
-      problem: `The network may be split: ${look.asked} cannot reach ${named(names)}, which may still be serving clients`,
+      problem: `The network may be split: ${survey.asked} cannot reach ${joinNames(names)}, which may still be serving clients`,
       remedy: `Check the network between the peer ports first (docs/troubleshooting.md#several-members-are-away), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
     },
   ]
 }
 
-export const away: Check = (look) => {
-  const isSplit = mayBeSplit(look)
-  return look.members
-    .filter((member) => !isRefused(look, member))
-    .filter((member) => member.address !== '' && !isReached(look, member) && !isAwayAsAWhole(look, member))
+export const away: Check = (survey) => {
+  const isSplit = mayBeSplit(survey)
+  return survey.members
+    .filter((member) => !isRefused(survey, member))
+    .filter((member) => member.address !== '' && !isReached(survey, member) && !isHostDown(survey, member))
     .map((member) => {
       const { name } = member
-      const seconds = silence(look, member)
-      const since = seconds === undefined ? `since before ${look.asked} started` : `for ${duration(seconds)}`
+      const seconds = silence(survey, member)
+      const since =
+        seconds === undefined ? `since before ${survey.asked} started` : `for ${duration(seconds)}`
       const found = { urgency: 'now', members: [name] } as const
       if (member.liveness === 'suspected')
         return {
@@ -85,7 +86,7 @@ export const away: Check = (look) => {
           problem: `${name} has been away ${since}`,
           remedy: 'Does its process run? If not, start it again by the same command, on the same directory',
         }
-      if (look.members.some((other) => other.name === name && isReached(look, other)))
+      if (survey.members.some((other) => other.name === name && isReached(survey, other)))
         return {
           ...found,
           problem: `${name} is a member twice, and as one of them it has been away ${since}`,
@@ -102,28 +103,28 @@ export const away: Check = (look) => {
 }
 
 /** A process of a member whose first process is away, too: that is told of the member. */
-function isAwayAsAWhole(look: Look, { name }: MemberJson): boolean {
-  const machine = machineName(name)
-  const first = look.members.filter((member) => member.name === machine)
-  return machine !== name && first.length > 0 && !first.some((member) => isReached(look, member))
+function isHostDown(survey: Survey, { name }: MemberJson): boolean {
+  const host = hostName(name)
+  const first = survey.members.filter((member) => member.name === host)
+  return host !== name && first.length > 0 && !first.some((member) => isReached(survey, member))
 }
 
 function startedBy(core: string): string {
-  const machine = machineName(core)
-  return `${machine} starts it again by itself; why it ended is in the log of ${machine}, at "core-ended"`
+  const host = hostName(core)
+  return `${host} starts it again by itself; why it ended is in the log of ${host}, at "core-ended"`
 }
 
 /** Others may notice a little later that a member has gone. */
 const NOTICED_SECONDS = 5
 
 /** Each pair once. */
-export const cutOff: Check = (look) => {
+export const cutOff: Check = (survey) => {
   const pairs = new Map<string, Finding>()
-  for (const { name, report } of look.members)
+  for (const { name, report } of survey.members)
     for (const missed of report?.misses ?? []) {
-      const other = look.members.find(({ id }) => id === missed.id)
+      const other = survey.members.find(({ id }) => id === missed.id)
       const isNew = (missed.silentSeconds ?? NOTICED_SECONDS) < NOTICED_SECONDS
-      if (other === undefined || isNew || !isReached(look, other)) continue
+      if (other === undefined || isNew || !isReached(survey, other)) continue
       const [one, two] = [name, other.name].sort() as [string, string]
       pairs.set(`${one} ${two}`, {
         urgency: 'now',
@@ -135,7 +136,7 @@ export const cutOff: Check = (look) => {
   return [...pairs.values()]
 }
 
-export const notCome: Check = ({ members }) =>
+export const pendingJoins: Check = ({ members }) =>
   members
     .filter(({ address }) => address === '')
     .map(({ name }) => {
@@ -150,13 +151,13 @@ export const notCome: Check = ({ members }) =>
     })
 
 /** Not known is not well. */
-export const unknown: Check = (look) => {
-  const asked = look.members.find(({ liveness }) => liveness === 'self')
-  return asked?.report?.condition === undefined ? [askedInVain(look)] : untold(look)
+export const unknown: Check = (survey) => {
+  const asked = survey.members.find(({ liveness }) => liveness === 'self')
+  return asked?.report?.condition === undefined ? [entryNodeTooOld(survey)] : missingReports(survey)
 }
 
 /** A build that does not say how it is does not pass on what others say either. */
-function askedInVain({ asked, members }: Look): Finding {
+function entryNodeTooOld({ asked, members }: Survey): Finding {
   const other = members.find(({ liveness }) => liveness === 'up')
   const instead = other === undefined ? '' : `; until then ask another one: --url ${urlOf(other)}`
   return {
@@ -167,10 +168,10 @@ function askedInVain({ asked, members }: Look): Finding {
   }
 }
 
-function untold({ members }: Look): readonly Finding[] {
-  const isOlder = (member: Seen) =>
+function missingReports({ members }: Survey): readonly Finding[] {
+  const isOlder = (member: SurveyedMember) =>
     member.report === undefined
-      ? member.liveness === 'up' && !takesNames(member)
+      ? member.liveness === 'up' && !supportsMemberProxy(member)
       : member.report.condition === undefined
   const silent = members.filter(
     (member) => member.liveness === 'up' && member.report === undefined && !isOlder(member),
@@ -186,7 +187,7 @@ function untold({ members }: Look): readonly Finding[] {
     findings.push({
       urgency: 'later',
       members: older,
-      problem: `${named(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: how disk, clock and memory are is not known`,
+      problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: how disk, clock and memory are is not known`,
       remedy: 'Upgrade, one member after the other: docs/operations.md#upgrading',
     })
   return findings
@@ -197,7 +198,7 @@ export function urlOf({ tls, address }: MemberJson): string {
 }
 
 /** By the asked node, or by another one that says so. */
-function isReached({ members }: Look, { id, liveness }: MemberJson): boolean {
+function isReached({ members }: Survey, { id, liveness }: MemberJson): boolean {
   if (liveness === 'self' || liveness === 'up') return true
   return members.some(({ id: other, report }) => {
     return other !== id && report !== undefined && report.misses.every((missed) => missed.id !== id)
@@ -205,7 +206,7 @@ function isReached({ members }: Look, { id, liveness }: MemberJson): boolean {
 }
 
 /** Since anybody heard it. */
-function silence({ members }: Look, { id }: MemberJson): number | undefined {
+function silence({ members }: Survey, { id }: MemberJson): number | undefined {
   const seconds = members.flatMap(({ report }) => {
     const missed = report?.misses.find((each) => each.id === id)
     return missed?.silentSeconds ?? []

@@ -1,6 +1,6 @@
 import { readFileSync, writeSync } from 'node:fs'
 import test from 'ava'
-import { surroundings } from '../../src/cli/errors.js'
+import { systemErrorText } from '../../src/cli/errors.js'
 
 function thrownBy(act: () => unknown): unknown {
   try {
@@ -12,9 +12,9 @@ function thrownBy(act: () => unknown): unknown {
 }
 
 test('what the system refuses is said with the file that it is about', (t) => {
-  t.is(surroundings(thrownBy(() => readFileSync('/no/such/file'))), '/no/such/file is missing')
+  t.is(systemErrorText(thrownBy(() => readFileSync('/no/such/file'))), '/no/such/file is missing')
   const full = Object.assign(new Error('ENOSPC'), { code: 'ENOSPC', syscall: 'write' })
-  t.is(surroundings(full), 'there is no room left on the disk for what it needs (write)')
+  t.is(systemErrorText(full), 'there is no room left on the disk for what it needs (write)')
 })
 
 test('errors of node:os, which wrap what the system said, are understood', (t) => {
@@ -22,7 +22,7 @@ test('errors of node:os, which wrap what the system said, are understood', (t) =
     code: 'ERR_SYSTEM_ERROR',
     info: { code: 'EMFILE', syscall: 'uv_interface_addresses' },
   })
-  t.regex(surroundings(error)!, /more files: raise its limit/)
+  t.regex(systemErrorText(error)!, /more files: raise its limit/)
 })
 
 test('everything else is a bug of ours', (t) => {
@@ -32,5 +32,5 @@ test('everything else is a bug of ours', (t) => {
     'text',
     undefined,
   ])
-    t.is(surroundings(error), undefined)
+    t.is(systemErrorText(error), undefined)
 })

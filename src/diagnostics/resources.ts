@@ -3,9 +3,9 @@
 import type { ConditionJson } from '../cluster-json.js'
 import { limits } from '../limits.js'
 import { bytesText, duration } from './amounts.js'
-import { shareFiles } from './file-shares.js'
-import { type Check, type Finding, ofEachMachine } from './finding.js'
-import { machinesOf, named } from './members.js'
+import { fileBudget } from './file-budget.js'
+import { type Check, type Finding, perHost } from './finding.js'
+import { joinNames, processesByHost } from './members.js'
 
 /** Of its limit: beyond it the system may end the process at any moment. */
 const MEMORY_FULL = 0.9
@@ -14,12 +14,12 @@ const BUSY_PERCENT = 85
 /** A little is moved out of every process that was idle. */
 const SWAPPED_BYTES = 64 * 1024 * 1024
 
-export const openFiles = ofEachMachine(({ name }, { means }) => {
+export const openFiles = perHost(({ name }, { means }) => {
   const limit = means?.openFilesLimit
   if (limit == null) return false
-  const { clients } = shareFiles(limit)
+  const { clients } = fileBudget(limit)
   return (
-    clients < limits.clientConnectionsFew && {
+    clients < limits.clientConnectionsWarning && {
       urgency: 'later',
       problem: `${name} may open ${limit} files, which leaves room for ${clients} connections of clients`,
       remedy: 'Raise the limit and start it again: ulimit -n 16384, or LimitNOFILE=16384 of a systemd unit',
@@ -35,18 +35,18 @@ export const exposure: Check = ({ members }) => {
   return [...by].map(([sentence, names]) => ({
     urgency: 'later',
     members: names,
-    problem: `${named(names)}: ${sentence}`,
+    problem: `${joinNames(names)}: ${sentence}`,
     remedy: 'How to do both without a pause: docs/tokens.md, docs/tls.md',
   }))
 }
 
 /** The processes of a member have one limit together. */
 export const memory: Check = ({ members }) =>
-  machinesOf(members).flatMap((machine): Finding[] => {
-    const means = machine.flatMap(({ report }) => report?.condition?.means ?? [])
+  processesByHost(members).flatMap((host): Finding[] => {
+    const means = host.flatMap(({ report }) => report?.condition?.means ?? [])
     const sum = (of: (one: (typeof means)[number]) => number | null) =>
       means.reduce((bytes, one) => bytes + (of(one) ?? 0), 0)
-    const { name } = machine[0]
+    const { name } = host[0]
     const found = { urgency: 'soon', members: [name] } as const
     const memoryBytes = sum((one) => one.memoryBytes)
     const limitBytes = Math.min(...means.map(({ memoryLimitBytes }) => memoryLimitBytes))
@@ -72,12 +72,12 @@ export const memory: Check = ({ members }) =>
 
 /** A process uses little more than one core. */
 export const processor: Check = ({ members }) =>
-  machinesOf(members).flatMap((machine): Finding[] => {
-    const conditions = machine.flatMap(({ report }) => report?.condition ?? [])
+  processesByHost(members).flatMap((host): Finding[] => {
+    const conditions = host.flatMap(({ report }) => report?.condition ?? [])
     const percent = Math.max(0, ...conditions.map(({ busyPercent }) => busyPercent ?? 0))
     if (percent < BUSY_PERCENT) return []
-    const { name } = machine[0]
-    const used = machine.length
+    const { name } = host[0]
+    const used = host.length
     const cores = Math.max(...conditions.map(({ means }) => means?.cores ?? 1))
     const was = `${name} was busy for ${percent} % of the last ten minutes`
     const found = { urgency: 'soon', members: [name] } as const
@@ -103,7 +103,7 @@ export const processor: Check = ({ members }) =>
 const DAY_SECONDS = 24 * 3_600
 
 /** A forecast reaches no further than a day: it comes from what was seen in an hour. */
-export const room = ofEachMachine(({ name }, { storage }) => {
+export const freeSpace = perHost(({ name }, { storage }) => {
   const { freeBytes, floorBytes } = storage
   if (freeBytes === null) return false
   const remedy =
@@ -140,7 +140,7 @@ function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storag
 }
 
 /** The first that holds: each is seen in the next ones too. */
-export const disk = ofEachMachine(({ name, incomplete }, { storage }) => {
+export const disk = perHost(({ name, incomplete }, { storage }) => {
   const { state, stalledSeconds, tablesDamaged, rowsDamaged, fences } = storage
   if (state !== 'open')
     // A disk without room fences the storage as well.
@@ -186,7 +186,7 @@ const DAY_MS = 24 * 3_600_000
 const SOON_MS = 14 * DAY_MS
 
 /** By the member's own clock, which decides nothing: clients go by theirs. */
-export const certificates = ofEachMachine(({ name }, { certificateEndsMs, wallMs }) => {
+export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) => {
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs
   const remedy = 'Renew its files; the node takes them within seconds: docs/tls.md#the-files'
@@ -201,7 +201,7 @@ export const certificates = ofEachMachine(({ name }, { certificateEndsMs, wallMs
   )
 })
 
-export const clientAuthorities = ofEachMachine(({ name }, { clientAuthoritiesEndMs, wallMs }) => {
+export const clientAuthorities = perHost(({ name }, { clientAuthoritiesEndMs, wallMs }) => {
   if (clientAuthoritiesEndMs == null) return false
   const leftMs = clientAuthoritiesEndMs - wallMs
   const remedy =

@@ -3,7 +3,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import type { MoveJson } from '../../src/cluster-json.js'
-import { Arrivals, barText } from '../../src/findings/rebalance.js'
+import { barText, TransferMeter } from '../../src/diagnostics/rebalance.js'
 import { rotunda } from '../cluster/run.js'
 
 const MOVE: MoveJson = {
@@ -12,7 +12,7 @@ const MOVE: MoveJson = {
 }
 
 test('what has arrived, how fast, and how long the rest takes', (t) => {
-  const arrivals = new Arrivals()
+  const arrivals = new TransferMeter()
   t.is(arrivals.arrived, undefined)
   arrivals.look(0, undefined)
   t.is(arrivals.arrived, undefined, 'a node of an earlier build says nothing of bytes')
