@@ -1,4 +1,4 @@
-/** Real processes of either system, on ports that were free a moment ago, with their data in a directory that is removed at the end. */
+/** Starts Rotunda or the floor as real processes, on free ports and in a temporary directory. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import type { SystemName } from './options.js'
 const NODES = 3
 const ROTUNDA = '../../native/rotunda.cjs'
 const READY_MS = 30_000
-/** Of each node more: they join one after the other. */
+/** Extra time for each node, because they join one at a time. */
 const READY_MS_EACH = 5_000
 const POLL_MS = 25
 const STOP_MS = 15_000
@@ -21,19 +21,19 @@ export interface ClusterOptions {
   readonly directory: string
   readonly durability: string
   readonly nodes?: number
-  /** For clients and then for peers; without them some that are free. */
+  /** Client ports, then peer ports. Default: free ones. */
   readonly ports?: readonly number[]
-  /** Ports that clients and other nodes are told instead of those, where something stands between. */
+  /** The ports to advertise instead, if the nodes are behind a proxy. */
   readonly told?: readonly number[] | undefined
-  /** Of `rotunda start`, for all of them. */
+  /** Extra arguments of `rotunda start`, for all nodes. */
   readonly moreArguments?: readonly string[]
   /** The folder of another build of Rotunda, to be compared with this one. */
   readonly build?: string | undefined
   /** Arguments for the first node's `node`. */
   readonly firstNodeArguments?: readonly string[]
-  /** Each sync of a node takes so much longer than this machine's disk does (Linux, with `strace`). */
+  /** A delay added to each fsync (Linux, with `strace`). */
   readonly syncDelayMs?: number
-  /** Every node's inspector listens, the first one's here and the others' on the ports that follow. */
+  /** Opens the nodes' inspectors on consecutive ports, starting at this one. */
   readonly firstInspectorPort?: number
 }
 
@@ -95,12 +95,11 @@ export class Cluster {
     return processTree(this.#nodes.map((node) => node.process.pid!))
   }
 
-  /** Those of one node. */
   pidsOf(number: number): readonly number[] {
     return processTree([this.#nodes[number]!.process.pid!])
   }
 
-  /** To all processes of one node. */
+  /** Signals all processes of one node. */
   signal(number: number, signal: NodeJS.Signals): void {
     for (const pid of this.pidsOf(number)) process.kill(pid, signal)
   }
@@ -114,7 +113,7 @@ export class Cluster {
     await stopProcess(this.#nodes[number]!.process)
   }
 
-  /** As if its machine had lost power; its data stays as it is. */
+  /** Kills a node without a clean stop, and keeps its data. */
   async killNode(number: number): Promise<void> {
     const { process: child } = this.#nodes[number]!
     const exited = once(child, 'exit')
@@ -155,7 +154,7 @@ export class Cluster {
     rmSync(join(this.#directory, `n${this.size + 1}`), { recursive: true, force: true })
   }
 
-  /** SIGTERM, then SIGKILL for what does not go; removes the data. */
+  /** Sends SIGTERM, then SIGKILL if needed, and removes the data. */
   async stop(): Promise<void> {
     await Promise.all(this.#nodes.map((node) => stopProcess(node.process)))
     rmSync(this.#directory, { recursive: true, force: true })
@@ -180,7 +179,7 @@ function spawnNode(
   return { process: child, clientPort: clientPorts[number]!, logFile }
 }
 
-/** What stands before a command whose syncs are to take longer. Only they are touched, and the process stays our own child. */
+/** The command prefix that delays syncs. Other system calls are unaffected, and the node stays our child process. */
 function slowly(syncDelayMs: number | undefined): string[] {
   if (syncDelayMs === undefined) return []
   const inject = `inject=fdatasync:delay_enter=${syncDelayMs * 1_000}`
@@ -227,7 +226,7 @@ function entry(path: string): string {
   return fileURLToPath(new URL(path, import.meta.url))
 }
 
-/** One for the cluster, so that the bench leaves nothing in anybody's home directory. */
+/** The cluster has its own secret, so that nothing is written to the home directory. */
 function secretFile(directory: string): string {
   const path = join(directory, 'secret')
   writeFileSync(path, 'the-benchmark-keeps-no-secrets-0123456789abcdef\n', { mode: 0o600 })

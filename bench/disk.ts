@@ -1,4 +1,4 @@
-/** A benchmark of synced writes on a file system that lives in memory would be a lie. */
+/** Keeps benchmarks off in-memory file systems, where syncs cost nothing. */
 import { mkdirSync, mkdtempSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

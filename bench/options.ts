@@ -11,14 +11,14 @@ export type SystemName = (typeof systemNames)[number]
 export interface BenchOptions {
   readonly seconds: number
   readonly warmupSeconds: number
-  /** Before a system's first window of a row: V8 compiles what it has seen often enough, and is slow to do so on a busy machine. */
+  /** Run before a system's first window of a row, so that V8 compiles the hot code, which is slow on a busy host. */
   readonly warmupOperations: number
   readonly rounds: number
   readonly connections: number
   readonly valueBytes: number
   readonly keys: number
   readonly siblings: number
-  /** Of each system. */
+  /** The cluster size of each system. */
   readonly nodes: number
   readonly rows: readonly RowName[]
   readonly systems: readonly SystemName[]
@@ -31,7 +31,7 @@ export interface BenchOptions {
   readonly profileDirectory: string | undefined
 }
 
-/** A mistake of the person at the keyboard: printed without a stack. */
+/** A bad argument. It is printed without a stack. */
 export class UsageError extends Error {}
 
 export const usage = `npm run bench -- [options]

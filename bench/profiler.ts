@@ -1,4 +1,4 @@
-/** Profiles one process over a window, through the inspector that its `--inspect` opened. */
+/** Profiles node 1 through its `--inspect` port, and prints tables scaled to the whole cluster. */
 import { writeFileSync } from 'node:fs'
 import { WebSocket } from 'ws'
 import {
@@ -60,7 +60,7 @@ export class Profiler {
     return (await this.#stop('Profiler.stop', file)) as CpuProfile
   }
 
-  /** What is garbage by the end counts too. */
+  /** Also counts objects that are collected before the end. */
   async startAllocations(): Promise<void> {
     await this.#call('HeapProfiler.startSampling', {
       samplingInterval: SAMPLE_BYTES,
@@ -100,8 +100,6 @@ export class Profiler {
     else waiting?.reject(new Error(answer.error.message))
   }
 }
-
-/** What a profile of node 1 says, scaled to the whole cluster. */
 
 const FUNCTIONS = 40
 const OWNERS = 16

@@ -1,4 +1,4 @@
-/** The rounds as a table for people and as JSON for machines. */
+/** Reports the rounds as a table and as JSON. */
 import { cpus } from 'node:os'
 import { Histogram } from '../src/cli/commands/bench/histogram.js'
 import { median, ratioOfMedians, spread } from './measure/statistics.js'

@@ -1,9 +1,9 @@
 /**
- * How long a node takes from its start to its first acknowledged put, and what three nodes cost when nobody asks them anything.
+ * The time from a node's start to its first acknowledged put, and the cost of three idle nodes.
  *
  *     node dist/bench/start.js [--starts 7] [--idle-seconds 10] [--idle-keys 1000000] [--dir DIR]
  *
- * With keys, the idle nodes hold so many, of 100 bytes each, and keep them alike in the background.
+ * With --idle-keys, the idle nodes hold that many values of 100 bytes, and run anti-entropy on them.
  */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +16,7 @@ import { cpuTime } from './measure/cpu.js'
 import { idleCost, untilFirstPut } from './measure/startup.js'
 import { median } from './measure/statistics.js'
 
-/** Just-started nodes still compile, gossip and settle. */
+/** Time for new nodes to finish compiling and gossiping. */
 const SETTLE_MS = 10_000
 /** Flushes and compactions come to their end, and every pair of replicas has been compared. */
 const SETTLE_FILLED_MS = 45_000

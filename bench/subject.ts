@@ -122,11 +122,12 @@ export class Subject {
   }
 }
 
-/** After blind puts: does a key show as many versions as were put? Asked of a sample, at different nodes. */
-
 const SAMPLE = 24
 
-/** What is wrong with the first key that is, in words; undefined when all are right. */
+/**
+ * Checks on a sample of keys, at different nodes, that each blind put left a sibling. Describes the first mismatch, if
+ * any.
+ */
 async function wrongSiblings(
   ports: readonly number[],
   keys: readonly number[],

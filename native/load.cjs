@@ -1,16 +1,16 @@
 'use strict'
 
 /**
- * Finds and loads the two native bindings: Rotunda's own core (`kernel`) and RocksDB's.
+ * Finds and loads the two native bindings: Rotunda's core (`kernel`) and RocksDB.
  *
- * The core is looked for in `native/kernel/build/Release` (built on this machine) and then in
+ * The core comes from `native/kernel/build/Release` (built locally), else from
  * `native/kernel/prebuilds/<platform>-<arch>` (shipped in the package).
  *
- * RocksDB needs more care. The npm package `rocksdb` ships a binary for Linux with glibc that ends the whole process
- * while it is being loaded into Node 21 or later (a static `std::regex` of the old string ABI meets the symbols that newer
- * Node executables export; nodejs/node#57639, Level/rocksdb#228). No `try` catches that. So a binary that keeps to its own symbols, or one compiled
- * from the same source, stands in `native/rocksdb`, laid out alike, and is always preferred; the stock binary is loaded only
- * where it is known to work, and where it is not, `loadRocksdb` throws instead of letting the process die.
+ * RocksDB needs more care. The glibc binary of the npm package `rocksdb` aborts the process when it is loaded into
+ * Node 21 or later, and no `try` catches that: a static `std::regex` of the old string ABI meets the symbols that
+ * newer Node executables export (nodejs/node#57639, Level/rocksdb#228). The loader therefore prefers `native/rocksdb`,
+ * which has the same layout and holds a copy with hidden symbols or a build from the same source. The stock binary is
+ * loaded only where it is known to work; elsewhere `loadRocksdb` throws.
  */
 
 const fs = require('node:fs')
@@ -28,7 +28,7 @@ const STOCK_ROCKSDB_ABORTS_SINCE = 21
 /** Linux's flag for dlopen, which `os.constants` lacks. */
 const RTLD_NODELETE = 0x1000
 
-/** A native binding that cannot be had here. `code` says which and why; the message says what to do about it. */
+/** A native binding is unavailable. `code` says which and why; the message gives the remedy. */
 class NativeError extends Error {
   constructor(code, message, options) {
     super(message, options)
@@ -37,7 +37,7 @@ class NativeError extends Error {
   }
 }
 
-/** What decides whether a binary fits: the process that would load it. */
+/** The properties of this process that decide which binary fits. */
 function thisRuntime() {
   const musl = process.platform === 'linux' && fs.existsSync('/etc/alpine-release')
   return {
@@ -53,7 +53,7 @@ function targetName(runtime) {
   return [runtime.platform, runtime.arch, runtime.libc].filter(Boolean).join('-')
 }
 
-/** True where loading this file would end the process: it is the stock glibc binary, and this Node is one that it cannot stand. */
+/** True if `file` is the stock glibc binary and would abort this version of Node. */
 function wouldAbort(file, stockFolder, runtime) {
   const isStock = isInside(file, path.join(stockFolder, 'prebuilds'))
   return isStock && runtime.libc === 'glibc' && runtime.nodeMajor >= STOCK_ROCKSDB_ABORTS_SINCE
@@ -81,7 +81,7 @@ function findBinary(folder) {
   }
 }
 
-/** One sentence on what a person can do: a checkout can build, an installed package cannot. */
+/** The advice in an error message: a checkout can build, an installed package cannot. */
 function remedy() {
   if (fs.existsSync(path.join(__dirname, '..', 'Cargo.toml'))) return 'Run `npm run prepare` to build it.'
   const shipped = shippedTargets()
@@ -124,8 +124,8 @@ function stockRocksdbFolder() {
 }
 
 /**
- * The folder that `rocksdb` is to take its binary from, checked to be one that this process survives.
- * An operator's own ROCKSDB_PREBUILD is taken at its word; without it native/rocksdb comes first, then the package itself.
+ * Picks a folder with a RocksDB binary that is safe to load. ROCKSDB_PREBUILD is trusted if set; otherwise
+ * native/rocksdb comes first, then the package itself.
  */
 function chooseRocksdb(stockFolder, runtime) {
   const named = process.env.ROCKSDB_PREBUILD

@@ -1,4 +1,4 @@
-/** Why a native binding cannot be had here. */
+/** Why a native binding is unavailable. */
 export type NativeErrorCode =
   | 'KERNEL_MISSING'
   | 'KERNEL_UNLOADABLE'
@@ -23,7 +23,7 @@ export interface Runtime {
 /** The native core; its types are generated from the Rust sources when it is built. Throws NativeError. */
 export function loadKernel(): typeof import('./kernel/index.js')
 
-/** The package `rocksdb`, with a binary that this process survives. Throws NativeError. */
+/** Loads the package `rocksdb` with a binary that is safe in this process. Throws NativeError. */
 export function loadRocksdb(): unknown
 
 /** True where loading `file` would end the process. `stockFolder` is where the package `rocksdb` is installed. */

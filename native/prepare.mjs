@@ -15,7 +15,7 @@ import { Impossible, ROOT, showProgressOnTerminal } from './prepare/run.mjs'
 
 const flags = new Set(process.argv.slice(2))
 
-/** npm is about to pack this very folder, and it is a clone of npm's own in its cache, where nobody works. */
+/** True if npm is about to pack its own cached clone, which is safe to overwrite. */
 const toPack =
   process.env.npm_package_resolved !== undefined &&
   /[\\/]_cacache[\\/]tmp[\\/]git-clone[^\\/]*[\\/]?$/.test(ROOT)

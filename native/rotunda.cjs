@@ -12,18 +12,18 @@ const fs = require('node:fs')
 const path = require('node:path')
 const v8 = require('node:v8')
 
-/** Threads for what blocks: every RocksDB call, file I/O, DNS. libuv's own four are full as soon as four slow calls run. */
+/** Threads for blocking work: RocksDB calls, file I/O and DNS. Four slow calls would fill libuv's default pool. */
 const POOL_THREADS = 8
 
 process.env.UV_THREADPOOL_SIZE ??= String(POOL_THREADS)
 
-/** A node makes many small byte arrays that live for a moment: larger slabs to cut them from (measured: a twentieth of a put's processor time). */
+/** A node allocates many small, short-lived buffers. Larger slabs save a measured 5% of a put's CPU time. */
 Buffer.poolSize = 64 * 1024
 
 /**
- * V8 collects its whole heap whenever that and the memory of buffers have grown by so much since the last time. A node's heap is small and its buffers are
- * many, so by V8's own rule that is every 8 MiB: once a second under load, for garbage that is nearly all outside the heap. This is five times
- * the heap instead, some 60 MiB more at the most.
+ * V8 starts a full GC when heap plus buffer memory has grown by a threshold. With a node's small heap the default is 8
+ * MiB: once a second under load, for garbage that is nearly all in buffers. This raises it to five times the heap,
+ * which costs about 60 MiB at most.
  */
 v8.setFlagsFromString('--heap-growing-percent=400')
 

@@ -11,7 +11,7 @@ import { ByteWriter } from '../../src/wire/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../src/wire/messages.js'
 import { type MemoryReplica, RING } from './replica.js'
 
-/** Heads of the frame's piece and of the WebSocket message that it travels in, were each message sent alone. */
+/** The chunk and WebSocket headers of a message that is sent alone. */
 export const FRAME_BYTES = 12 + 8
 
 export interface Carried {
@@ -30,7 +30,7 @@ export class Conversation {
   messages = 0
   largest = 0
   #outcome: ExchangeOutcome | undefined
-  /** What may change an answer before it arrives. */
+  /** Lets a test change an answer before it arrives. */
   onAnswer: (message: Message) => Message = (message) => message
   nowMs = 0
 
@@ -125,7 +125,7 @@ export class Conversation {
     return said.shift()!
   }
 
-  /** Through the codec, as it goes over the wire. */
+  /** Encodes and decodes the message, as the network would. */
   #carried(message: Message): Message {
     const writer = new ByteWriter()
     encodeMessage(writer, message)

@@ -29,7 +29,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`)
 }
 
-/** A third of what differs is missing here, a third there, and of a third one replica has an older version. */
+/** A third of the differing keys is missing on each replica, and the last third is outdated on one. */
 function rowsOf(key: number): { readonly a: StoredRow | undefined; readonly b: StoredRow | undefined } {
   const row = makeRow(`key ${key}`, 1, 1, valueBytes)
   if (key >= differing) return { a: row, b: row }

@@ -1,4 +1,7 @@
-/** A replica in memory, with real trees: what an exchange needs of a node, and no more. Rows lie in arrays, so that a million of them fit. */
+/**
+ * An in-memory replica with real hash trees, just enough for an exchange. Rows are kept in arrays, so that a million
+ * fit.
+ */
 import {
   applyWrite,
   applyWriteBound,
@@ -23,7 +26,7 @@ import type { Digest64 } from '../../src/wire/messages.js'
 export const RING: Digest64 = { high: 1, low: 2 }
 const NOTHING = new Uint8Array(0)
 const BUCKET = Buffer.from('bench')
-/** What is done in slices elsewhere is done at once here. */
+/** Runs sliced work all at once. */
 const UNCUT = { run: (_kind: string, slice: () => unknown) => slice() }
 const LIMITS = { maxSiblings: 128, maxBytes: 1 << 24 }
 
@@ -37,7 +40,7 @@ export class MemoryReplica {
   readonly trees: Trees
   readonly lister: SegmentLister
   readonly answers: ExchangeResponder
-  /** Rising by row key. */
+  /** Sorted by row key. */
   #rows: StoredRow[] = []
   /** Answers to questions, in order. */
   readonly said: EntropyMessage[] = []
@@ -48,7 +51,7 @@ export class MemoryReplica {
   scans = 0
   spent = 0
   granted = true
-  /** It hands hints to whoever asks. */
+  /** If true, it is replaying hints to the peer that asks. */
   waits = false
   /** It may lack rows. */
   incomplete = false
@@ -94,7 +97,7 @@ export class MemoryReplica {
     return this.#rows
   }
 
-  /** Takes many rows at once, rising by row key. */
+  /** Loads rows that are sorted by row key. */
   fill(rows: readonly StoredRow[]): void {
     this.#rows = [...rows]
     for (const { rowKey, row } of this.#rows)
@@ -102,7 +105,7 @@ export class MemoryReplica {
     this.trees.flush()
   }
 
-  /** Joins an object into its row, as a lane does. */
+  /** Merges an object into its row, as a key queue does. */
   merge(rowKey: Uint8Array, object: Uint8Array): void {
     const at = this.#place(rowKey)
     const found = this.#rows[at]
@@ -142,7 +145,7 @@ export class MemoryReplica {
     return low
   }
 
-  /** The two things of a storage guard that trees are compared with. */
+  /** The two members of StorageGuard that an exchange uses. */
   #guard(): StorageGuard {
     const replica = this
     const guard = {

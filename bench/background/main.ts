@@ -1,23 +1,24 @@
 /**
- * `npm run bench:background`: what clients of two nodes feel while a third one is brought up to date, or while tombstones are reaped. Every stage lies between two
- * windows without background work, and its p99 is held against the mean of theirs: a disk that others share is not the same from one minute to the next.
+ * `npm run bench:background`: how background work affects the clients of two nodes. Each stage's p99 is divided by the
+ * mean p99 of the quiet windows before and after it, because a shared disk varies from minute to minute.
  *
- *   handoff   the third node was frozen while all keys were written, and is handed its hints
- *   refill    it comes back with an empty disk
- *   reaping   as many keys of another bucket were deleted
- *   exchange  as handoff, but no node keeps hints: only comparing trees brings it up to date. Alone, because its nodes are started so
- *   grow     a fourth node, which had next to nothing, is given its part of what is there: the weight of one that counts for nothing becomes that of the others
- *   shrink   it gives that back
- *   join      a fourth node starts and takes its part of what is there over
- *   leave     that node hands it back and goes
- *   restart   for comparison: the third was away for a moment in which nothing was written
- *   return    as handoff, but it was stopped and starts anew: both together
+ *   handoff   the third node was frozen while all keys were written; its hints are replayed
+ *   refill    the third node returns with an empty disk
+ *   reaping   tombstone GC, after as many keys of another bucket were deleted
+ *   exchange  like handoff, but by anti-entropy only. Runs alone, since its nodes start without hints
+ *   grow      a nearly empty fourth node gets the same weight as the others
+ *   shrink    its weight is lowered again
+ *   join      a fourth node starts and receives its partitions
+ *   leave     that node transfers them back and leaves
+ *   restart   for comparison: the third node restarts and has missed no writes
+ *   return    restart and handoff together
  *
- * Rounds to warm up (--warm) do not count: what a process does for the first time it compiles, for seconds on this machine.
- * The exit code is 1 where an answer is wrong, a stage does not end, or the median of a stage's ratios is above --assert.
+ * Warm-up rounds (--warm) do not count: V8 spends seconds compiling code that runs for the first time. Exits with 1 if
+ * an answer is wrong, a stage does not end, or a stage's median ratio exceeds --assert.
  *
- *   --stages handoff,reaping,refill --rounds 3 --warm 0 --keys 10000 --value-bytes 1024 --clients 16 --gets 0.5 --durability fsync --dir DIR --assert 1.5
- *   --cpu-prof DIR   every node is profiled in each stage, and in the quiet window before it
+ *   --stages handoff,reaping,refill --rounds 3 --warm 0 --keys 10000 --value-bytes 1024
+ *   --clients 16 --gets 0.5 --durability fsync --dir DIR --assert 1.5
+ *   --cpu-prof DIR   profiles every node in each stage, and in the quiet window before it
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,9 +29,10 @@ import { median } from '../measure/statistics.js'
 import { Profiler } from '../profiler.js'
 import { type StageName, Stages, stageNames } from './stages.js'
 
-/** A window of the bench with V8's sampling profiler on every node that is there when it begins and when it ends. */
-
-/** Leaves DIRECTORY/WHAT-n1.cpuprofile and so on. The nodes' inspectors listen on neighbouring ports. */
+/**
+ * Profiles every node that is up throughout the window, into DIRECTORY/WHAT-n1.cpuprofile and so on. The nodes'
+ * inspectors listen on consecutive ports.
+ */
 async function profiled<T>(
   inspectorPorts: readonly number[],
   directory: string,
@@ -89,7 +91,7 @@ function inspectorPorts({ clientPorts }: Cluster): number[] {
   return clientPorts.map((_, number) => FIRST_INSPECTOR_PORT + number)
 }
 
-/** Of a fourth node. */
+/** True if a stage changes the fourth node's weight. */
 function changesWeight(names: readonly StageName[]): boolean {
   return names.includes('grow') || names.includes('shrink')
 }

@@ -1,4 +1,4 @@
-/** The stages of the bench of background work, and what clients feel in each. */
+/** The stages of the background benchmark, and the measurement of client latency and node work in each. */
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -38,26 +38,26 @@ interface StageOptions {
 }
 
 /**
- * What counts of a second or so: then the nodes are looked at, and the garbage of the clients' own process is collected; until what that costs them is over, nothing
- * counts. The same where it is quiet.
+ * Latency is measured in windows of this length, also in quiet phases. Between them the benchmark polls the nodes and
+ * collects its own garbage; that time does not count.
  */
 const WINDOW_MS = 1_000
 const LOOKED_MS = 100
 const QUIET_WINDOWS = 5
 const WARM_MS = 10_000
 const RESTART_WINDOWS = 8
-/** A stage that has not ended after so many windows does not end. */
+/** A stage that takes more windows than this counts as stuck. */
 const MOST_WINDOWS = 120
 const THIRD = 2
 const FILLERS = 48
-/** A frozen node is suspected by then, and what it was sent before is no hint. */
+/** The time until a frozen node is suspected. Writes sent to it earlier leave no hints. */
 const FROZEN_MS = 3_000
 /** Tombstones are left alone for 15 s. */
 const TOMBSTONES_REST_MS = 13_000
-/** Of the fourth node before it grows: no more than a partition or two for it. */
+/** The fourth node's initial weight, good for a partition or two at most. */
 const LIGHT = 0.01
 const STABLE_POLL_MS = 100
-/** Nobody has let go of anything for so long: there is nothing left of it. */
+/** Cleanup counts as finished when no node has removed a row for this long. */
 const CLEANUP_MS = 3_000
 const RATE_LIMIT = 'rotunda_background_grant'
 const HELD = 'rotunda_hints_held'
@@ -67,7 +67,6 @@ interface ClusterView {
   readonly members: readonly { readonly status: string }[]
 }
 
-/** What a stage felt like. */
 interface ClientImpact {
   readonly latency: Histogram
   readonly seconds: number
@@ -113,7 +112,10 @@ export class Stages {
     this.#pool.close()
   }
 
-  /** The p99 of the stage over that of the quiet windows around it, which are not alike where it changes how many nodes serve. */
+  /**
+   * Returns the stage's p99 divided by that of the quiet windows around it. Those two differ if the stage changes the
+   * number of nodes.
+   */
   async run(name: StageName): Promise<number> {
     const { profiled } = this.#options
     const before = await profiled(`${name}-quiet`, () => this.#quietUs())
@@ -162,7 +164,7 @@ export class Stages {
     await this.#pool.run(clients, 0, WINDOW_MS)
     let windows = 0
     const { latency, seconds, work } = await this.#watch(async () => {
-      // What a stage asks for every second costs the same here.
+      // Polls as a stage does, so that quiet windows bear the same cost.
       await this.#isStable(THIRD + 2)
       return ++windows === QUIET_WINDOWS
     })
@@ -189,7 +191,10 @@ export class Stages {
     return this.#during((nodes) => sum(nodes, HELD) === 0)
   }
 
-  /** The third has been found alike with either other node, or made so, since it is there again. What those two compare with each other comes up in its own time. */
+  /**
+   * Ends when the returned third node has completed an exchange with each other node. Exchanges between those two are
+   * not waited for.
+   */
   async #exchange(): Promise<ClientImpact> {
     await this.#writeWithoutThird()
     const startMs = performance.now()
@@ -216,7 +221,7 @@ export class Stages {
     return this.#during((nodes) => most(nodes, 'rotunda_rebuilding') === 0)
   }
 
-  /** The fourth node, which was there all the time, takes its part over or gives it back: rows move, and no process starts. */
+  /** Changes the weight of the running fourth node, so rows move but no process starts. */
   async #weigh(weight: number): Promise<ClientImpact> {
     return this.#during(
       () => this.#isStable(THIRD + 2),
@@ -224,13 +229,13 @@ export class Stages {
     )
   }
 
-  /** A fourth node starts and takes its part over. */
+  /** A fourth node starts and receives its partitions. */
   async #join(): Promise<ClientImpact> {
     await this.#cluster.addNode()
     return this.#during(() => this.#isStable(THIRD + 2))
   }
 
-  /** It gives all of it back, and goes. */
+  /** The fourth node transfers its partitions and leaves. */
   async #leave(): Promise<ClientImpact> {
     const felt = await this.#during(
       () => this.#cluster.lastHasEnded,
@@ -246,7 +251,7 @@ export class Stages {
     if (!answer.ok) this.#options.failed(`${kind} was refused: ${await answer.text()}`)
   }
 
-  /** There are so many members, and nothing is on its way to any of them, as those see it that clients use. */
+  /** True if the nodes that clients use report this many members and no transfers. */
   async #isStable(members: number): Promise<boolean> {
     const views = await Promise.all(
       this.#twoPorts.map(async (port) => {
@@ -257,7 +262,10 @@ export class Stages {
     return views.every((count) => count === members)
   }
 
-  /** Those who handed rows over have let go of them: that goes on when nothing moves any more, and is not quiet. */
+  /**
+   * Waits until former owners have deleted the transferred rows. That outlasts the transfers, and would disturb a
+   * quiet window.
+   */
   async #untilCleanedUp(): Promise<void> {
     let [dropped, since] = [-1, performance.now()]
     while (performance.now() - since < CLEANUP_MS) {
@@ -268,7 +276,7 @@ export class Stages {
     }
   }
 
-  /** It is frozen and not stopped: a process that starts takes its time from the same cores, which is no background work. */
+  /** The node is frozen, not stopped: a restart would take CPU time that is not background work. */
   async #writeWithoutThird(): Promise<void> {
     this.#cluster.signal(THIRD, 'SIGSTOP')
     this.#frozen = true
@@ -278,7 +286,7 @@ export class Stages {
     this.#frozen = false
   }
 
-  /** The clients work until `done`; what is to be seen is begun when they do. */
+  /** Runs the clients until `done`. The measured work starts together with them. */
   async #during(
     done: (nodes: readonly Metrics[]) => boolean | Promise<boolean>,
     begin: () => Promise<void> = async () => {},
@@ -306,7 +314,7 @@ export class Stages {
     return felt
   }
 
-  /** Window by window, until one is the last. `shares`: what each node used in it, in percent of a core. */
+  /** Measures windows until the last one. `shares`: each node's CPU use in a window, in percent of a core. */
   async #watch(
     isLast: (nodes: readonly Metrics[], latency: Histogram, shares: readonly number[]) => Promise<boolean>,
     begin: () => Promise<void> = async () => {},
@@ -345,7 +353,7 @@ export class Stages {
     return numbers.map((number) => cpuTime(this.#cluster.pidsOf(number)).totalUs)
   }
 
-  /** Of each node, since its start. */
+  /** Each node's totals since its start. */
   async #workDone(): Promise<WorkDone[]> {
     const metrics = await this.#metrics()
     const cpuUs = this.#cpuUs()
@@ -372,10 +380,9 @@ function ms(us: number): string {
   return `${(us / 1000).toFixed(1)} ms`
 }
 
-/** Keys of a bucket of their own, each put once and deleted at once: tombstones to be reaped. */
-
 const BUCKET = 'gone'
 
+/** Creates tombstones: puts each key of a separate bucket and deletes it at once. */
 class DeletingWorkload implements Workload {
   readonly #keys: number
   readonly #values: Values
@@ -411,8 +418,6 @@ class DeletingWorkload implements Workload {
   }
 }
 
-/** What each node says that it did, and what it cost. */
-
 interface WorkDone {
   readonly cpuUs: number
   /** Batches, each with one sync. */
@@ -422,7 +427,7 @@ interface WorkDone {
   readonly dropped: number
 }
 
-/** A node that came meanwhile began with nothing; one that left counts no more. */
+/** A node that joined meanwhile counts from zero. One that left is omitted. */
 function workBetween(before: readonly WorkDone[], after: readonly WorkDone[], seconds: number): string {
   const of = (what: keyof WorkDone) =>
     after.map((node, number) => Math.max(0, node[what] - (before[number]?.[what] ?? 0)))
@@ -434,7 +439,7 @@ function workBetween(before: readonly WorkDone[], after: readonly WorkDone[], se
   return `${rates('cpuUs', 10_000)} % of a core, ${rates('syncs', 1)} syncs/s, ${rates('rows', 1)} rows written/s, moved rows sent ${sent} dropped ${dropped}`
 }
 
-/** A node that is away holds nothing and asks for nothing. */
+/** A node that is down has empty metrics. */
 async function metricsOfAny(port: number): Promise<Metrics> {
   try {
     return await metricsOf(port)
@@ -445,7 +450,7 @@ async function metricsOfAny(port: number): Promise<Metrics> {
 
 const SLICE = 'rotunda_background_slice'
 
-/** Of any of the nodes, since their start; on this machine's clock, so with whatever else ran meanwhile. */
+/** Background slices on all nodes since their start. They are in wall time, so other load on the host lengthens them. */
 function slicesOf(nodes: readonly Metrics[]): string {
   const inMs = (name: string) => (most(nodes, name) * 1_000).toFixed(1)
   return SLICE_KINDS.filter((kind) => sum(nodes, `${SLICE}s_total{kind="${kind}"}`) > 0)
@@ -459,7 +464,7 @@ function slicesOf(nodes: readonly Metrics[]): string {
 setFlagsFromString('--expose-gc')
 const gc = runInNewContext('gc') as () => void
 
-/** Collects the garbage of this process now, so that the clients in it do not stand still while something is measured. */
+/** Forces a GC now, so that the clients do not pause during a measurement. */
 function collectGarbage(): void {
   gc()
 }

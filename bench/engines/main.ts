@@ -1,9 +1,9 @@
 /**
- * The engines side by side, without anything of a node above them: `npm run bench:engines`. Each is filled, and then measured in a process of its own, one after the other, round
- * after round; the table has the medians, since others may use the machine as well. Linux only.
+ * `npm run bench:engines`: compares the bare storage engines. Each is filled, then measured in its own process, in
+ * alternating rounds. The table shows medians, since the host may be shared. Linux only.
  *
  *   --keys 100000 --value-bytes 1024 --rounds 3 --engines rocksdb,lmdb,log,mysql,memory
- *   --data DIR    keeps what was filled there for the next run; with --rounds 0 that is all
+ *   --data DIR    keeps the filled databases for the next run; with --rounds 0 it only fills them
  */
 import { execFile } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
@@ -55,7 +55,7 @@ try {
 }
 if (Number(values.rounds) > 0) process.stdout.write(table())
 
-/** Of other keys or values are other databases. */
+/** Each number of keys and value size has its own database. */
 function filled(name: string): string {
   return join(directory, `${name}-${keys}x${valueBytes}`)
 }
@@ -97,7 +97,7 @@ function median(figures: readonly (number | null)[]): number | undefined {
   return known[known.length >> 1]
 }
 
-/** Three digits that count. */
+/** Rounds to three significant digits. */
 function whole(figure: number): string {
   return Number(figure.toPrecision(3)).toLocaleString('en')
 }

@@ -28,7 +28,7 @@ const LISTED = 100_000
 const NOTHING = new Uint8Array(0)
 const SERVER_FLAGS = ['--innodb-buffer-pool-size=128M']
 
-/** Opens what `fill` has made, none of it in memory, and uses it. The memory engine is filled here. */
+/** Opens the filled database with a cold cache, and measures it. The memory engine is filled here. */
 export async function measure(data: Data): Promise<Figures> {
   const keeps = data.name !== 'memory'
   const before = anonymousBytes(process.pid)
@@ -43,7 +43,7 @@ export async function measure(data: Data): Promise<Figures> {
   const get = (turn: number) => toPromise((done) => engine.getMany([keyOf(randomKey(turn))], done))
   const coldGetMs = await medianMs(COLD_GETS, (turn) => get(turn + GETS))
   const firstPageMs = await timed(() => page(engine, NOTHING))
-  // Once without looking at the clock: these are to be in memory.
+  // An untimed pass warms the cache.
   for (let turn = 0; turn < GETS; turn++) await get(turn)
   await listing(engine)
   const listed = await listing(engine)
@@ -100,7 +100,7 @@ async function medianMs(turns: number, call: (turn: number) => Promise<unknown>)
   return median(took)
 }
 
-/** Of the rows. LMDB's file has room for later ones as well, which a large commit has left. */
+/** Excludes the free pages that a large commit leaves in LMDB's file. */
 function bytesOnDisk({ engine }: Subject, data: Data): number {
   const path = data.name === 'mysql' ? join(filesOf(data), 'rotunda') : filesOf(data)
   const sizes = filesBelow(path).map((file) => 512 * statSync(file).blocks)
@@ -108,7 +108,7 @@ function bytesOnDisk({ engine }: Subject, data: Data): number {
   return sizes.reduce((sum, size) => sum + size, -freeBytes)
 }
 
-/** Takes the files out of the system's memory. */
+/** Evicts the files from the page cache. */
 function forget(path: string): void {
   for (const file of filesBelow(path))
     execFileSync('dd', [`of=${file}`, 'oflag=nocache', 'conv=notrunc,fdatasync', 'count=0'], {

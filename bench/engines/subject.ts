@@ -25,9 +25,9 @@ export interface Data {
 }
 
 interface SubjectOptions {
-  /** Of MariaDB. */
+  /** Flags for MariaDB. */
   readonly serverFlags: readonly string[]
-  /** Without, MariaDB may be told to lose what was written last. */
+  /** If false, MariaDB may be configured to lose the latest writes. */
   readonly durable: boolean
 }
 
@@ -57,7 +57,7 @@ export class Subject {
     await this.#server?.remove()
   }
 
-  /** With random bytes as values: nobody can compress them. */
+  /** Values are random, so they do not compress. */
   write(which: readonly number[], sync: boolean): Promise<void> {
     const { valueBytes } = this.#data
     const values = randomFillSync(Buffer.allocUnsafeSlow(which.length * valueBytes))
@@ -69,7 +69,7 @@ export class Subject {
     return toPromise((done) => this.engine.batch(operations, sync, done))
   }
 
-  /** What the system cannot take back, of this process and the server: pages of LMDB's file do not count. */
+  /** The anonymous memory of this process and the server. LMDB's mapped pages do not count. */
   get memoryBytes(): number {
     const pids = [process.pid, ...(this.#server === undefined ? [] : [this.#server.pid])]
     return pids.reduce((sum, pid) => sum + anonymousBytes(pid), 0)
@@ -80,7 +80,7 @@ export function filesOf({ name, directory }: Data): string {
   return join(directory, name === 'mysql' ? 'data' : 'db')
 }
 
-/** Like the keys of rows, which begin with a hash: neighbours in time are none in the order. */
+/** Starts with a hash, like a real row key, so consecutive writes are scattered. */
 export function keyOf(one: number): Buffer {
   const key = Buffer.alloc(KEY_BYTES, 'k')
   key.writeUInt32BE(Math.imul(one, 2_654_435_761) >>> 0)
@@ -121,14 +121,14 @@ const ROWS_AT_ONCE = 1_000
 /** Each of LMDB's commits is synced, and writes every page anew that it touches. */
 const ROWS_AT_ONCE_LMDB = 100_000
 
-/** Room to work in, and no syncs. It is measured with others. */
+/** Large buffers and no syncs, for filling only. Measurements use other flags. */
 const SERVER_FLAGS = [
   '--innodb-buffer-pool-size=4G',
   '--innodb-log-file-size=1G',
   '--innodb-flush-log-at-trx-commit=0',
 ]
 
-/** RocksDB goes on compacting: it rests when this process has used less than a twentieth of a core for some looks. */
+/** RocksDB's compaction counts as finished once this process stays below 5% of a core for several polls. */
 const LOOK_MS = 1_000
 const RESTING_LOOKS = 5
 const RESTING_US = 50_000

@@ -1,11 +1,11 @@
 /**
- * `npm run bench:expiry`: many values end within one minute. How long until they have left all three nodes, and what do
- * clients at a steady rate feel meanwhile? The quiet p99 is taken before the removal begins and after it has ended.
+ * `npm run bench:expiry`: many values expire within one minute. Measures how long their removal from all three nodes
+ * takes, and the latency of clients at a steady rate meanwhile. The quiet p99 is taken before and after the removal.
  *
  *   --keys 1000000 --value-bytes 100 --rate 1000 --engine rocksdb --dir DIR
- *   --fill-seconds S   the time allowed for writing them; the first one ends then
+ *   --fill-seconds S   the time allowed for writing them; the first one expires then
  *
- * What keys without an end cost is measured by bench/full-node, with `--build` for an earlier build.
+ * bench/full-node measures the cost for keys without expiry, with `--build` for an earlier build.
  */
 import { randomBytes } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
@@ -39,7 +39,7 @@ const { values: given } = parseArgs({
 const keys = Number(given.keys)
 const directory = freshDirectory(given.dir)
 
-/** Returns when the first value ends. */
+/** Returns the time at which the first value expires. */
 async function fill(db: Client): Promise<number> {
   const sessions = db.bucket<Uint8Array>('sessions', { codec: 'bytes' })
   const firstEndMs = Date.now() + 1_000 * Number(given['fill-seconds'] ?? keys / 5_000)
@@ -55,7 +55,7 @@ async function fill(db: Client): Promise<number> {
   return firstEndMs
 }
 
-/** Of the nodes' data files. Write-ahead logs of RocksDB are left out: they hold the steady load. */
+/** The size of the data files, without RocksDB's write-ahead logs, which hold the steady load. */
 function storedMegabytes(): string {
   const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
   const sizes = files

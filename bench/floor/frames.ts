@@ -1,6 +1,6 @@
 /**
- * The floor's peer protocol: a frame is a row of messages, each kind (1 byte), id (4), key length (2), value length (4), key, value.
- * No version, no checksum, no deadline: what a replicated store costs before it does anything right.
+ * The floor's peer protocol. A frame is a sequence of messages: kind (1 byte), id (4), key length (2), value length
+ * (4), key, value. It has no version, checksum or deadline, because it shows the minimum cost of replication.
  */
 export const kinds = { write: 1, written: 2, digest: 3, digestIs: 4, read: 5, valueIs: 6 } as const
 

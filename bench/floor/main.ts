@@ -62,7 +62,7 @@ app.get<{ Params: { bucket: string; key: string } }>('/v1/kv/:bucket/:key', (req
   const { isOwner, others } = placementOf(key)
   if (isOwner) store.get(key, got)
   else askPeers(others.slice(0, 1), kinds.read, key, NOTHING, got)
-  // One of two digests must be there as well. The second is of no use to anybody but a repair.
+  // The read also needs one of the two digests. Only read repair would use the second.
   let digests = 0
   askPeers(isOwner ? others : others.slice(1), kinds.digest, key, NOTHING, () => {
     digests += 1

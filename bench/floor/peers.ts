@@ -57,7 +57,7 @@ function call(url: string, add: (socket: WebSocket) => void): void {
   const socket = new WebSocket(url, {
     perMessageDeflate: false,
     maxPayload: MAX_PAYLOAD_BYTES,
-    // A mask of zeros is one that need not be applied: it guards proxies against browsers, and here there is neither.
+    // A zero mask need not be applied. Masking protects proxies from browsers, and neither is involved here.
     generateMask: (mask) => mask.fill(0),
   })
   socket.once('open', () => add(socket))

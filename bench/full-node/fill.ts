@@ -17,8 +17,9 @@ const COMMIT = 1
 const INCARNATION = '0123456789abcdef'
 
 /**
- * Writes rows into the database of a stopped node that has stored something before, as if they had always been there: many times as fast as by puts. In order of their
- * place on the disk, so that RocksDB has nothing to compact. The node's hash trees do not know them: it is to build these anew.
+ * Writes rows straight into the database of a stopped node, which is many times faster than puts. The node must have
+ * stored something before, and must rebuild its hash trees afterwards. Rows are written in key order, so RocksDB has
+ * nothing to compact.
  */
 export async function fillBelow(
   database: string,
@@ -49,7 +50,7 @@ export async function fillBelow(
   await toPromise((done) => engine.close(done))
 }
 
-/** Rows lie by the first two bytes of their keys' hashes, then by their keys. */
+/** Rows are sorted by the first two bytes of the key's hash, then by key. */
 function inOrderOfRows(keys: number): Uint32Array {
   const hashed = Float64Array.from(
     { length: keys },

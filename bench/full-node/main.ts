@@ -1,8 +1,10 @@
 /**
- * One node with many keys: how long it takes from its start to its first acknowledged put, beside one with a new directory; what it costs while nobody asks it for anything;
- * what a page of a listing takes; and how long its background work holds it up while it builds its hash trees anew, which it does after it was killed.
+ * Measures one node with many keys: the time from start to the first acknowledged put (compared with an empty node),
+ * its idle cost, the time for a page of a listing, and its longest stall while it rebuilds its hash trees after a
+ * kill.
  *
- *     node dist/bench/full-node/main.js --data DIR [--keys 10000000] [--value-bytes 100] [--engine rocksdb] [--starts 3] [--idle-seconds 30] [--build DIR]
+ *     node dist/bench/full-node/main.js --data DIR [--keys 10000000] [--value-bytes 100] [--engine rocksdb]
+ *       [--starts 3] [--idle-seconds 30] [--build DIR]
  *
  * The node is kept below DIR for the next run; with `--starts 0` it is only filled.
  */
@@ -17,10 +19,10 @@ import { median } from '../measure/statistics.js'
 import { type FilledEngine, fillBelow } from './fill.js'
 
 const PAGES = 20
-/** So many keys these pages are of; with fewer there is nothing to time. */
+/** Timing the listings needs at least this many keys. */
 const LISTED_KEYS = (PAGES + 1) * 1_000
 
-/** What pages of a listing take, in words: the first one after a start, and those that follow, of few keys and of many. */
+/** Reports the time for the first page after a start, and for later small and large pages. */
 async function listingTimes(port: number): Promise<string> {
   const first = await pageMs(port, 0, 10)
   const later = async (keys: number) => {
@@ -31,7 +33,7 @@ async function listingTimes(port: number): Promise<string> {
   return `${await later(10)}, ${await later(1_000)}; the first one after the start in ${first.toFixed(0)} ms`
 }
 
-/** Keys that begin alike, a thousand of them for each number (see fill.ts). */
+/** Each page number is the prefix of a thousand keys (see fill.ts). */
 async function pageMs(port: number, page: number, keys: number): Promise<number> {
   const prefix = `key-${String(page).padStart(7, '0')}`
   const beganMs = performance.now()
@@ -43,7 +45,7 @@ async function pageMs(port: number, page: number, keys: number): Promise<number>
 
 const LOOK_MS = 500
 
-/** The node has built all of its hash trees since its last start, as its log says. */
+/** Waits until the log says that all hash trees have been built since the last start. */
 async function untilTreesReady(logFile: string): Promise<void> {
   const ofThisStart = () => readFileSync(logFile, 'utf8').split('"event":"ready"').at(-1)!
   while (!ofThisStart().includes('trees-ready')) await sleep(LOOK_MS)
@@ -57,7 +59,7 @@ async function longestSliceMs(port: number): Promise<number> {
   return Math.max(...found.map(([, seconds]) => Number(seconds) * 1_000))
 }
 
-/** A just-started node compiles and settles, and gives back what it does not need (src/cli/startup/idle-memory.ts). */
+/** Time for a new process to compile its code and free unused memory (src/cli/startup/idle-memory.ts). */
 const SETTLE_MS = 45_000
 
 const { values } = parseArgs({
@@ -70,7 +72,7 @@ const { values } = parseArgs({
     engine: { type: 'string', default: 'rocksdb' },
     starts: { type: 'string', default: '3' },
     'idle-seconds': { type: 'string', default: '30' },
-    /** For clients; the one for other nodes is the next. */
+    /** The client port. The peer port is the next one. */
     port: { type: 'string', default: '7930' },
   },
 })
@@ -111,7 +113,7 @@ async function fill(): Promise<void> {
     valueBytes: Number(valueBytes),
   })
   await cluster.startNode(0)
-  // A clean stop keeps them.
+  // A clean stop saves the trees.
   await untilTreesReady(logFile)
   await cluster.stopNode(0)
   writeFileSync(isFilled, '')
@@ -143,7 +145,7 @@ async function measureIdle(seconds: number): Promise<void> {
 
 async function measureTrees(): Promise<void> {
   const killed = await Cluster.start(node)
-  // Something was written since the start, or the trees of the last stop would do.
+  // Without a write since the start, the saved trees would still be valid.
   await untilFirstPut(port)
   await killed.killNode(0)
   const cluster = await Cluster.start(node)

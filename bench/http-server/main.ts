@@ -1,7 +1,7 @@
 /**
- * What the HTTP server alone costs: µs of processor time for a put or a get (of a key that is not there), over a database that does nothing.
+ * The CPU cost of the HTTP server alone, in µs for a put or for a get of a missing key, over a stub database.
  *
- *   node dist/bench/http-server/main.js [put|get] [ROOT …]     of this build, or of the builds in these checkouts, in turns
+ *   node dist/bench/http-server/main.js [put|get] [ROOT …]     this build, or the builds in these checkouts in turn
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,6 +1,6 @@
 /**
- * The HTTP server of one build over a database that does nothing: `node server.js ROOT` takes the api from `ROOT/dist` and prints its port.
- * Writes are answered together at the end of the turn of the event loop, as a node answers what came back in one frame.
+ * One build's HTTP server over a stub database. `node server.js ROOT` loads it from `ROOT/dist` and prints its port.
+ * Writes are answered together at the end of the event loop turn, as a node does for the replies in one frame.
  */
 import { pathToFileURL } from 'node:url'
 import type { Database, Found, WriteRequest, Written } from '../../src/node/requests.js'

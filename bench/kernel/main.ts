@@ -1,6 +1,6 @@
 /**
- * CPU time of one call into the native core, border included, from its TypeScript face: `node dist/bench/kernel/main.js`. The least of several
- * rounds, so that other work on the machine shows as little as it can. Without the border: `cargo bench -p rotunda-kernel`.
+ * `node dist/bench/kernel/main.js`: the CPU time of one call from TypeScript into the native core. It takes the best
+ * of several rounds, to filter out other load. `cargo bench -p rotunda-kernel` measures the core without the binding.
  */
 import {
   applyWrite,

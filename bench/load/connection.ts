@@ -1,4 +1,7 @@
-/** One keep-alive connection with at most one request under way, on a bare socket: the generator shares the cores with the servers. */
+/**
+ * A minimal HTTP client on a bare socket, because the load generator shares the cores with the servers. A keep-alive
+ * connection has at most one request in flight, which is written straight into its buffer.
+ */
 import { connect, type Socket } from 'node:net'
 import type { Values } from './workload.js'
 
@@ -7,7 +10,7 @@ const READ_BYTES = 64 * 1024
 export class Connection {
   /** Called with each answer; it and its body are valid within the call only. */
   onAnswer: (answer: Answer) => void = () => {}
-  /** Called once if the connection ends or says something that is no HTTP. */
+  /** Called once if the connection ends or receives invalid HTTP. */
   onBroken: (error: Error) => void = () => {}
   readonly #socket: Socket
   readonly #reader = new ResponseReader()
@@ -52,16 +55,14 @@ export class Connection {
   }
 }
 
-/** Requests written straight into a connection's own buffer. */
-
-/** Room for the head of a request with the largest context that a server gives. */
+/** Enough for request headers with the largest context that a server returns. */
 export const HEAD_BUFFER_BYTES = 64 * 1024
 
 interface Written {
   readonly bucket: string
   readonly key: number
   readonly version: number
-  /** '' = blind. */
+  /** Empty for a blind write. */
   readonly context: string
 }
 
@@ -112,7 +113,7 @@ export class ResponseReader {
   #headBytes = 0
   #bodyBytes = 0
 
-  /** Takes the bytes that came; gives the answer once it is whole (the same object each time). Throws on what is no answer. */
+  /** Returns the answer once it is complete, always in the same object. Throws on invalid HTTP. */
   push(chunk: Buffer): Answer | undefined {
     const bytes = this.#pending.length === 0 ? chunk : Buffer.concat([this.#pending, chunk])
     if (this.#headBytes === 0 && !this.#readHead(bytes)) return this.#wait(bytes, chunk)

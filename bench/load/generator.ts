@@ -1,7 +1,7 @@
 /**
- * The load: a fixed number of connections, each with one request under way, sending the next as soon as the last is answered
- * (a closed loop: latency is what a client sees at this concurrency, not at a given rate). Warm-up, then a window; what is
- * answered within the window is counted.
+ * A closed-loop load generator: each connection sends its next request as soon as the last is answered. Latency is
+ * therefore measured at a given concurrency, not at a given rate. Only answers within the window after the warm-up
+ * count.
  */
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { type Answer, Connection, HEAD_BUFFER_BYTES } from './connection.js'
@@ -161,15 +161,13 @@ function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-/** Every key put once, before anything is measured. */
-
-/** Throws where a put fails. */
+/** Puts every key once, before measuring. Throws if a put fails. */
 export async function fill(generator: Generator, keys: KeySet, values: Values): Promise<void> {
   const { faults, firstFault } = await generator.runToEnd(new FillWorkload(keys, values))
   if (faults > 0) throw new Error(`${faults} of ${keys.size} first puts failed: ${firstFault}`)
 }
 
-/** The same over connections of its own. `valueBytes`: room for a request's value. */
+/** Like `fill`, over new connections. `valueBytes` sizes their request buffers. */
 export async function fillOver(
   ports: readonly number[],
   connections: number,

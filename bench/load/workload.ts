@@ -1,7 +1,8 @@
+/** The workloads of the load generator, with the keys and values by which they verify every answer. */
 import { type Answer, writeGet, writePut } from './connection.js'
 import { XorShift } from './xorshift.js'
 
-/** What one connection is doing: the request under way. */
+/** The request that one connection has in flight. */
 export interface Turn {
   readonly host: string
   readonly random: XorShift
@@ -11,19 +12,18 @@ export interface Turn {
   writing: boolean
 }
 
-/** A stream of requests and the judgement of their answers. */
+/** Generates requests and checks their answers. */
 export interface Workload {
   /** Writes the next request into `turn.out`; gives its length, 0 when there is nothing more to do. */
   next(turn: Turn): number
-  /** What is wrong with the answer, in words; undefined when nothing is. */
+  /** Describes the fault in an answer. Undefined if it is correct. */
   check(turn: Turn, answer: Answer): string | undefined
 }
-
-/** What the generator knows of each key, and which of them a connection has in hand: no key has two requests under way. */
 
 /** `unsure`: a put failed, so ask before the next one. `unread`: the context is known, the value is not. */
 type Knowledge = 'sure' | 'unsure' | 'unread'
 
+/** The generator's state for each key. A key is reserved while in use, so it never has two requests in flight. */
 export class KeySet {
   readonly size: number
   /** The last version sent, 0 = none. */
@@ -40,7 +40,7 @@ export class KeySet {
     this.#taken = new Uint8Array(size)
   }
 
-  /** A random key that nobody has in hand. There must be more keys than connections. */
+  /** Reserves a random free key. There must be more keys than connections. */
   take(random: XorShift): number {
     let key = random.below(this.size)
     while (this.#taken[key] === 1) key = (key + 1) % this.size
@@ -53,14 +53,13 @@ export class KeySet {
   }
 }
 
-/**
- * Values that can be checked without being kept: eight bytes say which key and version they belong to, the rest is a stretch of one
- * random pool whose place follows from the two. Storage cannot compress them, and a value in the wrong place is found.
- */
-
 const POOL_BYTES = 1 << 16
 export const SMALLEST_VALUE_BYTES = 16
 
+/**
+ * Values that can be verified without being stored. Eight bytes hold the key and version, which also select the slice
+ * of a random pool that follows. They do not compress, and a misplaced value is detected.
+ */
 export class Values {
   readonly bytes: number
   readonly #pool: Buffer
@@ -94,11 +93,6 @@ function placeInPool(key: number, version: number): number {
   return (Math.imul(key, 0x9e3779b1) ^ Math.imul(version, 0x85ebca6b)) >>> 16
 }
 
-/**
- * Puts and gets over one set of keys: each put carries the context last received for its key. With R + W > N a get must show
- * the version last acknowledged, whichever node it asks, so every value is compared (the floor keeps no versions: any of the key's will do there).
- */
-
 const BUCKET = 'bench'
 
 interface KeyedOptions {
@@ -109,6 +103,10 @@ interface KeyedOptions {
   readonly exactVersions: boolean
 }
 
+/**
+ * Puts and gets over one set of keys: each put carries the context last received for its key. With R + W > N a get must show
+ * the version last acknowledged, whichever node it asks, so every value is compared (the floor keeps no versions: any of the key's will do there).
+ */
 export class KeyedWorkload implements Workload {
   readonly #options: KeyedOptions
 
@@ -194,11 +192,6 @@ function described(answer: Answer): string {
   return `${answer.status} ${answer.body.toString('latin1', 0, 200)}`
 }
 
-/**
- * Puts without a context, by all connections, on a few keys at a time: each leaves one more sibling. A key that has had its
- * share is left for a fresh one, so that no key comes near the cap; the cost is that of a key with half of the share on average.
- */
-
 export const BLIND_BUCKET = 'blind'
 
 interface BlindOptions {
@@ -209,6 +202,10 @@ interface BlindOptions {
   readonly siblings: number
 }
 
+/**
+ * Puts without a context, by all connections, on a few keys at a time: each leaves one more sibling. A key that has had its
+ * share is left for a fresh one, so that no key comes near the cap; the cost is that of a key with half of the share on average.
+ */
 export class BlindWorkload implements Workload {
   readonly #options: BlindOptions
   readonly #inUse: { key: number; puts: number }[]

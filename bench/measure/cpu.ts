@@ -10,7 +10,7 @@ const TICK_US = 10_000
 export interface CpuTime {
   /** User and system time of all threads. */
   readonly totalUs: number
-  /** Of it the thread that runs JavaScript; the rest is the thread pool, the storage engine and the garbage collector. */
+  /** The part used by the JavaScript thread. The rest is the thread pool, the storage engine and GC. */
   readonly mainUs: number
 }
 
@@ -25,7 +25,7 @@ export function processTree(pids: readonly number[]): number[] {
   return pids.flatMap((pid) => [pid, ...processTree(childrenOf(pid))])
 }
 
-/** Of those that still run. */
+/** Counts only processes that still run. */
 export function cpuTime(pids: readonly number[]): CpuTime {
   if (process.platform !== 'linux') return { totalUs: Number.NaN, mainUs: Number.NaN }
   let totalUs = 0
@@ -54,7 +54,7 @@ export function residentBytes(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + statusKiB(pid, 'VmRSS') * 1024, 0)
 }
 
-/** Of it what belongs to the processes alone (RssAnon); the rest are pages of program files, which they share and the system takes back at will. */
+/** Private memory (RssAnon), without the shared file pages that the system can reclaim. */
 export function ownBytes(pids: readonly number[]): number {
   if (process.platform !== 'linux') return Number.NaN
   return pids.reduce((sum, pid) => sum + statusKiB(pid, 'RssAnon') * 1024, 0)

@@ -77,8 +77,8 @@ export function ownerTimes(functions: readonly FunctionTime[]): { owner: string;
 }
 
 /**
- * A delta belongs to the sample before it: the function seen then ran until now. Samples come several times a millisecond while
- * the thread runs, also within native code; one that is late by more says that somebody else had the core.
+ * A delta is charged to the sample before it. A running thread is sampled several times a millisecond, also in native
+ * code, so a longer gap means that it was descheduled.
  */
 function selfTimes({ samples, timeDeltas }: CpuProfile, longestUs: number): Map<number, number> {
   const selfUs = new Map<number, number>()

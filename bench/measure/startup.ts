@@ -1,3 +1,4 @@
+/** Measures a node's time to its first put, and its cost when idle. */
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cpuTime, ownBytes, residentBytes } from './cpu.js'
@@ -32,7 +33,7 @@ function putOnce(port: number): Promise<boolean> {
 
 const MiB = 1024 * 1024
 
-/** What processes cost that nobody asks anything for so long, each of them on the average; in words. */
+/** Reports the mean cost of an idle process over the given time. */
 export async function idleCost(pids: readonly number[], seconds: number): Promise<string> {
   const before = cpuTime(pids).totalUs
   await sleep(seconds * 1_000)

@@ -1,4 +1,4 @@
-/** What is said about a handful of rounds: the middle, and how far they lie apart. */
+/** The median and spread of a few rounds. */
 
 /** The middle value, or the mean of the two middle ones. NaN when there is none. */
 export function median(values: readonly number[]): number {

@@ -1,6 +1,6 @@
 /**
- * What a change of the members costs one node beyond the kernel, and each record of the move that follows from it: `node dist/bench/membership/main.js`. Wall time of a
- * thread that has the machine alone; the first change also compiles what it runs.
+ * `node dist/bench/membership/main.js`: what a membership change, and each record of the resulting rebalance, costs
+ * one node outside the kernel. It measures wall time, so the host must be idle. The first change includes compilation.
  *
  *   --members 300 --partitions 16384 --copies 3
  */
@@ -44,7 +44,7 @@ function facts(number: number): MemberFacts {
   return { id: id(number), name: `n${number}`, ...addresses, ...start }
 }
 
-/** So many members, and nothing on its way. */
+/** A cluster with no pending transfers. */
 function balancedState(): ClusterState {
   const numbers = Array.from({ length: MEMBERS }, (_, i) => i + 1)
   const changes: Change[] = numbers.map((stamp) => ({
@@ -76,7 +76,7 @@ class Node {
     this.membership = new Membership(state, facts(SELF))
   }
 
-  /** All that a node does with what it learns, but for the disk and the network: merged, encoded, adopted, told, planned. */
+  /** Processes a state as a node does, without disk and network: merge, encode, adopt, notify, plan. */
   take(state: ClusterState): void {
     const { membership } = this
     const out: MembershipEffect[] = []
@@ -92,7 +92,7 @@ class Node {
     this.take(withChange(state, nextChange(state, id(SELF), act, 1)))
   }
 
-  /** A member records all that it has to; false: it has nothing to record. */
+  /** Makes a member's pending records. False if there are none. */
   record(member: string): boolean {
     const { state, ring } = this.membership
     const transferred = new Map<number, readonly string[]>()
@@ -147,7 +147,7 @@ for (const act of acts) {
   )
 }
 
-// Of these nearly every partition moves, or none: the records of them would take minutes.
+// These move nearly all partitions or none. Recording the moves would take minutes.
 const wholes: Act[] = [
   clusterAct('copies', Number(given.copies) + 1),
   clusterAct('split', 2 * Number(given.partitions)),

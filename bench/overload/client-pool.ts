@@ -1,6 +1,6 @@
 /**
- * Clients in a closed loop that do as they are told: each has one request under way, and after a refusal waits as long as Retry-After says before it asks
- * again. How many take part is set from outside, so that one cluster sees few of them and then many.
+ * Closed-loop clients that honour Retry-After, each with one request in flight. The number of active clients can
+ * change, so one cluster can be measured at several loads.
  */
 
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
@@ -11,7 +11,7 @@ import { XorShift } from '../load/xorshift.js'
 /** What happened in a window. */
 export interface Tally {
   readonly seconds: number
-  /** Answered as asked. */
+  /** Successful requests. */
   readonly served: number
   readonly shed: number
   readonly latency: Histogram
@@ -25,7 +25,7 @@ interface Client {
   readonly connection: Connection
   readonly turn: Turn
   sentMs: number
-  /** Has a request under way, or waits to be let in again. */
+  /** True while it has a request in flight or waits to retry. */
   busy: boolean
 }
 
@@ -45,7 +45,7 @@ export class ClientPool {
     this.#workload = workload
   }
 
-  /** Opens connections until there are so many, evenly over the servers' ports. */
+  /** Opens connections up to `clients`, spread evenly over the ports. */
   async grow(ports: readonly number[], clients: number, valueBytes: number): Promise<void> {
     while (this.#clients.length < clients) {
       const number = this.#clients.length
@@ -88,7 +88,7 @@ export class ClientPool {
     return { seconds, served, shed, latency, shedLatency, faults, firstFault }
   }
 
-  /** Resolves when nobody has a request under way. */
+  /** Resolves when no request is in flight. */
   async rest(): Promise<void> {
     this.#active = 0
     while (this.#clients.some(({ busy }) => busy)) await sleep(20)

@@ -36,7 +36,7 @@ const measureMs = Number(given.seconds) * 1000
 const RAMP_WARMUP_MS = 1_000
 const RAMP_MS = 2_500
 const FIRST_CLIENTS = 6
-/** So much of the peak is called saturated: the smallest number of clients that reaches it is what the factor multiplies. */
+/** This share of peak throughput counts as saturation. --factor multiplies the fewest clients that reach it. */
 const SATURATED = 0.95
 const LEAST_GOODPUT = 0.8
 const PROBE = 'rotunda_control_round_trip_seconds'
@@ -47,7 +47,7 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`)
 }
 
-/** All threads that these processes have, and those that they will have. */
+/** Pins all present and future threads of these processes. */
 function pin(pids: readonly number[], core: number): boolean {
   return pids.every((pid) => spawnSync('taskset', ['-a', '-p', '-c', String(core), String(pid)]).status === 0)
 }
@@ -66,7 +66,7 @@ function line(clients: number, tally: Tally): string {
   return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shed / seconds).toFixed(0)} /s`
 }
 
-/** Twice as many clients each time, until twice as many bring nothing: the peak, and the fewest that come near it. */
+/** Doubles the clients until throughput stops rising. Returns the peak, and the fewest clients that come near it. */
 async function ramp(
   pool: ClientPool,
   ports: readonly number[],

@@ -1,4 +1,4 @@
-/** What the nodes say of themselves while they are under load: the sum, or the most, of a metric over all of them. */
+/** Reads the nodes' metrics, and takes the sum or maximum over all nodes. */
 
 export type Metrics = ReadonlyMap<string, number>
 
@@ -21,7 +21,7 @@ export function most(nodes: readonly Metrics[], name: string): number {
   return Math.max(...nodes.map((metrics) => metrics.get(name) ?? 0))
 }
 
-/** Asks all nodes again and again until it is stopped, and keeps the most of each of these gauges. */
+/** Polls all nodes until stopped, and keeps the maximum of each gauge. */
 export class Watcher {
   readonly most = new Map<string, number>()
   readonly #ports: readonly number[]

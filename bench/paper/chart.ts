@@ -6,7 +6,7 @@ export interface Axis {
   readonly to: number
   readonly ticks: readonly number[]
   readonly scale: 'linear' | 'log'
-  /** What stands at a tick. */
+  /** The label of a tick. */
   readonly text: (tick: number) => string
 }
 
@@ -28,7 +28,7 @@ const FRAME = { left: 64, top: 20, width: 480, height: 260 }
 const LEGEND_X = FRAME.left + FRAME.width + 16
 const LINE_HEIGHT = 22
 
-/** The whole picture; its title is for those who cannot see it. */
+/** Renders the SVG. `title` is for screen readers. */
 export function chart(title: string, panels: readonly Panel[]): string {
   const height = PANEL_HEIGHT * panels.length
   return [

@@ -1,6 +1,6 @@
 /**
- * A day of a shop, compressed: each visit reads a cart and writes it back with the context of that read, so that concurrent versions come about as they do in a shop, where
- * two visits meet. Visits come when they are due (an open loop), most in the afternoon, an eighth of them at four in the morning.
+ * A shop's day in compressed time. Each visit reads a cart and writes it back with that context, so overlapping visits
+ * create siblings. Visits arrive on schedule (open loop): most in the afternoon, and an eighth of that rate at 4:00.
  */
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { Pace } from '../../src/cli/commands/bench/load.js'
@@ -8,9 +8,9 @@ import type { Client } from '../../src/client/client.js'
 import { XorShift } from '../load/xorshift.js'
 import { busyness } from './figure6.js'
 
-/** Times of day at which a while is lived: 0:00, 2:00 … 22:00. */
+/** The hours that are sampled: 0:00, 2:00 … 22:00. */
 export const TIMES = Array.from({ length: 12 }, (_, time) => 2 * time)
-/** At the busiest ones requests are at nine tenths of the most or more. */
+/** The hours with at least 90% of the peak rate. */
 const PEAK = [14, 16, 18]
 const CARTS = 10_000
 const CART_BYTES = 1_024
@@ -61,13 +61,13 @@ export interface Day {
   readonly hours: readonly Hour[]
   /** The busiest of them together. */
   readonly peak: Hour
-  /** How many reads found so many versions, by their number. */
+  /** Maps a number of versions to the number of reads that found it. */
   readonly versions: ReadonlyMap<number, number>
   readonly failed: number
 }
 
 export interface Business {
-  /** At each of `TIMES`. */
+  /** How long each of `TIMES` runs. */
   readonly seconds: number
   /** Visits a second at the busiest time; each is a read and a write. */
   readonly peak: number

@@ -1,13 +1,13 @@
 /**
- * The days of figures 4 and 5: one for each disk and durability. Each takes some minutes, and can be lived alone; what was measured of it is kept in
- * docs/paper/days.ndjson, of which tables and pictures are made.
+ * The runs for figures 4 and 5: one day for each disk and durability. Each takes some minutes and can run alone. The
+ * results are kept in docs/paper/days.ndjson, the source of the tables and pictures.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Day, Hour, Latencies } from './day.js'
 import { dayWith } from './measured.js'
 
-/** How much longer each sync takes than on this machine. Busy: two accesses to a disk with 7,200 turns a minute, somebody else's and its own. */
+/** The delay added to each sync, in ms. `busy` models two accesses to a 7,200 rpm disk: another process's and our own. */
 export const DISKS = { busy: 25, here: 0 } as const
 export const DURABILITIES = ['fsync', 'buffered', 'memory'] as const
 
@@ -28,7 +28,7 @@ export interface HourFigures {
 export interface DayFigures {
   readonly hours: readonly HourFigures[]
   readonly peak: HourFigures
-  /** How many reads found so many versions. */
+  /** The number of reads for each number of versions found. */
   readonly versions: readonly (readonly [versions: number, reads: number])[]
 }
 
@@ -39,7 +39,7 @@ export interface DayName {
   readonly durability: Durability
 }
 
-/** By what they are asked for with: `busy-fsync` … */
+/** By command-line name, such as `busy-fsync`. */
 export const DAYS: ReadonlyMap<string, DayName> = new Map(
   (Object.keys(DISKS) as Disk[]).flatMap((disk) =>
     DURABILITIES.map((durability) => [`${disk}-${durability}`, { disk, durability }] as const),
@@ -48,7 +48,7 @@ export const DAYS: ReadonlyMap<string, DayName> = new Map(
 
 type KeptDay = DayName & DayFigures
 
-/** Lives a day and keeps its figures in the file, a line for each day; gives all that are there, if none is missing. */
+/** Runs a day and saves its results as a line of the file. Returns all days if none is missing. */
 export async function live({ disk, durability }: DayName, file: URL): Promise<Days | undefined> {
   if (DISKS[disk] > 0 && spawnSync('strace', ['true']).status !== 0)
     throw new Error('A busy disk is made with strace, which does not run here: install it (Linux).')

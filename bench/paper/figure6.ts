@@ -1,6 +1,6 @@
 /**
- * Figure 6: how many nodes are out of balance over a day whose load rises and falls. In a window of half an hour each key is awake with a
- * probability that follows the load: where little is asked for, it is asked of fewer keys, and few keys spread less evenly.
+ * Figure 6: the share of nodes out of balance over a day. In each half hour a key is active with a probability that
+ * follows the load. Low load thus touches fewer keys, which spread less evenly.
  */
 import type { XorShift } from '../load/xorshift.js'
 import { RING } from './figure8.js'
@@ -21,9 +21,9 @@ const OUR_PARTITIONS = 256
 export interface Day {
   /** Keys that the service has. Not in the paper: see docs/paper/README.md. */
   readonly keys: number
-  /** Requests in a window in which every key is awake. */
+  /** Requests in a window in which every key is active. */
   readonly requests: number
-  /** Rings by chance over which fractions are averaged. */
+  /** The number of random rings to average over. */
   readonly rings: number
 }
 
@@ -64,7 +64,7 @@ export function figure6(day: Day): Window[] {
   }))
 }
 
-/** What is asked of each key: popularity falls with the square root of the rank, so a rank is drawn as keys · u². */
+/** Requests for each key. Popularity falls with the square root of the rank, so a rank is drawn as keys · u². */
 function requestsByKey({ keys, requests }: Day, busy: number, random: XorShift): Float64Array {
   const awake = Uint8Array.from({ length: keys }, () => Number(uniform(random) < busy))
   const counts = new Float64Array(keys)

@@ -37,7 +37,7 @@ export const SIZES: readonly Size[] = [
   { tokens: 800, partitions: 24_000, ours: 8_192 },
 ]
 
-/** A point of a curve: over some rings by chance. */
+/** A point of a curve, over several random rings. */
 export interface Point {
   readonly entries: number
   readonly mean: number
@@ -118,7 +118,7 @@ export interface Distribution {
   readonly points: Readonly<Record<Strategy, Point>>
 }
 
-/** How much of what is left comes from the keys and not from their placement. */
+/** Shows how much of the remaining imbalance comes from key popularity and not from placement. */
 export function distributions(rings: number): Distribution[] {
   const size = SIZES.find(({ ours }) => ours === 1_024)!
   return DISTRIBUTIONS.map(({ keys, skew }) => ({

@@ -1,7 +1,7 @@
 /**
- * The paper's evaluation, done again: `npm run paper [-- fig4|fig6|fig8|table2]` writes the tables and pictures of docs/paper; `-- busy-fsync` and the like live one
- * day of fig4 again. Figures 6 and 8 are simulated, and nothing of them is left to chance or to the clock: the same code writes the same files. The others are measured
- * on running nodes.
+ * Reproduces the Dynamo paper's evaluation. `npm run paper [-- fig4|fig6|fig8|table2]` writes the tables and pictures
+ * of docs/paper; `-- busy-fsync` and the like rerun one day of fig4. Figures 6 and 8 are deterministic simulations.
+ * The others are measured on real nodes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { DAYS, type DayName, live } from './days.js'

@@ -1,4 +1,7 @@
-/** The paper's evaluation on running nodes: figures 4 and 5, section 6.3 and table 2. Unlike the figures on balance these depend on the machine. */
+/**
+ * The parts measured on real nodes: figures 4 and 5, section 6.3 and table 2. Unlike the balance figures, they depend
+ * on the host.
+ */
 import { rmSync } from 'node:fs'
 import type { Client } from '../../src/client/client.js'
 import { connect } from '../../src/client/node.js'
@@ -8,7 +11,7 @@ import { XorShift } from '../load/xorshift.js'
 import { anyCart, type Business, CART, type Day, Hour, livedDay, visit } from './day.js'
 
 const COUNTED: Business = { seconds: 10, peak: 250 }
-/** Lived before a day is counted: the nodes' code has been compiled then, and the carts are there. */
+/** Runs before each day, to compile the nodes' code and create the carts. */
 const WARM_UP: Business = { seconds: 2, peak: 250 }
 
 interface Nodes {
@@ -38,7 +41,7 @@ export function dayWith(durability: string, syncDelayMs: number): Promise<Day> {
   })
 }
 
-/** Who finds the coordinator: a balancer that takes any node, or a client that knows the owners. */
+/** Server-driven coordination (a load balancer picks any node) and client-driven (the client knows the owners). */
 export interface Driven {
   readonly server: Hour
   readonly client: Hour

@@ -1,4 +1,7 @@
-/** How a hash ring is cut into arcs, and whose each arc is: what every strategy of section 6.2 comes down to. */
+/**
+ * The model behind all strategies of section 6.2: a hash ring cut into arcs with owners, and keys of varying
+ * popularity that load them.
+ */
 
 import type { XorShift } from '../load/xorshift.js'
 
@@ -11,7 +14,7 @@ export interface Partitioning {
   /** The number of the i-th owner of arc a, at `a * copies + i`. */
   readonly owners: Uint16Array
   readonly copies: number
-  /** How many numbers of nodes a member has to keep to know whose each key is: the paper's "size of metadata". */
+  /** The node numbers that a member must store to find any key's owners: the paper's "size of metadata". */
   readonly entries: number
 }
 
@@ -59,8 +62,6 @@ export function outOfBalance(loads: Float64Array, threshold: number): number {
   return loads.filter((load) => Math.abs(load - mean) > threshold * mean).length / loads.length
 }
 
-/** Which keys are asked for how often, and where on the ring they are. */
-
 /** How a key's popularity falls with its rank, the most popular being 1. */
 export type Skew = 'even' | '1/√rank' | '1/rank'
 
@@ -77,7 +78,7 @@ function weight(skew: Skew, rank: number): number {
   }
 }
 
-/** The load of all cells before each cell, if `keys` keys lie on the ring by chance: CELLS + 1 sums. */
+/** Prefix sums of the cells' load (CELLS + 1 of them), with `keys` keys placed at random. */
 export function loadBefore(keys: number, skew: Skew, random: XorShift): Float64Array {
   const before = new Float64Array(CELLS + 1)
   for (let rank = 1; rank <= keys; rank++) before[random.below(CELLS) + 1]! += weight(skew, rank)
@@ -85,7 +86,7 @@ export function loadBefore(keys: number, skew: Skew, random: XorShift): Float64A
   return before
 }
 
-/** Where so many keys lie. */
+/** A random cell for each key. */
 export function keyCells(keys: number, random: XorShift): Uint32Array {
   return Uint32Array.from({ length: keys }, () => random.below(CELLS))
 }

@@ -1,4 +1,4 @@
-/** What stands in docs/paper: the tables between the marks of its page, and the pictures. */
+/** Generates the tables and pictures of docs/paper. */
 import { type Axis, type Curve, chart } from './chart.js'
 import { type Hour, TIMES } from './day.js'
 import {
@@ -251,7 +251,7 @@ export function table2({ server, client }: Driven): string {
   return table(head, [row('any node (server-driven)', server), row('an owner (client-driven)', client)])
 }
 
-/** The page with what stands between `<!-- name -->` and `<!-- end -->` replaced; throws where the page has no such place. */
+/** Replaces the text between `<!-- name -->` and `<!-- end -->`. Throws if the markers are missing. */
 export function withTable(page: string, name: string, text: string): string {
   const from = page.indexOf(`<!-- ${name} -->`)
   const to = page.indexOf('<!-- end -->', from)

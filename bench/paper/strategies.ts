@@ -26,7 +26,7 @@ export function seeded(seed: number): XorShift {
 export function randomTokens({ nodes, copies }: Ring, tokens: number, random: XorShift): Partitioning {
   const { positions, holders } = scattered(nodes, tokens, random)
   const ends = positions.slice()
-  // An arc ends where its token stands; what comes after the last token belongs to the first one, over zero.
+  // An arc ends at its token. The range after the last token wraps around to the first.
   ends.push(CELLS)
   const walked = clockwise(holders, copies)
   const owners = new Uint16Array(ends.length * copies)
@@ -65,13 +65,12 @@ export function equalTokens({ nodes, copies }: Ring, partitions: number, random:
   return { ends: equalEnds(partitions), owners: clockwise(holders, copies), copies, entries: partitions }
 }
 
-/** Rotunda's: `partitions` is Q, a power of two. Nodes join one after another, under ids by chance. */
+/** Rotunda's placement: `partitions` is Q, a power of two. Nodes with random ids join one at a time. */
 export function rotunda({ nodes, copies }: Ring, partitions: number, random: XorShift): Partitioning {
   const { table } = placementTable(partitions, copies, encodeChanges(joins(nodes, random)))
   return { ends: equalEnds(partitions), owners: table, copies, entries: table.length }
 }
 
-/** So many members that join one after another. */
 export function joins(nodes: number, random: XorShift): Change[] {
   const word = () => (random.next() >>> 0).toString(16).padStart(8, '0')
   return Array.from({ length: nodes }, (_, n) => {
@@ -80,7 +79,7 @@ export function joins(nodes: number, random: XorShift): Change[] {
   })
 }
 
-/** T tokens of each node at positions by chance, in the ring's order; no two at one position. */
+/** T tokens for each node at distinct random positions, in ring order. */
 function scattered(nodes: number, tokens: number, random: XorShift) {
   const taken = new Map<number, number>()
   for (let node = 0; node < nodes; node++) {

@@ -13,9 +13,13 @@ import { Missing } from './system.js'
 import { SYSTEMS } from './systems.js'
 
 const WARM_UP_MS = 2_000
-/** Until V8 has compiled what is hot: until then a put costs a third more. */
+/** Time for V8 to compile the hot code. Until then a put costs a third more. */
 const FIRST_WARM_UP_MS = 12_000
-/** For a minute after their start the nodes of Rotunda write down more of what each version replaces (src/node/requests/prunable-fingerprints.ts): up to a fifth of a put. Then each key has to be written once more. */
+/**
+ * In their first minute, Rotunda's nodes record more about the versions that a write replaces
+ * (src/node/requests/prunable-fingerprints.ts), which costs up to a fifth of a put. After that, each key must be
+ * rewritten once.
+ */
 const STEADY_STATE_MS = 90_000
 
 function say(line: string): void {
@@ -74,7 +78,7 @@ export async function comparePeers(options: Options): Promise<void> {
       }
       for (const row of options.rows) {
         const measured = await measure(keys, row, subjects, options, startedMs)
-        // Others have no encryption between their servers.
+        // The other systems do not encrypt traffic between their servers.
         const own = measured.find(({ system }) => system === 'rotunda-clear') ?? measured[0]!
         for (const each of measured) console.log(lineOf(cellsOf(each, own)))
         all.push(...measured)

@@ -6,7 +6,7 @@ import { hostsFrom, Programs, packageOf, programOf, untilOpen } from './programs
 import type { Peer, PeerPlan } from './system.js'
 
 const CLIENT_VERSION = '3.4.0'
-/** It goes on to the next server at once, and to none that it was not given. */
+/** The client fails over at once, and only to the configured servers. */
 const STEADFAST = {
   noRandomize: true,
   ignoreClusterUpdates: true,

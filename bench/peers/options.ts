@@ -13,7 +13,7 @@ export interface Options {
   readonly seconds: number
   readonly rounds: number
   readonly rows: readonly Row[]
-  /** Rising: what was put for one number is there for the next. */
+  /** Ascending, so that each run builds on the keys of the one before. */
   readonly keys: readonly number[]
   readonly valueBytes: number
   readonly directory: string | undefined

@@ -1,4 +1,4 @@
-/** Programs and client packages of others: started as processes of ours, fetched where they lack. */
+/** Starts the other systems' servers, and installs their client packages on demand. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ export function programOf(name: string, advice: string): string {
   }
 }
 
-/** A package for this bench alone, in target/: whoever works on Rotunda needs none of them. */
+/** Installs a package into target/, since only this benchmark needs it. */
 export async function packageOf(name: string, version: string): Promise<unknown> {
   const folder = resolve('target', 'bench-clients')
   if (!existsSync(join(folder, 'node_modules', name))) {

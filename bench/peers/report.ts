@@ -1,4 +1,4 @@
-/** What was measured: a table, and the same with every window as JSON. */
+/** The results as a table, as JSON with every window, and as a bar chart of the cost of an operation. */
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { median, spread } from '../measure/statistics.js'
 import type { Options, Row } from './options.js'
@@ -72,8 +72,6 @@ export function jsonOf(options: Options, rows: readonly Measured[]): string {
   const circumstances = { node: process.version, platform: `${process.platform}-${process.arch}` }
   return `${JSON.stringify({ ...circumstances, options, rows: told }, null, 2)}\n`
 }
-
-/** What an operation costs each system, as bars. */
 
 const NAMES: Readonly<Record<string, readonly [name: string, colour: string]>> = {
   rotunda: ['Rotunda', '#2c7a3f'],

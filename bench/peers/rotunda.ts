@@ -14,7 +14,7 @@ export async function startRotunda(
 ): Promise<Peer> {
   const kind = { system: 'rotunda', durability: 'fsync', build } as const
   const cluster = await Cluster.start({ ...kind, directory, nodes, ports, told, moreArguments })
-  // Of all clients: whichever writes a key has seen what the last one wrote.
+  // Shared by all clients, so each write replaces the one before.
   const contexts = new Map<string, string>()
   return {
     name,

@@ -41,11 +41,11 @@ export class Subject {
     return new Subject(peer, clients, options)
   }
 
-  /** Puts what is missing to so many keys. */
+  /** Puts new keys until there are `keys` of them. */
   async fill(keys: number): Promise<void> {
     const { inFlight } = this.#options
     await this.#workers(async (number, client) => {
-      // By the same worker as later: its client knows the context.
+      // The worker that will use a key writes it, so its client knows the context.
       const first = number + inFlight * Math.ceil(Math.max(0, this.#keys - number) / inFlight)
       for (let key = first; key < keys; key += inFlight) await this.#put(key, client)
     })
@@ -58,7 +58,7 @@ export class Subject {
     const before = cpuTime(this.peer.pids).totalUs
     const pace = new Pace(rate, ms)
     await this.#workers(async (number, client) => {
-      // Each has keys of its own, so that no key is written by two at a time.
+      // Each worker has its own keys, so there are no concurrent writes.
       const own = Math.floor((this.#keys - number - 1) / inFlight) + 1
       for (let sinceMs = await pace.next(); sinceMs !== undefined; sinceMs = await pace.next()) {
         const key = number + inFlight * Math.floor(Math.random() * own)
@@ -92,7 +92,7 @@ export class Subject {
     await client.put(`k${key}`, value)
   }
 
-  /** What comes back must be what was acknowledged last; of one replica, what once was. */
+  /** A read must return the last acknowledged value. A read of one replica may return an earlier one. */
   async #get(key: number, client: PeerClient, ofOne: boolean): Promise<void> {
     const value = await client.get(`k${key}`, ofOne)
     const last = this.#versions[key]!

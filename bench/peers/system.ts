@@ -1,9 +1,9 @@
-/** A database beside others: its own processes, reached through its own client. */
+/** A system under comparison: its processes, and its own client library. */
 export interface Peer {
   readonly name: string
   /** All processes that serve. */
   readonly pids: readonly number[]
-  /** A connection of its own to the node of this number, counted around. `toAll`: it knows the others too, and may ask them. */
+  /** Opens a new client to this node (modulo the cluster size). With `toAll` it may use the other nodes too. */
   connect(number: number, toAll?: boolean): Promise<PeerClient>
   /** The processes of one node. */
   pidsOf(number: number): readonly number[]
@@ -13,9 +13,9 @@ export interface Peer {
 }
 
 export interface PeerClient {
-  /** Resolves when three nodes are to have it and enough of them say that it is on their disks. */
+  /** Writes three replicas, and resolves when enough of them have it on disk. */
   put(key: string, value: Uint8Array): Promise<unknown>
-  /** `ofOne`: what one replica has is enough, also where it is behind. */
+  /** `ofOne`: reads a single replica, which may be stale. */
   get(key: string, ofOne: boolean): Promise<Uint8Array | undefined>
   close(): Promise<unknown>
 }
@@ -24,13 +24,13 @@ export interface PeerClient {
 export class Missing extends Error {}
 
 export interface PeerPlan {
-  /** For its data and logs; it may be made. */
+  /** For data and logs. It may not exist yet. */
   readonly directory: string
-  /** For clients and then for other nodes. */
+  /** Client ports, then peer ports. */
   readonly ports: readonly number[]
-  /** What those are told instead, where something stands between them and the nodes. */
+  /** The ports to advertise instead, if the nodes are behind a proxy. */
   readonly told?: readonly number[]
-  /** Three, where nothing is said. */
+  /** Default: 3. */
   readonly nodes?: number
   /** Another build of Rotunda: the folder that it was built in. */
   readonly build?: string | undefined

@@ -1,6 +1,6 @@
 /**
- * What a cluster of so many members costs each of them: `npm run scale` writes the table and the picture of docs/scale.md, and says the processor time, which is
- * no part of them, on standard output. `npm run scale -- 30 100` only measures those sizes.
+ * The cost for each member by cluster size. `npm run scale` writes the table and picture of docs/scale.md, and prints
+ * the CPU time, which they omit. `npm run scale -- 30 100` only measures those sizes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { withTable } from '../paper/pictures.js'

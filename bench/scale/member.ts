@@ -1,6 +1,6 @@
 /**
- * One member as far as membership and failure detection go: the real Membership, Keeper, Peers, Watch, Outbox and codecs; no storage but the time that a write
- * takes, and no requests.
+ * One simulated member, with the real membership, failure detection, outbox and codecs. Storage is only a write delay,
+ * and there are no requests.
  */
 import { MembershipService } from '../../src/node/membership/membership-service.js'
 import { PeerMonitor, Peers } from '../../src/node/membership/peers.js'
@@ -17,7 +17,7 @@ import type { Prng } from '../../test/sim/prng.js'
 import type { Timeline } from '../../test/sim/timeline.js'
 import type { Mesh } from './mesh.js'
 
-/** A quiet node looks around so often (src/node/running.ts). */
+/** The tick interval of an idle node (src/node/running.ts). */
 const TICK_MS = 250
 const TURN_MS = 0.2
 /** A write with a sync. */
@@ -31,9 +31,9 @@ export class Member {
   readonly membership: Membership
   readonly peers = new Peers()
   readonly counts = { suspicions: 0, probes: 0, pauses: 0 }
-  /** Its process does nothing any more; its connections stand. */
+  /** The process is stalled, but its connections stay open. */
   frozen = false
-  /** How many members the last news that was written came through, this one included; 0: it is its own. */
+  /** The gossip hops of the last saved change, including this member. 0 if it started here. */
   hops = 0
   readonly membershipService: MembershipService
   readonly #timeline: Timeline

@@ -1,7 +1,7 @@
 /**
- * The network between very many members: everybody is connected with everybody from the start, frames arrive in order, and a lost packet costs what it costs
- * TCP: a wait, for it and for all that was sent after it on that connection. What a simulation of faults needs beyond that (test/sim) would be
- * too slow for half a million connections.
+ * A simulated network for very large clusters. It is a full mesh from the start, and frames arrive in order. As in
+ * TCP, a lost packet delays its frame and all later ones on that connection. The network of test/sim would be too slow
+ * for half a million connections.
  */
 import { limits } from '../../src/limits.js'
 import type { Channel, Network, SendResult } from '../../src/ports/network.js'

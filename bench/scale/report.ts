@@ -1,15 +1,15 @@
-/** What stands in docs/scale.md: the table between its marks, and the picture. */
+/** Generates the table and picture of docs/scale.md. */
 import { type Axis, chart, type Panel } from '../paper/chart.js'
 import type { Measured } from './run.js'
 
-/** The thousand want memory and time (docs/scale.md). */
+/** A thousand members take much memory and time (docs/scale.md). */
 export const SIZES = [10, 30, 100, 300, 1_000] as const
 
 export function grouped(value: number, digits = 0): string {
   return value.toFixed(digits).replace(/\B(?=(\d{3})+(?!\d))/g, ',')
 }
 
-/** One row of the table: all that the same code measures alike again. */
+/** One row of the table, with only the deterministic figures. */
 export function cells(one: Measured): string[] {
   return [
     grouped(one.members),
@@ -58,7 +58,7 @@ function panel(label: string, most: number, steps: number, curves: Panel['curves
   return { x: NODES, y, curves }
 }
 
-/** The least round number that is no less. */
+/** Rounds up. */
 function round(value: number, step: number): number {
   return Math.max(step, Math.ceil(value / step) * step)
 }

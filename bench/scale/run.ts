@@ -1,6 +1,6 @@
 /**
- * A cluster of so many members through four phases: quiet, a change of the membership, a network that loses packets, and a member whose process stands
- * still. Virtual time and one seed: the same code gives the same numbers, but for processor time.
+ * Runs a cluster through four phases: idle, a membership change, packet loss, and a frozen member. With virtual time
+ * and a fixed seed, all results except CPU time are reproducible.
  */
 import { digestText } from '../../src/protocol/membership/ring.js'
 import type { ClusterState } from '../../src/protocol/membership/state.js'
@@ -17,16 +17,16 @@ export interface Measured {
   readonly bytes: number
   readonly frames: number
   readonly probes: number
-  /** A change: until the last node has adopted it, through how many nodes it came there at most, and bytes sent for it by each. */
+  /** For one change: the time until all nodes have adopted it, the most hops, and the bytes that each node sent. */
   readonly changeMs: number
   readonly hops: number
   readonly changeBytes: number
-  /** Suspicions of a node by another while every hundredth packet is lost, for each node and hour; none of them is true. */
+  /** For each node and hour, at 1% packet loss. */
   readonly falseSuspicions: number
-  /** Of a node that stands still, and of which nobody wants anything: until half of the others, and all, suspect it. */
+  /** The time until half of the nodes, and all, suspect a frozen node that gets no requests. */
   readonly halfMs: number
   readonly allMs: number
-  /** Processor time of a quiet second for each node, in ms, the simulation included. Measured: another one each time. */
+  /** CPU ms for each node and idle second, including the simulation. It varies between runs. */
   readonly cpuMs: number
 }
 
@@ -35,7 +35,7 @@ export interface Extent {
   readonly lossMs: number
 }
 
-/** The more members, the sooner there is enough to count. */
+/** Larger clusters yield enough samples in less time. */
 export function extentOf(members: number): Extent {
   const lossSeconds = Math.min(60, Math.max(10, 3_000 / members))
   return { quietMs: 10_000, lossMs: 1000 * lossSeconds }
@@ -43,7 +43,7 @@ export function extentOf(members: number): Extent {
 
 export const LOSS = 0.01
 const WARM_MS = 12_000
-/** Until nobody waits for a lost packet any more. */
+/** Time for all retransmissions to finish. */
 const LULL_MS = 3_000
 const LONGEST_MS = 120_000
 /** How exactly suspicions are timed. */
@@ -55,7 +55,7 @@ function idOf(number: number): string {
     .reduce((hex, byte) => hex + byte.toString(16).padStart(2, '0'), '')
 }
 
-/** All have joined, and everything is settled. */
+/** All members have joined, and no partition moves. */
 export function stableCluster(members: number): ClusterState {
   const ids = Array.from({ length: members }, (_, number) => idOf(number))
   const changes = ids.map((member, at) => ({

@@ -8,7 +8,7 @@ const HEAD_BYTES = 256
 
 export class BareHttp implements PeerClient {
   readonly #ports: readonly number[]
-  /** Of all clients: whichever writes a key has seen what the last one wrote. */
+  /** Shared by all clients, so each write replaces the one before. */
   readonly #contexts: Map<string, string>
   readonly #idle: readonly Set<Connection>[]
   #turn = 0
@@ -34,7 +34,7 @@ export class BareHttp implements PeerClient {
       connection.onAnswer = ({ status, context: after }) => {
         if (status === NO_CONTENT) this.#contexts.set(key, after)
         idle.add(connection)
-        // Nodes hang up where nothing was asked for a while.
+        // Nodes close idle connections.
         connection.onBroken = () => idle.delete(connection)
         if (status === NO_CONTENT) resolve()
         else reject(new Error(`a put was answered with ${status}`))

@@ -1,7 +1,8 @@
 /**
- * `node dist/bench/sizes/main.js`: what a put costs in a large cluster and in small ones, at the same load for each node. As many small clusters as hold the nodes of the large one are loaded
- * together, so that as many processes share the machine's processors and caches: what then remains between the two is the price of the size. One small cluster by itself shows what the machine
- * does. `socket`: clients go straight to an owner of the key; `http`: to each node in turn, whoever owns it.
+ * `node dist/bench/sizes/main.js`: the cost of a put in a large cluster and in small ones, at the same load for each
+ * node. The small clusters run together and have as many nodes in total, so they compete equally for CPUs and caches,
+ * and the difference is due to cluster size. One small cluster alone gives the host's baseline. `socket`: clients go
+ * straight to an owner. `http`: they go to each node in turn.
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

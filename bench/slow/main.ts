@@ -1,6 +1,7 @@
 /**
- * `npm run bench:slow`: what a thousand clients that read and write one byte a second cost all others at a real node. The others work with them and without them in turn. The exit
- * code is 1 where the p99 of small requests is twice as high with them, or any request fails.
+ * `npm run bench:slow`: how a thousand clients that read and write one byte a second affect normal clients of a real
+ * node. Rounds with and without them alternate. Exits with 1 if they double the p99 of small requests, or if any
+ * request fails.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -33,7 +34,7 @@ const { values } = parseArgs({
   },
 })
 
-/** So many megabytes wait for each that reads slowly. */
+/** The megabytes of response that wait for each slow reader. */
 const SIBLINGS = 8
 const MOST_RATIO = 2
 
@@ -82,7 +83,7 @@ async function measure(cluster: Cluster): Promise<void> {
     }
   }
   others.close()
-  // Others use this machine too: a round of each kind is held against the one right before it.
+  // The host is shared, so each round is compared with the one just before it.
   const ratio = median(p99s.with.map((crowded, round) => crowded / p99s.without[round]!))
   const [plain, crowded] = [median(p99s.without).toFixed(1), median(p99s.with).toFixed(1)]
   say(

@@ -1,6 +1,7 @@
 /**
- * Clients that read and write one byte a second, in a process of their own: slow-clients.js PORT COUNT. They crawl through the head of a request, through a body, through a
- * frame of a WebSocket, or through an answer: one of megabytes, or one that fits beside many of these. Whoever is cut off comes back a second later. A line `there N` a second tells how many are connected.
+ * `slow-clients.js PORT COUNT`: clients that read and write one byte a second. They trickle request headers, a body or
+ * a WebSocket frame, or slowly read a response: one of megabytes, or one small enough to fit beside many of those. A
+ * disconnected client returns after a second. Every second, a line `there N` gives the number connected.
  */
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
@@ -38,7 +39,7 @@ async function crawl(number: number): Promise<void> {
   const { first, rest } = KINDS[number % KINDS.length]!
   for (;;) {
     let next = 0
-    // One byte of room: what is not read stays with the node.
+    // A one-byte buffer leaves the unread data at the node.
     const onread = { buffer: Buffer.alloc(1), callback: () => false }
     const socket = connect({ port, host: '127.0.0.1', onread })
     const isClosed = new Promise((resolve) => socket.once('close', resolve))

@@ -1,4 +1,4 @@
-/** Whether a process that runs for long takes more and more: its memory and its open files after it has warmed up, and at the end. */
+/** Detects leaks: compares a process's memory and open files after the warm-up and at the end. */
 import { readdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { residentBytes } from '../measure/cpu.js'

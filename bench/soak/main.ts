@@ -18,7 +18,7 @@ const USAGE = `npm run soak -- [options]
   --workers 16         clients; each comes and goes
   --dir DIR            where the data is kept meanwhile`
 
-/** By default a cache may take an eighth of the machine's memory, and goes on growing for hours. */
+/** The default cache may take an eighth of the host's memory, and would grow for hours. */
 const CACHE = '128MiB'
 /** 400 MB in all. */
 const FILL_VALUES = 6_400
@@ -54,7 +54,7 @@ async function restart(cluster: Cluster, everyMs: number, over: AbortSignal): Pr
   }
 }
 
-/** Caches and write buffers take what they may have at once, so that later growth means something. */
+/** Fills caches and write buffers first, so that later growth indicates a leak. */
 async function fill(urls: readonly string[]): Promise<void> {
   const db = await connect([...urls])
   const bucket = db.bucket<Uint8Array>('soak-fill', { codec: 'bytes' })

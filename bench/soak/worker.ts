@@ -6,7 +6,7 @@ type Client = Awaited<ReturnType<typeof connect>>
 
 const KEYS = 200
 const THINK_MS = 5
-/** Then it connects anew. */
+/** The worker reconnects after this many calls. */
 const CALLS_OF_A_CLIENT = 2_000
 const MOST_FAULTS = 10
 
@@ -36,7 +36,7 @@ export class Worker {
     }
   }
 
-  /** Everything that was acknowledged, and nothing else. */
+  /** Checks that exactly the acknowledged values are stored. */
   async check(): Promise<void> {
     const db = await this.#connect()
     for (const key of this.#there.keys()) await this.#read(db, key)
@@ -65,7 +65,7 @@ export class Worker {
       this.calls++
     } catch (error) {
       this.#fault(`${this.#bucket}/${key}: ${(error as Error).message}`)
-      // Nobody knows whether it was written: the next write settles it.
+      // The key's value is unknown until the next write.
       this.#there.delete(key)
     }
   }

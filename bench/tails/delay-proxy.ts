@@ -1,4 +1,4 @@
-/** The ways to three nodes, each of which may be made slow. */
+/** Controls a proxy in front of three nodes, which can add latency to any one of them. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -11,7 +11,7 @@ export class DelayProxy {
     this.#process = process
   }
 
-  /** `told` leads to `ports`, each with the clients' of all nodes first and then the other nodes'. */
+  /** Forwards `told` to `ports`. Both list all client ports first, then all peer ports. */
   static async open(told: readonly number[], ports: readonly number[]): Promise<DelayProxy> {
     const ways = new DelayProxy(fork(fileURLToPath(new URL('proxy-process.js', import.meta.url))))
     const nodes = ports.length / 2

@@ -41,7 +41,7 @@ export class Load {
     const felt = { puts: new Histogram(), gets: new Histogram(), seconds: ms / 1_000, failed: 0, stale: 0 }
     const pace = new Pace(rate, ms)
     await workers(clients, async (number, client) => {
-      // Each has keys of its own, so that no key is written by two at a time.
+      // Each worker has its own keys, so there are no concurrent writes.
       const own = Math.floor((this.#keys - number - 1) / IN_FLIGHT) + 1
       for (let sinceMs = await pace.next(); sinceMs !== undefined; sinceMs = await pace.next()) {
         const key = number + IN_FLIGHT * Math.floor(Math.random() * own)

@@ -1,7 +1,8 @@
 /**
- * `npm run bench:tails`: how long the slowest of a thousand puts and gets take at a steady rate, the same for each system: when all is well, with one node slow, with one that comes back
- * and is handed what it missed, with one that has just died, and with one that is dead. Each system through its own client, which knows all three nodes; where one node leads, another one is
- * the victim. `busy` is the share of the machine's processors that was in use, by whomever. The exit code is 1 where Rotunda shows something older than was acknowledged, or a call fails.
+ * `npm run bench:tails`: p99.9 of puts and gets, at the same steady rate for each system. The states are: healthy, and
+ * with one node slow, catching up, just killed, or dead. Each system uses its own client, which knows all three nodes.
+ * The victim is never the leader. `busy` is the CPU use of the whole host. Exits with 1 if Rotunda returns a stale
+ * value, or a call fails.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
@@ -70,7 +71,7 @@ class Subject {
   readonly #proxy: DelayProxy
   readonly #load = new Load(Number(values.keys), Number(values['value-bytes']))
   readonly #clients: readonly PeerClient[]
-  /** No leader. */
+  /** Never the leader. */
   readonly #victim: number
   #isDead = false
 
@@ -128,7 +129,7 @@ class Subject {
     for (const pid of this.#peer.pidsOf(this.#victim)) process.kill(pid, signal)
   }
 
-  /** What ends it. */
+  /** Returns a function that ends the state. */
   async #enter(state: State): Promise<() => Promise<void>> {
     const node = this.#victim
     switch (state) {

@@ -1,16 +1,14 @@
 /**
- * A process of its own through which every connection to a node goes, of clients and of other nodes: so one node can be made slow for all, whatever it is and whoever dials. It is told
- * what to do by `DelayProxy`.
+ * The child process of DelayProxy. All client and peer connections pass through it, so it can delay one node's traffic
+ * for any system, whichever side dialled.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 
-/** Whose process dialled a connection, as Linux tells it. */
-
 const PORT_DIGITS = 4
 const INODE_FIELD = 9
 
-/** Whether one of these processes holds the end of a connection upon this machine that has `port`. */
+/** True if one of these processes owns the local socket with `port` (Linux only). */
 function holdsPort(pids: readonly number[], port: number): boolean {
   const end = `:${port.toString(16).toUpperCase().padStart(PORT_DIGITS, '0')}`
   const row = readFileSync('/proc/net/tcp', 'utf8')
@@ -36,7 +34,7 @@ function filesOf(pid: number): string[] {
   }
 }
 
-/** Of the node that is slow: its number, its processes, and how much longer bytes take to it and from it. */
+/** The slow node's number, its processes, and the delay in each direction. */
 export interface SlowNode {
   readonly node: number
   readonly pids: readonly number[]
@@ -45,12 +43,12 @@ export interface SlowNode {
 
 interface Route {
   readonly node: number
-  /** Where connections are taken, and where they go on to. */
+  /** The proxy listens on `port` and forwards to `target`. */
   readonly port: number
   readonly target: number
 }
 
-/** `slow` null: none is. */
+/** `slow: null` ends the delay. */
 export type ProxyCommand = { readonly ways: readonly Route[] } | { readonly slow: SlowNode | null }
 
 const connections = new Set<ProxiedConnection>()
@@ -77,7 +75,7 @@ class ProxiedConnection {
       this.delayMs = slow.delayMs
   }
 
-  /** Bytes keep their order: all of a passage are delayed alike, and timers of one length fire in turn. */
+  /** Bytes stay in order: a connection has one delay, and timers of equal length fire in order. */
   #join(from: Socket, to: Socket): void {
     const pass = (act: () => void) => (this.delayMs === 0 ? act() : setTimeout(act, this.delayMs))
     from.on('data', (bytes) => pass(() => to.write(bytes)))

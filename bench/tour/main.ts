@@ -23,7 +23,7 @@ const NOTICED_MS = 5_000
 
 const run = promisify(execFile)
 
-/** As somebody would type it, whose first node is at the default port. */
+/** Runs a command, and shows it as a user would type it with the default port. */
 async function typed(url: string, ...words: string[]): Promise<Typed> {
   const environment = { ...process.env, ROTUNDA_URL: url, NO_COLOR: '1', COLUMNS: '100' }
   const { stdout, stderr } = await run(process.execPath, [ROTUNDA, ...words], { env: environment }).catch(
@@ -36,7 +36,7 @@ function quoted(word: string): string {
   return /^[\w./:=-]+$/.test(word) ? word : `'${word}'`
 }
 
-/** Sessions that are read and written, now more and now less. */
+/** Reads and writes sessions at a varying rate. */
 async function load(url: string, until: AbortSignal): Promise<void> {
   const client = await connect(url, { direct: false })
   const sessions = client.bucket<{ user: number; seen: string }>('sessions')

@@ -38,7 +38,7 @@ export function terminalPicture(session: readonly Typed[], title: string): strin
   ].join('\n')}\n`
 }
 
-/** Between words; what goes on stands below where the line begins. */
+/** Wraps between words, and keeps the indentation. */
 function wrapped(line: string): string[] {
   if (line.length <= COLUMNS) return [line]
   const indent = line.length - line.trimStart().length

@@ -1,6 +1,9 @@
-/** What is in the package and what npm installs with it, for programs that look for known flaws: CycloneDX 1.6 (https://cyclonedx.org/docs/1.6/json/). */
+/**
+ * The SBOM of the package and its dependencies, for vulnerability scanners: CycloneDX 1.6
+ * (https://cyclonedx.org/docs/1.6/json/).
+ */
 
-/** `rotunda` is the package's manifest. The same parts give the same bytes: neither a time nor a random number is in it. */
+/** Takes the package's manifest. The output is reproducible: it has no timestamp or random number. */
 export function billOfMaterials({ name, version, license, description }, { parts, needs }) {
   const purl = `pkg:npm/${name}@${version}`
   const itself = { ...component({ purl, name, version, licence: license }), type: 'application', description }

@@ -1,6 +1,6 @@
 /**
- * Packs the client library for front ends, installs it into an empty folder as a user would, and uses it there: nothing comes with it, its types hold under the
- * strictest settings, and its code reads and writes on a real node.
+ * Packs the browser client and installs it into an empty folder. Checks that it has no dependencies, that its types
+ * pass the strictest settings, and that it reads and writes on a real node.
  *
  *   node native/packaging/check-client.mjs [TARBALL]
  */
@@ -42,7 +42,7 @@ async function install(tarball) {
   return output([npmScript(), 'install', '--offline', tarball])
 }
 
-/** What a script said, where it failed. */
+/** Runs a script, and returns its output if it fails. */
 async function output(args) {
   let out = ''
   const onText = (text) => {

@@ -1,6 +1,6 @@
 /**
- * Packs, installs the tarball into an empty folder as a user would, with no compiler to be found, and uses it:
- * the contents, a quiet install without scripts, the command, the import, a node that takes a value and gives it back.
+ * Packs the package and installs it into an empty folder, with no compiler on the PATH. Checks the contents, a quiet
+ * install without scripts, the command, the import, and a put and a get.
  *
  *   node native/packaging/check-tarball.mjs [TARBALL]
  */
@@ -16,7 +16,7 @@ const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-tarball-'))
 const folder = path.join(scratch, 'a user')
 const installed = path.join(folder, 'node_modules', 'rotunda')
 
-/** All that a user is given; whatever else turns up in the tarball is a mistake. */
+/** The only files that the tarball may contain. */
 const EXPECTED = [
   /^(package\.json|LICENSE|README\.md|CHANGELOG\.md|SECURITY\.md)$/,
   /^sbom\.cdx\.json$/,
@@ -32,7 +32,7 @@ const EXPECTED = [
   /^node_modules\/rocksdb\/deps\/[\w./-]+\/(COPYING|LICENSE\.\w+)$/,
 ]
 
-/** npm's complaint about settings of the machine that the check runs on. */
+/** npm's warning about the local npm configuration. */
 const OWN_CONFIGURATION = /Unknown (user|env|project|builtin|global) config/
 
 const CHECKS = [
@@ -115,7 +115,7 @@ async function noScripts() {
   }
 }
 
-/** What npm has installed is in the bill of materials, and what came in the tarball is in the notices too. */
+/** Checks that the SBOM lists every installed package, and the notices every bundled one. */
 async function othersNamed() {
   const { components } = JSON.parse(readIfThere(path.join(installed, 'sbom.cdx.json')))
   const notices = readIfThere(path.join(installed, 'THIRD-PARTY-NOTICES.txt'))

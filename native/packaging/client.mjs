@@ -1,5 +1,6 @@
 /**
- * The client library as a package of its own, for front ends that must not get a database: compiled JavaScript and types, one page, and no dependency.
+ * Stages the client as a separate package for front ends: JavaScript, types and its manual page, without the database
+ * or any dependency.
  */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -34,7 +35,7 @@ export function stageClient(folder) {
   writeFileSync(path.join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
 }
 
-/** These files below dist/src and all that they import, types and code each among themselves. */
+/** These files below dist/src and their transitive imports. Declarations lead to declarations, code to code. */
 function reachedFrom(entries) {
   const reached = new Set(entries)
   for (const file of reached) {

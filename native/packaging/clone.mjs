@@ -7,7 +7,7 @@ import path from 'node:path'
 import { ROOT } from '../prepare/run.mjs'
 import { stage } from './stage.mjs'
 
-/** Lays the package out in the clone's place; what else lies there its list of files leaves out. */
+/** Stages the package over the clone. The manifest's `files` excludes the rest of the clone. */
 export function becomePackage() {
   const folder = mkdtempSync(path.join(ROOT, 'package-'))
   stage(folder)

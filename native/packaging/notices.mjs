@@ -1,4 +1,4 @@
-/** The licences of all code in the package that others wrote, each text once with those whom it is from. */
+/** The third-party notices: each licence text once, with the components that it covers. */
 
 const RULE = '='.repeat(80)
 
@@ -17,7 +17,7 @@ export function notices({ parts }) {
   return [OPENING, ...sections].join('\n')
 }
 
-/** Texts that differ in their line ends alone are one. */
+/** Normalizes line ends, so that equal licence texts compare equal. */
 function tidy(text) {
   return text.replace(/[ \t\r]+$/gm, '').replace(/^\n+|\n+$/g, '')
 }

@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 const PATIENCE_MS = 60_000
 const STOP_PATIENCE_MS = 20_000
 
-/** Below those that systems give to outgoing connections: the questions to one node must not take the port of the next. */
+/** Below the ephemeral range, so that a request to one node cannot take the port of the next. */
 const FIRST_PORT = 12_000
 const LAST_PORT = 31_000
 

@@ -1,8 +1,10 @@
 /**
- * Makes the npm tarball, and below client/ that of the client library alone:   node native/packaging/pack.mjs [--out DIR]
+ * Makes the npm tarball, and the client's own tarball below client/.
  *
- * The first holds binaries for this machine's platform and for every other whose prebuilds lie in native/kernel/prebuilds and
- * native/rocksdb/prebuilds (CI gathers them there). Whoever installs it needs no compiler and runs no script.
+ *   node native/packaging/pack.mjs [--out DIR]
+ *
+ * The main tarball has binaries for this platform and for those in native/kernel/prebuilds and
+ * native/rocksdb/prebuilds, where CI collects them. Installing it needs no compiler and runs no script.
  */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import os from 'node:os'

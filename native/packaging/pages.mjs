@@ -1,6 +1,6 @@
 /**
- * The pages of the package: a README for who has installed it instead of the repository's, which tells how to build, and the pages and pictures of docs/.
- * A link from one page to another still leads there; one to what only the repository has becomes plain text.
+ * The package's documentation: docs/ with its pictures, and a README for users (the repository's explains how to
+ * build). Links between pages keep working; links to files outside the package become plain text.
  */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -9,7 +9,7 @@ import { filesUnder, ROOT } from '../prepare/run.mjs'
 /** A link to a file, with or without an anchor. */
 const LINK = /\[([^\]]+)\]\(([\w./-]+)(#[\w-]+)?\)/g
 
-/** From where a file lies in the repository to where it lies in the package. */
+/** Maps paths in the repository to paths in the package. */
 function places() {
   const docs = filesUnder('docs')
     .filter((file) => /\.(md|svg|png)$/.test(file))

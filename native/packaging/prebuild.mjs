@@ -1,6 +1,6 @@
 /**
- * Makes this machine's binaries and lays them where a package takes them from: native/<name>/prebuilds/<platform>-<arch>/.
- * CI runs it once on each platform, in the oldest environment that Node itself supports there, and gathers the results.
+ * Builds this platform's binaries into native/<name>/prebuilds/<platform>-<arch>/. CI runs it on each platform, in the
+ * oldest environment that Node supports there, and collects the results.
  */
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -10,7 +10,7 @@ import { packageFolder, prepareRocksdb } from '../prepare/rocksdb.mjs'
 import { Impossible, loads, ROOT, say } from '../prepare/run.mjs'
 import { copyBinary, prebuildPath } from './stage.mjs'
 
-/** Lays one binary and, beside it, what it was made from, so that the machine that packs takes it for what it is. */
+/** Copies one binary with a stamp of its sources, so that the packing host can identify it. */
 async function lay(name, madeFrom) {
   const file = path.join(ROOT, 'native', name, 'prebuilds', prebuildPath(name, loader.thisRuntime()))
   copyBinary(name, file)

@@ -1,6 +1,6 @@
 /**
- * Types the README's first steps into a shell, from top to bottom as they are printed, and holds what comes back against what the README shows.
- * Only the ports are others, and the command is that of this checkout.
+ * Runs the README's first steps in a shell, in order, and compares the output with the README. Only the ports differ,
+ * and the command is this checkout's.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
@@ -26,7 +26,7 @@ export function steps(readme) {
   )
 }
 
-/** Do these lines hold what the README shows? `…` stands for anything. */
+/** True if the output contains the lines that the README shows. `…` matches anything. */
 export function agrees(output, shown) {
   let at = 0
   for (const piece of shown.join('\n').split('…')) {
@@ -44,7 +44,7 @@ export async function followReadme(first) {
   const here = (command) =>
     command
       .replace(/localhost:(\d+)/g, (_, port) => `localhost:${Number(port) - FIRST_PORT + first}`)
-      // Others may run a node of that name.
+      // Another node of that name may be running on this host.
       .replace('--name=n2', `--listen=127.0.0.1:${first + 1}`)
   const script = [
     `rotunda() { "$NODE" "$COMMAND" "$@"; }`,

@@ -1,9 +1,9 @@
 /**
- * Lays out in a folder what goes into the package, and nothing else: compiled JavaScript with its types, the loader and
- * the command, a core and a RocksDB binding for each platform at hand, the JavaScript of the package `rocksdb`, the manual, and who wrote what of it.
+ * Stages the package in a folder: compiled JavaScript and types, the loader, the command, a core and a RocksDB binding
+ * for each available platform, the JavaScript of `rocksdb`, the manual and the third-party notices.
  *
- * That package is bundled because its own tarball would bring an install script, 36 MB of C++ and a binary that ends the process on newer
- * Node. The copy here has none of these; its binding is the one in native/rocksdb/prebuilds.
+ * `rocksdb` is bundled because its own tarball brings an install script, 36 MB of C++ and a binary that aborts newer
+ * versions of Node. The bundled copy has none of these, and uses the binding in native/rocksdb/prebuilds.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -16,10 +16,10 @@ import { thirdParties } from './third-parties.mjs'
 
 const AS_IT_IS = ['native/load.cjs', 'native/load.d.cts', 'native/rotunda.cjs', 'native/kernel/index.d.ts']
 
-/** What a consumer has no use for, or what would run something on their machine. */
+/** Manifest fields that users do not need, or that would run code on install. */
 const NOT_PUBLISHED = ['private', 'scripts', 'devDependencies', 'overrides', 'allowScripts', 'ava', 'files']
 
-/** Of rocksdb's deps/ the licences stay: its compiled code is in the binding. */
+/** The licences in rocksdb's deps/ are kept, because that code is compiled into the binding. */
 const LICENCES = [
   'deps/rocksdb/rocksdb/COPYING',
   'deps/rocksdb/rocksdb/LICENSE.Apache',
@@ -55,7 +55,7 @@ function copy(file, folder) {
   cpSync(path.join(ROOT, file), to)
 }
 
-/** All prebuilds that lie in the repository (gathered from other machines), and this machine's where that lacks one. */
+/** Copies all collected prebuilds, and the local binary if this platform has no prebuild. */
 function stageBinaries(name, folder) {
   const gathered = path.join(ROOT, 'native', name, 'prebuilds')
   const to = path.join(folder, 'native', name, 'prebuilds')
@@ -64,7 +64,7 @@ function stageBinaries(name, folder) {
   if (!existsSync(file)) copyBinary(name, file)
 }
 
-/** Copies the binary that this machine uses: its own build, or rocksdb's stock one where that is the better. */
+/** Copies the binary in use here: the local build, or rocksdb's stock one where that is preferred. */
 export function copyBinary(name, file) {
   const built = path.join(ROOT, 'native', name, 'build', 'Release', `${name}.node`)
   const stock = name === 'rocksdb' ? loader.findBinary(path.join(ROOT, 'node_modules', 'rocksdb')) : undefined
@@ -101,7 +101,7 @@ function stageBundle(folder) {
   writeJson(path.join(inside, 'package.json'), kept)
 }
 
-/** No sources, no tests, no essays: what runs, its types and its licence. */
+/** Keeps runtime code, types and licences; drops sources, tests and docs. */
 function withoutBulk(from) {
   const inside = path.relative(path.join(ROOT, 'node_modules'), from).split(path.sep).join('/')
   return !/^rocksdb\/(deps|prebuilds|build|binding\.(cc|gyp)$)|^[^/]+\/(test|\.github|.*\.svg$|(CHANGELOG|UPGRADING|README|SECURITY|AUTHORS)\.md$)/i.test(

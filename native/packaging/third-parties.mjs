@@ -1,8 +1,9 @@
 /**
- * All that others wrote and a user of the package gets, each with version and licence: packages that npm installs or that lie in the tarball,
- * crates compiled into the core, and what is compiled into RocksDB's binding. Of what lies in the tarball also the licences' own texts.
+ * Lists third-party components with version and licence: installed and bundled npm packages, crates in the core, and
+ * C++ in RocksDB's binding. Components in the tarball also get their licence texts.
  *
- * A part is named by its package URL (https://github.com/package-url/purl-spec); `needs` holds the URLs of other parts.
+ * A part is identified by its package URL (https://github.com/package-url/purl-spec); `needs` lists the URLs of its
+ * dependencies.
  */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -15,17 +16,17 @@ const ROCKSDB = path.join(CPLUSPLUS, 'rocksdb', 'rocksdb')
 const SNAPPY = path.join(CPLUSPLUS, 'snappy', 'snappy-1.1.7')
 const APACHE = path.join(ROCKSDB, 'LICENSE.Apache')
 
-/** Crates that are published without their licence's text: it is that of their repository, which this package of the same one has. */
+/** Crates published without a licence text, each mapped to a package of the same repository that has it. */
 const TEXT_ELSEWHERE = new Map(
   ['napi', 'napi-sys'].map((name) => [name, path.join(MODULES, '@napi-rs', 'cli', 'LICENSE')]),
 )
 
 const LICENCE_FILE = /^(licen[cs]e|copying|unlicense)/i
 
-/** Where one licence of several may be chosen, it is the first of these that is there. */
+/** The order of preference where a component offers several licences. */
 const CHOICES = [/[^a-z]mit$/i, /[^a-z](apache|a2)$/i]
 
-/** Gives `{ parts, needs }`: `needs` are those that Rotunda itself asks for. */
+/** Returns `{ parts, needs }`, where `needs` are Rotunda's direct dependencies. */
 export function thirdParties() {
   const [packages, crates, compiled] = [npmPackages(), rustCrates(), inRocksdbBinding()]
   const binding = packages.parts.find(({ name }) => name === 'rocksdb')
@@ -36,7 +37,7 @@ export function thirdParties() {
   }
 }
 
-/** As the lock file has them. A user's npm may take newer ones of those that do not lie in the tarball. */
+/** Versions come from the lock file. A user's npm may install newer ones of unbundled packages. */
 function npmPackages() {
   const locked = JSON.parse(readFileSync(path.join(ROOT, 'package-lock.json'), 'utf8')).packages
   const needsOf = (place) =>
@@ -76,7 +77,7 @@ function npmUrl(name, version) {
   return `pkg:npm/${name.replace('@', '%40')}@${version}`
 }
 
-/** Crates whose code is in the core of any platform: neither what only tests need nor what runs while it is compiled. */
+/** Crates linked into the core on any platform, without test and build dependencies. */
 function rustCrates() {
   const { packages, resolve } = cargoMetadata()
   const crates = new Map(packages.map((crate) => [crate.id, crate]))
@@ -171,7 +172,7 @@ function commentIn(file, author) {
   return found.replace(/^\/\*\n?|\n? *\*\/$/g, '').replace(/^ \*/gm, '')
 }
 
-/** The texts of a licence such as `MIT OR Apache-2.0` from the folder of what is under it. */
+/** Reads the texts for a licence expression such as `MIT OR Apache-2.0` from a component's folder. */
 function textsIn(folder, name, licence) {
   const files = readdirSync(folder).filter((file) => LICENCE_FILE.test(file))
   const isChoice = /\bOR\b|\//.test(licence) && !/\bAND\b/.test(licence)

@@ -21,7 +21,7 @@ async function allGone(urls) {
   }
 }
 
-/** The first half of `npm start`, run by itself because it may compile for minutes; the second time it finds all there. */
+/** Runs the build step of `npm start` separately, because it may take minutes the first time. */
 async function prepare() {
   const { code } = await run(process.execPath, [path.join(ROOT, 'native', 'prepare.mjs'), '--compile'])
   if (code !== 0) throw new Error('it could not be built')

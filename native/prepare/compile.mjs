@@ -1,4 +1,4 @@
-/** Compiles the TypeScript sources into dist/ unless what is there was made from exactly these. */
+/** Compiles the TypeScript sources into dist/, unless it is up to date. */
 import { copyFileSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
@@ -31,7 +31,7 @@ export async function compile() {
   writeFileSync(STAMP, wanted)
 }
 
-/** The page for operators, as browsers load it: one script and one style sheet of all that src/dashboard/ has. Its sources are checked against the DOM, which no other file may use. */
+/** Bundles src/dashboard/ into one script and one style sheet. Only these sources are type-checked against the DOM. */
 async function buildDashboard() {
   const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'src', 'dashboard')])
   if (code !== 0) throw new Impossible('The sources of the page do not compile; the errors are above.')
@@ -45,7 +45,7 @@ async function buildDashboard() {
     copyFileSync(path.join(ROOT, 'src', 'dashboard', file), path.join(ROOT, out, file))
 }
 
-/** Takes away what a source that is gone had left in dist/, so that no test of a removed file is run. */
+/** Removes the output of deleted sources from dist/, so that deleted tests do not run. */
 function removeOrphans() {
   for (const file of filesUnder('dist')) {
     const source = file.replace(/^dist[\\/]/, '').replace(/(\.d\.ts|\.js|\.js\.map)$/, '.ts')

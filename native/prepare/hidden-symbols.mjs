@@ -12,10 +12,13 @@ const DYNAMIC_SYMBOLS = 11
 const GNU_HASH = 0x6ffffff6
 const HIDDEN = 2
 
-/** What Node.js itself looks up in an addon, and the linker in any library. */
+/** Symbols that Node.js or the linker look up, and that must stay visible. */
 const LOOKED_UP = /^(napi|node_|_init$|_fini$)/
 
-/** A copy of a 64-bit little-endian ELF library whose own symbols are hidden, but for those that others look up. Undefined where it is none, or damaged. */
+/**
+ * Copies a 64-bit little-endian ELF library and hides its symbols, except LOOKED_UP. Returns undefined for any other
+ * or damaged file.
+ */
 export function withHiddenSymbols(library) {
   try {
     const copy = Buffer.from(library)
@@ -62,7 +65,7 @@ export function exportEntryPoint(library) {
   library.writeInt32LE(hash | 1, bucketsAt + (buckets + symbol.index - firstSymbol) * 4)
 }
 
-/** Those that the library defines and others could see, by their place in the file. */
+/** The visible symbols that the library defines, with their positions in the file. */
 function dynamicSymbols(elf) {
   if (elf.subarray(0, 6).toString('latin1') !== '\x7fELF\x02\x01') return []
   const sections = sectionsOf(elf)

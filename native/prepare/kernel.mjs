@@ -1,4 +1,4 @@
-/** Builds the Rust core into native/kernel/build/Release/kernel.node unless the one that is there was made from these sources. */
+/** Builds the Rust core into native/kernel/build/Release/kernel.node, unless it is up to date. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
@@ -41,7 +41,7 @@ async function hasBinaryOf(wanted) {
   return readIfThere(path.join(path.dirname(file), STAMP)) === wanted && (await loads(file))
 }
 
-/** A package, or a copy of one: it has what it was made with, and cannot make anything. */
+/** An installed package has no sources, so it can only use the binary that it came with. */
 async function goOnWithoutSources() {
   const file = loader.findBinary(FOLDER)
   if (file !== undefined && (await loads(file))) return

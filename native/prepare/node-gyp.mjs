@@ -1,4 +1,4 @@
-/** Runs node-gyp over the package rocksdb, telling all the while how far it is. */
+/** Compiles the package rocksdb with node-gyp, and reports progress. */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
@@ -30,13 +30,13 @@ export async function compileRocksdb(folder, logFile) {
   if (code !== 0) throw new Impossible(`${lastLines(logFile, 25)}\n\n${complaint(logFile)}`)
 }
 
-/** GCC 13 and later no longer include <cstdint> by the way, which this RocksDB counts on. */
+/** This RocksDB relies on an indirect include of <cstdint>, which GCC 13 dropped. */
 function environment() {
   if (process.platform === 'win32') return process.env
   return { ...process.env, CXXFLAGS: `${process.env.CXXFLAGS ?? ''} -include cstdint`.trim() }
 }
 
-/** Node's own headers where they lie beside it, as in its archives and images: no download then. */
+/** Uses the headers installed beside Node, as in its archives and images, to avoid a download. */
 function headers() {
   const prefix = path.resolve(path.dirname(process.execPath), '..')
   const beside =
@@ -44,7 +44,7 @@ function headers() {
   return beside ? [`--nodedir=${prefix}`] : []
 }
 
-/** npm carries node-gyp and names it to the scripts that it runs; outside of npm the one beside Node is taken. */
+/** npm gives its scripts the path of its node-gyp. Outside npm, the copy beside Node is used. */
 function nodeGypScript() {
   const inNpm = ['node_modules', 'npm', 'node_modules', 'node-gyp', 'bin', 'node-gyp.js']
   const beside = path.dirname(process.execPath)

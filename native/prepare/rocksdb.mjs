@@ -1,10 +1,10 @@
 /**
- * Sees to a RocksDB binding that every supported Node survives.
+ * Provides a RocksDB binding that loads on every supported Node.
  *
- * The stock binary for Linux with glibc ends processes of Node 21 and later, so there a copy of it with hidden symbols is made, in a moment. Where there is no stock
- * binary that runs (Linux on ARM) the package's own source is compiled once, which takes about five minutes on two cores. What is made is kept in
- * native/rocksdb/build/Release: outside node_modules, so that the next `npm ci` does not throw it away. It is an N-API
- * binary: one serves every Node version.
+ * The stock glibc binary aborts Node 21 and later, so a copy with hidden symbols is made, which is quick. Without a
+ * working stock binary (Linux on ARM) the package's source is compiled once, in about five minutes on two cores. The
+ * result is kept in native/rocksdb/build/Release, where `npm ci` does not remove it. It uses N-API, so it serves every
+ * Node version.
  */
 import {
   copyFileSync,
@@ -29,7 +29,7 @@ const RELEASE = path.join(FOLDER, 'build', 'Release')
 /** Beside the binary: the version of the package whose source it was made from. */
 export const STAMP = 'built-from'
 
-/** `toShip` wants a binary that is known to run on every supported Node, not only on this one: on Linux that is none of the stock ones. */
+/** `toShip`: the binary must run on every supported Node, which rules out the stock ones on Linux. */
 export async function prepareRocksdb({ toShip }) {
   const source = packageFolder()
   if (await hasOwn(source)) return
@@ -96,7 +96,7 @@ async function compile(folder) {
     throw new Impossible('RocksDB was compiled but Node cannot load it.')
 }
 
-/** Keeps what was compiled within the package, stripped, and gives the disk space of its objects back. */
+/** Keeps a stripped copy of the binary compiled inside the package, and deletes the object files. */
 async function takeOver(source) {
   const kept = await keep(source, async (fresh) => {
     copyFileSync(compiledInPlace(source.folder), fresh)
@@ -106,7 +106,10 @@ async function takeOver(source) {
   rmSync(path.join(source.folder, 'build'), { recursive: true, force: true })
 }
 
-/** Lays the binary that `make` writes to where the loader looks first. False, and nothing is laid there, where it does not load. */
+/**
+ * Installs the binary that `make` writes where the loader looks first. If it does not load, installs nothing and
+ * returns false.
+ */
 async function keep(source, make) {
   mkdirSync(RELEASE, { recursive: true })
   const folder = mkdtempSync(path.join(FOLDER, 'build', 'new-'))

@@ -1,4 +1,4 @@
-/** Child processes for the build scripts: no shell, output kept, a sentence for a person when something cannot be done. */
+/** Helpers of the build scripts: child processes without a shell, messages and source fingerprints. */
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, openSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 /** The repository's root folder, absolute. */
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Something a person has to do before this can go on; the message says what. */
+/** The build cannot go on until the user acts. The message says how. */
 export class Impossible extends Error {}
 
 const PROGRESS_EVERY_MS = 30_000

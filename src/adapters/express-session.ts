@@ -12,7 +12,7 @@ export interface RotundaStoreOptions {
   readonly ttlMs?: number
   /** A request extends its session only if the expiry moves by at least this much. Default: a tenth of the session's life, at most a minute. */
   readonly touchAfterMs?: number
-  /** What two sessions amount to that were saved at the same moment. Default: the one saved last. */
+  /** Merges concurrent saves of a session. Default: the last save wins. */
   readonly merge?: Merge<Expiring<SessionData>>
 }
 
@@ -47,7 +47,6 @@ const DRIFT_MS = 100
 /** A handler sees at least this much of `cookie.maxAge` left: its request is about to extend the session. */
 const LEAST_MAX_AGE_MS = 1_000
 
-/** A result, or nothing but an error, as the middleware wants it. */
 function toCallback<Result>(work: Promise<Result>, done: Callback<Result> | undefined): void {
   work.then(
     (result) => done?.(null, result),
@@ -211,7 +210,7 @@ export class RotundaStore extends Store {
 
   /** One write of a session at a time, for all changes that have gathered: parallel requests make no siblings. */
   #enqueue(id: string, session: SessionData, isSave: boolean): Promise<number> {
-    // The cookie is an object with methods: what JSON leaves of it is what the middleware makes it from again.
+    // The cookie has methods. The middleware rebuilds it from its JSON form.
     const data = JSON.parse(JSON.stringify(session))
     const change = { isSave, data, endMs: this.#endOf(session), origin: this.#originOf(id, session) }
     const last = this.#batches.get(id)

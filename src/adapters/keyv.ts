@@ -1,4 +1,7 @@
-/** `rotunda/keyv`: a store for Keyv (https://keyv.org), on which many caches stand: `new Keyv({ store: new KeyvRotunda(db) })`. */
+/**
+ * `rotunda/keyv`: a store for Keyv (https://keyv.org), which many caches use: `new Keyv({ store: new KeyvRotunda(db)
+ * })`.
+ */
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
@@ -43,7 +46,7 @@ function prefixOf(namespace: string | undefined): { prefix?: string } {
 }
 
 export class KeyvRotunda {
-  /** Keyv iterates over stores of the dialects that it knows, and over no others. It asks for the dialect for nothing else. */
+  /** Keyv offers iteration only for dialects that it knows, and uses the dialect for nothing else. */
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
   readonly #bucket: Bucket<Entry>
   readonly #expiry = new ExpirySupport()
@@ -57,7 +60,7 @@ export class KeyvRotunda {
 
   constructor(db: Pick<Client, 'bucket'>, options: KeyvRotundaOptions = {}) {
     this.opts = { ...options, dialect: 'redis', url: '' }
-    // Of two values that were set at the same moment a cache wants one, and any will do.
+    // A cache can keep either of two concurrent values.
     this.#bucket = db.bucket<Entry>(options.bucket ?? 'keyv', { merge: newest })
   }
 
@@ -121,12 +124,12 @@ export class KeyvRotunda {
     return !isExpired(read.value)
   }
 
-  /** True where one of them was there. */
+  /** True if any of the keys existed. */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     return (await Promise.all(keys.map((key) => this.delete(key)))).includes(true)
   }
 
-  /** All that has not expired, of the namespace where one is given. Keys have it before them, as Keyv gave them. */
+  /** Iterates over live entries, within the namespace if one is given. Keys keep their namespace prefix. */
   get iterator(): (namespace?: string) => AsyncGenerator<[key: string, value: string]> {
     // Each Keyv takes this function once, but calls it with the namespace of the last Keyv that took the store.
     const takenBy = this.#namespace

@@ -1,4 +1,4 @@
-/** Checks of what a program passes in. They run before a call takes any resource. */
+/** Argument checks. They run before a call takes any resource. */
 import { isBytes } from '../realms.js'
 import { RotundaError } from './errors.js'
 import type { Fields } from './target.js'
@@ -63,7 +63,7 @@ export function checkOption(name: string, value: unknown, isValid: boolean, want
   if (!isValid && value !== undefined && value !== null) throw badArgument(`${name} must be ${wanted}`)
 }
 
-/** Half of a surrogate pair has no bytes: on its way it would become another text. */
+/** A lone surrogate has no UTF-8 form, so it would arrive as a different text. */
 function isTextOrBytes(value: unknown): boolean {
   return typeof value === 'string' ? !/\p{Surrogate}/u.test(value) : isBytes(value)
 }

@@ -1,4 +1,4 @@
-/** What browsers give a client, and workers and other places with a `WebSocket` of their own. */
+/** The Platform for browsers, workers and other runtimes with a global `WebSocket`. */
 import { concatBytes } from './codecs.js'
 import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 
@@ -10,7 +10,7 @@ function openSocket(url: string, protocol: string): PlatformSocket {
   try {
     return socketOf(new WebSocket(url, protocol))
   } catch (error) {
-    // A page that came by TLS may open no other sockets.
+    // For example, an HTTPS page may not open an unencrypted socket.
     return refusedSocket((error as Error).message)
   }
 }
@@ -40,7 +40,7 @@ export const browserPlatform: Platform = {
     const timer = setTimeout(work, ms)
     return { cancel: () => clearTimeout(timer) }
   },
-  // A message comes after the microtasks of this turn, and is not slowed down in a page that nobody looks at.
+  // A message arrives after this turn's microtasks and, unlike a timer, is not throttled in a hidden tab.
   afterTurn(work) {
     // jsdom and Cloudflare Workers have no channels.
     if (typeof MessageChannel === 'undefined') {

@@ -6,12 +6,12 @@ import { openOn, untilConnected } from './open.js'
 
 export * from './exports.js'
 
-/** A client at once; its calls wait until a node answers. */
+/** Returns a client at once. Its calls wait until a node answers. */
 export function open(urls: string | readonly string[], options?: ClientOptions): Client {
   return openOn(browserPlatform, false, urls, options)
 }
 
-/** A client that has reached a node. Rejects by the deadline (`timeoutMs`), naming each address and why. */
+/** Resolves with a client once a node answers. Rejects within `timeoutMs`, with the error of each address. */
 export async function connect(urls: string | readonly string[], options?: ClientOptions): Promise<Client> {
   return await untilConnected(open(urls, options))
 }

@@ -1,4 +1,4 @@
-/** Keys of one bucket, with values of one kind. */
+/** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
 import { isPromise } from '../realms.js'
 import { badArgument, checkFields, checkOption, checkOptions } from './arguments.js'
 import {
@@ -21,7 +21,7 @@ import type { Fields, Reply } from './target.js'
 export type Quorum = number | 'one' | 'quorum' | 'all'
 
 export interface BucketOptions<Value> {
-  /** What several versions amount to. Without it a read of them rejects with SiblingsError. */
+  /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
   /** How values become bytes. Default `json`. */
   readonly codec?: CodecName | Codec<Value>
@@ -50,16 +50,16 @@ export interface TouchOptions extends WriteOptions {
 }
 
 export interface PutOptions extends SetOptions {
-  /** What the value replaces: the context of what was read. `null`: nothing; it becomes a sibling of what is there. */
+  /** The context of the read that this value replaces. With `null` it replaces nothing, and becomes a sibling. */
   readonly context: string | null
 }
 
 export interface Present<Value> {
   readonly found: true
   readonly value: Value
-  /** "I have seen this": a write that carries it replaces it. */
+  /** Pass this to a write to replace the versions that were read. */
   readonly context: string
-  /** Equal in two reads if they show the same versions, which contexts are not. Nodes of earlier builds give it by HTTP only. */
+  /** Unlike the context, this is equal in all reads of the same versions. Older nodes send it over HTTP only. */
   readonly etag?: string
   /** When the value expires; absent if it never does. A merged value expires with the last of its versions. */
   readonly expiresAt?: Date
@@ -70,7 +70,7 @@ export interface Absent {
   readonly etag?: undefined
   readonly expiresAt?: undefined
   readonly value?: undefined
-  /** Null where nothing is known of the key; else it covers the deletion. */
+  /** Covers the tombstone. Null if the key is unknown. */
   readonly context: string | null
 }
 
@@ -80,7 +80,7 @@ export interface Versions<Value> {
   readonly versions: readonly Version<Value>[]
   /** As in the result of `get`. */
   readonly etag?: string
-  /** Covers them all; null where nothing is known of the key. */
+  /** Covers all versions. Null if the key is unknown. */
   readonly context: string | null
 }
 
@@ -104,12 +104,12 @@ type Key = string | Uint8Array
 
 /** Reads of one `getMany` that are under way at a time. */
 const READS_AT_ONCE = 1_000
-/** How often an update merges a key's siblings to make room for its own write. */
+/** How often an update may merge a key's siblings to get below the sibling cap. */
 const MAX_MERGES = 16
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** The same for a text and its UTF-8. No valid key has half of a surrogate pair, so one marks other bytes. */
+/** A text and its UTF-8 get the same id. Other bytes are marked with a lone surrogate, which no valid key has. */
 function idOf(name: Key): string {
   try {
     return typeof name === 'string' ? name : utf8.decode(name)
@@ -169,7 +169,7 @@ export class Bucket<Value> {
     return this.#toRead(key, await this.#versions(key, await this.#read(key, options.r, deadline), deadline))
   }
 
-  /** Any number of keys within one time limit. Results are in the order of the keys; it rejects where one of them does. */
+  /** Reads any number of keys within one timeout. Results are in the order of the keys. Rejects if any read does. */
   async getMany(keys: readonly Key[], options: ReadOptions = {}): Promise<Read<Value>[]> {
     if (!Array.isArray(keys)) throw badArgument('getMany takes an array of keys')
     const deadline = this.#caller.deadline(options)
@@ -198,13 +198,13 @@ export class Bucket<Value> {
     }
   }
 
-  /** All that is there, unmerged. No versions: nothing. */
+  /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
     return await this.#versions(key, await this.#read(key, options.r, deadline), deadline)
   }
 
-  /** Replaces what is there now. If two clients do so at the same moment, both values stay, as versions. */
+  /** Replaces the current value. Concurrent sets by two clients become siblings. */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<Written> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
@@ -214,7 +214,7 @@ export class Bucket<Value> {
       const bytes = this.#encoded(key, value, deadline)
       if (!isPromise(bytes))
         return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
-      // The call takes its place now, and fails if the schema refuses, even where a later value has replaced it.
+      // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
       const written = this.#queueOf(key).add(group, deadline, async () =>
         this.#put(key, await bytes, how, deadline),
       )
@@ -239,9 +239,11 @@ export class Bucket<Value> {
   }
 
   /**
-   * Builds on what is there: reads, calls `change` once, writes the result with the context of what it was made from. Without `ttlMs` the value keeps its expiry.
-   * One client runs its updates of a key in turn, each on the result of the one before. This is no lock between clients: of two at the same moment both results stay, as
-   * versions for `merge`, and two that each added 1 may count once.
+   * Reads the key, calls `change` once, and writes the result with the context of the read. Without `ttlMs` the value
+   * keeps its expiry.
+   *
+   * One client runs its updates of a key in order, each on the previous result. There is no lock between clients:
+   * their concurrent updates become siblings for `merge`, so two increments may count as one.
    */
   async update(
     key: Key,
@@ -285,14 +287,14 @@ export class Bucket<Value> {
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
     const deadline = this.#caller.deadline(rest)
     const reply = await this.#admitted(key, deadline, async () => {
-      // After the writes that were called before it. It makes no sibling, so later ones need not wait.
+      // A touch waits for earlier writes. It makes no sibling, so later writes need not wait for it.
       await this.#queueOf(key).add('touch', deadline, async () => undefined)
       return this.#caller.call(fields, true, deadline)
     })
     return reply.status === 'written'
   }
 
-  /** Removes what `context` has seen; without one, what is there now. */
+  /** Deletes the versions that `context` covers, or all current versions if there is no context. */
   async delete(key: Key, options: WriteOptions & { readonly context?: string } = {}): Promise<Written> {
     const deadline = this.#caller.deadline(options)
     const { context, w } = options
@@ -306,7 +308,7 @@ export class Bucket<Value> {
     }
   }
 
-  /** Live keys in the order of their bytes, page by page as they are wanted. */
+  /** Iterates over the live keys in byte order, fetching pages as needed. */
   keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
     checkOptions(options)
     return listKeys(this.#caller, this.#name, options)
@@ -343,7 +345,7 @@ export class Bucket<Value> {
     try {
       return await write()
     } catch (error) {
-      // It was made in the queue, where the caller is not in the stack.
+      // The error was created in the queue, so its stack lacks the caller.
       if (error instanceof RotundaError)
         (Error as { captureStackTrace?(error: Error): void }).captureStackTrace?.(error)
       throw error
@@ -392,7 +394,7 @@ export class Bucket<Value> {
     return (await this.#caller.call(fields, true, deadline)).context as string
   }
 
-  /** If other clients have filled the key with siblings since the read, it reads again and merges them, which makes room. */
+  /** If other clients have taken the key to the sibling cap since the read, merges the siblings and retries. */
   async #putDraft(
     key: Key,
     { value, expiry }: Draft,

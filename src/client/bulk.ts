@@ -1,4 +1,4 @@
-/** Calls for many keys. The time limit holds for each key or step, so the whole may take as long as it needs. */
+/** Listings and calls for many keys. The timeout applies to each key or step, not to the whole. */
 import { badArgument } from './arguments.js'
 import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
@@ -25,7 +25,7 @@ export interface BucketsOptions extends CallOptions {
 
 export type Many<Item> = Iterable<Item> | AsyncIterable<Item>
 
-/** Calls under way at a time: enough to fill frames, few enough to leave the program's other calls their room. */
+/** Calls in flight: enough to fill frames, few enough to leave capacity for the program's other calls. */
 const AT_ONCE = 100
 const FIRST_BATCH = 8
 /** Batches double while they take less than this share of the time limit, and else halve: large values must not time each other out. */
@@ -130,8 +130,6 @@ export async function clearKeys<Value>(
   return deleted
 }
 
-/** The keys of a bucket as an iteration, one page ahead of who reads them. */
-
 const PAGE_KEYS = 500
 
 export async function* listKeys(
@@ -139,12 +137,12 @@ export async function* listKeys(
   bucket: string | Uint8Array,
   { prefix, signal, ...options }: { readonly prefix?: string } & CallOptions,
 ): AsyncGenerator<string, void, undefined> {
-  // What ends the iteration ends the page that is on its way as well.
+  // The next page is prefetched, so ending the iteration must abort that request.
   const ended = new AbortController()
   const abort = (): void => ended.abort(signal?.reason)
   if (signal?.aborted === true) abort()
   const stopListening = onAbort(signal, abort)
-  /** What it rejects with is kept until somebody wants the page. */
+  /** Holds a rejection back until the page is needed. */
   const page = (cursor: unknown): Promise<Reply | { readonly error: unknown }> =>
     caller
       .call(

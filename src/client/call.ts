@@ -1,8 +1,9 @@
 /**
- * One call from its start to its only end: whom to ask, whom to ask next when that one fails or falls silent, and when to give up.
+ * Retries, hedging and backoff for one call, and the window that limits the calls in flight.
  *
- * A read that is late is asked of a second node as well, and the first answer counts. A write goes to a second node only when the first has failed or was given
- * up, under the same operation name, with the same value and context: then it is one write, whoever took it.
+ * A late read is hedged: a second node gets it too, and the first answer wins. A write goes to a second node only
+ * after the first attempt has failed or been abandoned. It keeps its operation id, value and context, so the cluster
+ * treats all attempts as one write.
  */
 import type { ErrorCode } from '../errors.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
@@ -20,7 +21,7 @@ interface CallRequest {
   readonly fields: Fields
   readonly isWrite: boolean
   readonly deadline: Deadline
-  /** Another token may be given where one is no longer taken. */
+  /** If true, UNAUTHENTICATED is retried, because the token may have been renewed. */
   readonly hasToken: boolean
   readonly window: CallWindow | undefined
 }
@@ -35,12 +36,12 @@ export const RETRYABLE: readonly ClientErrorCode[] = [
   'STORAGE_FULL',
   'TIMEOUT',
 ]
-/** The last ones say enough. */
+/** An error lists only the latest attempts. */
 const MAX_REPORTED_ATTEMPTS = 32
 /** A node gets this share of the time that is left, so that another one can still be asked. */
 const SHARE_OF_TIME = 0.45
 const SHORTEST_TRY_MS = 100
-/** After this share of the time, and no later than that, a call looks after what it has asked: late reads are hedged, silent nodes probed. */
+/** Late reads are hedged and silent nodes probed after this share of the timeout, at most MAX_HEDGE_MS. */
 const HEDGE_SHARE = 0.1
 const MAX_HEDGE_MS = 250
 /** After this share of the time, a read that has no other node to go to takes a second connection. */
@@ -65,9 +66,9 @@ export class Call {
   readonly #done: (outcome: Outcome) => void
   readonly #hedgeMs: number
   readonly attempts: Attempt[] = []
-  /** Those that have not answered. */
+  /** The attempts in flight. */
   #tries: Try[] = []
-  /** Asked since the last pause. */
+  /** The targets tried since the last backoff. */
   #tried: Target[] = []
   #timer: Timer | undefined
   #dueMs = 0
@@ -79,7 +80,7 @@ export class Call {
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
   #mayBeWritten = false
-  /** Each of them was shown another token since it refused the last one. */
+  /** The targets that have refused a token, and so have had their one retry. */
   #renewed: Target[] | undefined
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
@@ -105,7 +106,7 @@ export class Call {
     else this.#ask()
   }
 
-  /** Its turn has come. If calls were sent in their last moment, a queue that stays long would let none of them succeed. */
+  /** Called by the window. A call near its deadline expires unsent: otherwise no call in a long queue would succeed. */
   resume(): void {
     if (this.#request.deadline.signal?.aborted === true) this.#abort()
     else if (this.#leftMs < this.#hedgeMs) this.#expire()
@@ -161,7 +162,7 @@ export class Call {
     this.#timer = this.#platform.later(Math.max(0, Math.ceil(ms)), () => this.#wake())
   }
 
-  /** Time has passed: the deadline, a pause before another try, or a while without an answer. */
+  /** Handles the timer: the deadline, the end of a backoff, or a late answer. */
   #wake(): void {
     const leftMs = this.#leftMs
     const lateMs = this.#platform.monotonicMs() - this.#dueMs
@@ -185,7 +186,7 @@ export class Call {
     if (nowMs - first!.sinceMs >= this.#request.deadline.timeoutMs * RACE_SHARE) this.#send(first!.target)
   }
 
-  /** Somebody who has not been asked yet, if there is one. */
+  /** Sends to a target that has not been tried. False if there is none. */
   #askAnother(): boolean {
     if (this.#leftMs <= 0) return false
     const target = this.#choose()
@@ -216,7 +217,7 @@ export class Call {
     else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)
   }
 
-  /** Would the same request get the same answer again? */
+  /** True if a retry would get the same error. */
   #isFinal(code: ErrorCode, target: Target): boolean {
     // Each attempt to replace reads anew, and then covers the siblings that have come since.
     if (code === 'TOO_MANY_SIBLINGS' && this.#request.fields.replace === true) return false
@@ -226,7 +227,7 @@ export class Call {
     return false
   }
 
-  /** All have been asked: then all once more, after a pause that grows. */
+  /** Every target has failed. Starts another round after an exponential backoff. */
   #backOff(error: ErrorReply | undefined): void {
     const { window } = this.#request
     this.#tried = []
@@ -257,7 +258,7 @@ export class Call {
     }
   }
 
-  /** `reported`: attempts that the message is to name, each address with the last that was heard of it. */
+  /** The message names the last failure of each address in `reported`. */
   #fail(code: ClientErrorCode, said: string, reported?: readonly Attempt[]): void {
     const reasons = new Map(reported?.map(({ address, reason }) => [address, reason]))
     const why = [...reasons].map(([address, reason]) => `${address}: ${reason}`).join('; ')
@@ -288,20 +289,19 @@ export class Call {
   }
 }
 
-/**
- * Limits the requests that one client has under way; the others wait in order. A node sheds what it cannot do soon, so a
- * burst that is sent at once fails in part. The window then shrinks to what the nodes have taken, and grows with each answer.
- */
-
 /** With fewer requests than this, the client is not the cause of an overload. */
 const MIN_WINDOW = 32
 const GROWTH_PER_CALL = 1 / 16
 
+/**
+ * Limits the requests that one client has in flight; the others wait in order. Nodes shed load, so part of a large
+ * burst fails. The window then shrinks to the number that the nodes accepted, and grows with each answer.
+ */
 export class CallWindow {
   readonly #capacity: () => number
-  /** Each with the number of those that were under way before it. */
+  /** Maps each call to the number of calls in flight when it was sent. */
   readonly #inFlight = new Map<Call, number>()
-  /** The client bounds them, with all its calls. */
+  /** Bounded by the client's limit on pending calls. */
   readonly #waiting = new Set<Call>()
   /** Kept, because a new iterator would walk over all entries deleted so far. */
   #next: Iterator<Call> | undefined

@@ -1,6 +1,6 @@
-// For those who use it: their settings may know no Symbol.asyncDispose.
+// An application's tsconfig may lack Symbol.asyncDispose.
 /// <reference lib="esnext.disposable" preserve="true" />
-/** A client of one cluster: calls, each with its deadline, and the buckets that make them. */
+/** The client of one cluster. It admits calls, gives each a deadline, and creates buckets. */
 
 import { checkFields, checkOptions } from './arguments.js'
 import { Bucket, type BucketOptions } from './bucket.js'
@@ -12,7 +12,7 @@ import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
 
-/** What a client tells of itself, to whoever gave it `onEvent`. */
+/** The events that `onEvent` receives. */
 export type ClientEvent =
   | { readonly type: 'connected'; readonly address: string; readonly node: string }
   | { readonly type: 'disconnected'; readonly address: string; readonly reason: string }
@@ -26,9 +26,12 @@ export type ClientEvent =
     }
 
 export interface ClientOptions {
-  /** Every call settles within it: waiting, connecting and all attempts included. Default 5,000. */
+  /** The time limit of each call, including queueing, connecting and retries. Default 5,000. */
   readonly timeoutMs?: number
-  /** Who asks: a token, or a function that gives one, asked again before each connection and when a node no longer takes the last one. */
+  /**
+   * An API token, or a function that returns one. The function is called for each connection, and when a node rejects
+   * the token.
+   */
   readonly token?: string | (() => string | Promise<string>)
   /** Also connect to the addresses that nodes advertise, straight to the owners of keys. Default: not in browsers. */
   readonly direct?: boolean
@@ -46,9 +49,9 @@ export interface CallOptions {
 
 /** What buckets need of a client. */
 export interface Caller {
-  /** Begins now. */
+  /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
-  /** A name for a write that nobody else takes. */
+  /** Returns a unique operation id, which makes retries of a write idempotent. */
   operation(): string
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply>
   /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
@@ -61,7 +64,7 @@ export interface Caller {
   queueOf(id: string): KeyQueue
 }
 
-/** How a client reaches its nodes; made by those who open one. */
+/** How a client reaches its nodes: by WebSocket, by HTTP, or within the process. */
 export interface Transport extends Targets {
   /** Requests that may be under way; more wait for their turn. */
   readonly capacity?: number
@@ -70,7 +73,7 @@ export interface Transport extends Targets {
 
 const DEFAULT_TIMEOUT_MS = 5_000
 const DEFAULT_CAPACITY = 1_024
-/** Memory for the calls of one client, and about what one takes beside its value. */
+/** The memory budget for one client's calls, and the estimated size of a call without its value. */
 const PENDING_MIB = 256
 const CALL_BYTES = 4_096
 
@@ -127,7 +130,7 @@ export class Client implements Caller {
     if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
     const outcome = await this.#outcome(fields, isWrite, deadline)
     if (!isAdmitted) this.release(deadline)
-    // Here, where the caller still stands in the stack.
+    // The error is created here, so that its stack includes the caller.
     if ('reply' in outcome) return outcome.reply
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
   }
@@ -169,7 +172,7 @@ export class Client implements Caller {
     return queue
   }
 
-  /** Lets calls finish until their deadlines, then hangs up. May be repeated. */
+  /** Waits for pending calls to finish or time out, then closes the connections. May be repeated. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -212,12 +215,12 @@ export class Client implements Caller {
     })
   }
 
-  /** Whatever a listener throws is its own affair. */
+  /** Passes an event to `onEvent`. */
   tell(event: ClientEvent): void {
     try {
       this.#options.onEvent?.(event)
     } catch {
-      // Nothing of the client depends on it.
+      // A failing listener must not affect the client.
     }
   }
 }

@@ -1,8 +1,11 @@
-/** From values to bytes and back. The codec belongs to the bucket and is never guessed from bytes. */
+/**
+ * Codecs, which turn values into bytes and back, and schemas, which validate them. The codec belongs to the bucket and
+ * is never guessed from the bytes.
+ */
 import { type Extension, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS, type Texts } from '../msgpack.js'
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
 
-/** What it throws becomes the cause of a CodecError. */
+/** An error thrown by a codec becomes the cause of a CodecError. */
 export interface Codec<Value = unknown> {
   readonly contentType: string
   encode(value: Value): Uint8Array
@@ -21,7 +24,6 @@ const json: Codec = {
   decode: (bytes) => JSON.parse(decoder.decode(bytes)),
 }
 
-/** As it is given back, if it has bytes at all. */
 function wellFormed(value: string): string {
   if (/\p{Surrogate}/u.test(value)) throw new TypeError('half of a surrogate pair has no bytes')
   return value
@@ -74,7 +76,7 @@ function unpacked(value: Uint8Array): unknown {
   return read
 }
 
-/** Seconds and nanoseconds since 1970, in the longest of the forms that the specification knows: it reaches every Date. */
+/** MessagePack timestamps. They are written in the 96-bit form, which holds every Date. */
 const dates: Extension = {
   type: -1,
   write(value) {
@@ -109,7 +111,7 @@ function listIn(value: Uint8Array): unknown[] {
   throw new TypeError('a Map or Set that is no list')
 }
 
-/** Types of JavaScript that MessagePack has no word for; other languages see an extension of this number with MessagePack in it. */
+/** MessagePack lacks these JavaScript types. Other languages see an extension that contains MessagePack. */
 const maps: Extension = {
   type: 1,
   write: (value) => (isMap(value) ? packed([...value].flat(1)) : undefined),
@@ -134,7 +136,7 @@ const bigints: Extension = {
   read: (value) => BigInt(decoder.decode(value)),
 }
 
-/** Last: whatever else is no plain object would come back as one. */
+/** Must come last. It refuses other class instances, which would be read back as plain objects. */
 const others: Extension = {
   type: 127,
   write(value) {
@@ -153,9 +155,7 @@ const msgpack: Codec = { contentType: 'application/vnd.msgpack', encode: packed,
 
 export const CODECS: Readonly<Record<CodecName, Codec>> = { json, msgpack, text, bytes }
 
-/** JSON that comes back as it went: what JSON.stringify would silently change is refused, with the path to it. */
-
-/** Deeper than any document; JSON.parse and a stack of ours take as much. */
+/** Deeper than real documents, and still safe for JSON.parse and our recursion. */
 const MAX_JSON_DEPTH = 1_000
 
 function refuseJson(what: string, path: string): never {
@@ -166,7 +166,7 @@ function classNameOf(value: object): string {
   return value.constructor?.name ?? 'object'
 }
 
-/** Walks the value; returns whether a -0 is in it, which JSON can say and JSON.stringify does not. */
+/** Validates the value. Returns true if it contains -0, which is valid JSON but lost by JSON.stringify. */
 function checkJson(value: unknown, path: string, depth: number): boolean {
   switch (typeof value) {
     case 'string':
@@ -216,7 +216,10 @@ function stringifyWithNegativeZero(value: unknown): string {
   return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${stringifyWithNegativeZero(member)}`).join(',')}}`
 }
 
-/** Throws TypeError. Members that are undefined are left out. */
+/**
+ * Serializes without loss. Throws a TypeError with the path of any value that JSON.stringify would silently change.
+ * Undefined members are left out.
+ */
 export function jsonText(value: unknown): string {
   return checkJson(value, '', 0) ? stringifyWithNegativeZero(value) : JSON.stringify(value)
 }
@@ -237,7 +240,7 @@ type SchemaResult<Value> =
       readonly issues: readonly { readonly message: string; readonly path?: readonly unknown[] | undefined }[]
     }
 
-/** The first thing that is wrong, in a sentence. */
+/** Describes the first issue. */
 export function issueText({
   issues,
 }: Extract<SchemaResult<unknown>, { readonly issues: readonly unknown[] }>): string {

@@ -1,6 +1,7 @@
 /**
- * All links of one client: to the URLs that it was given, which are never forgotten, and to the nodes that the cluster tells of. An advertised address is used
- * only when the very member answers there; behind a port mapping or a balancer it may lead elsewhere, or nowhere.
+ * The WebSocket connections of one client, and the choice among them. The pool keeps its configured URLs for ever, and
+ * discovers further nodes from the topology. It uses an advertised address only if the expected member answers there:
+ * behind a port mapping or load balancer it may lead elsewhere, or nowhere.
  */
 import type { ClientEvent } from './client.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
@@ -19,7 +20,7 @@ export interface PoolOptions {
 
 interface Endpoint {
   readonly address: string
-  /** The member that is to answer there; undefined: a URL that was given. */
+  /** The id of the expected member. Undefined for a configured URL. */
   readonly member: string | undefined
   /** Several while connections race. */
   connections: Connection[]
@@ -30,16 +31,14 @@ interface Endpoint {
 
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 5_000
-/** An address at which somebody else answered is tried again after this. */
 const WRONG_NODE_BACKOFF_MS = 60_000
-/** Connections of one client. */
 const MAX_CONNECTIONS = 64
 /** Connections that may race to one address. */
 const MAX_RACING = 4
-/** Calls under way for each open link: what a node takes on one connection. */
+/** The number of requests that a node accepts at a time on one connection. */
 const CALLS_PER_CONNECTION = 1_024
 const DIAL_POLL_MS = 50
-/** So long a node may take to hang up. */
+/** How long a node may take to close a connection. */
 const CLOSE_MS = 1_000
 
 export class ConnectionPool implements Targets, ConnectionEvents {
@@ -47,11 +46,11 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   readonly #options: PoolOptions
   readonly #endpoints: Endpoint[]
   readonly #connections = new Set<Connection>()
-  /** Calls that wait for a link with room, in their order. */
+  /** Calls that wait for a connection with capacity, oldest first. */
   readonly #waiting = new Set<() => void>()
   #dialTimer: Timer | undefined
   #topology: Topology | undefined
-  /** The link over which changes of the topology come. */
+  /** The connection that receives topology updates. */
   #topologySource: Connection | undefined
   #turn = 0
   #whenClosed: (() => void) | undefined
@@ -63,7 +62,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     this.#endpoints = options.urls.map((address) => newEndpoint(address, undefined))
   }
 
-  /** Of the URLs that were given. */
+  /** The last error of each configured URL. */
   get connectErrors(): readonly { readonly address: string; readonly reason: string }[] {
     return this.#endpoints.flatMap(({ member, address, lastError }) =>
       member === undefined ? { address, reason: lastError || 'no answer yet' } : [],
@@ -88,7 +87,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return CALLS_PER_CONNECTION * Math.max(1, open)
   }
 
-  /** Hangs up; resolves when all sockets have gone. */
+  /** Resolves when all sockets have closed. */
   async close(): Promise<void> {
     this.#dialTimer?.cancel()
     if (this.#connections.size === 0) return
@@ -135,7 +134,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       endpoint.notBeforeMs = this.#platform.monotonicMs() + WRONG_NODE_BACKOFF_MS
       return 'another node answers there'
     }
-    // A cluster that was made anew behind the same URLs is taken when nothing is left of the old one.
+    // A new cluster behind the same URLs is accepted once no connection to the old one is left.
     const isAlone = ![...this.#connections].some((other) => other !== connection && other.hello !== undefined)
     if (cluster !== this.cluster && !isAlone) return 'the node belongs to another cluster'
     this.cluster = cluster
@@ -168,7 +167,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     this.capacityChanged()
   }
 
-  /** An address that failed is left alone for a while, longer each time. */
+  /** Delays the next dial, with exponential backoff and jitter. */
   #backOff(endpoint: Endpoint, lastError: string): void {
     const pauseMs = Math.min(FIRST_BACKOFF_MS * 2 ** endpoint.failures, MAX_BACKOFF_MS)
     const untilMs = this.#platform.monotonicMs() + pauseMs * (0.5 + this.#platform.random())
@@ -185,7 +184,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     }
   }
 
-  /** What took one connection (a NAT, a sleep) may have taken all. Probing them together costs one wait, not one each. */
+  /** A NAT timeout or a suspend may have broken all connections. Probing them together costs only one wait. */
   stalled(): void {
     this.#dialDue()
     for (const connection of this.open) if (connection.inFlight === 0) connection.probe()
@@ -225,15 +224,15 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   /**
-   * By TLS where the member speaks it. Where it does not say so, something before it may: so a client that was given nothing but https:// never speaks in the clear, and reaches
-   * those that know no TLS yet over the others.
+   * Uses TLS if the member advertises it, or if all configured URLs are https:// (a proxy may terminate TLS). Such a
+   * client never sends plaintext, and reaches members without TLS through the others.
    */
   #urlOf({ address, tls = address.endsWith('/') }: Member): string {
     const isSecure = tls || this.#options.urls.every((url) => url.startsWith('https:'))
     return `${isSecure ? 'https' : 'http'}://${address.replace(/\/$/, '')}`
   }
 
-  /** A member that answers at a URL that was given needs no second link. Connections race only while none works. */
+  /** A member reached at a configured URL needs no second connection. Connections race only while none works. */
   #mayDial({ member, connections }: Endpoint): boolean {
     if (connections.length > 0)
       return (
@@ -245,7 +244,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.open.length < MAX_CONNECTIONS && !this.open.some(({ hello }) => hello?.node === member)
   }
 
-  /** Connects where that is due. */
+  /** Dials the endpoints that need a connection and whose backoff has ended. */
   #dialDue(): void {
     if (this.#whenClosed !== undefined) return
     const nowMs = this.#platform.monotonicMs()
@@ -261,7 +260,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#endpoints.find((endpoint) => endpoint.connections.includes(connection))
   }
 
-  /** Links to owners of the key, in the order of its preference list; those that the cluster sees answering first. */
+  /** The connections to the key's owners, in preference order. Owners that are down count only if none is up. */
   #ownersAmong(connections: readonly Connection[], { bucket, key }: Fields): readonly Connection[] {
     if (key === undefined || this.#topology === undefined) return []
     const up: Connection[] = []
@@ -273,7 +272,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return up.length > 0 ? up : down
   }
 
-  /** Without those that answer much later than the nearest does; now and then one of them alone, to see whether it still does. */
+  /**
+   * Drops connections that are much slower than the fastest. Now and then it returns just a slow one, to measure it
+   * again.
+   */
   #preferNear(connections: readonly Connection[], isWrite: boolean): readonly Connection[] {
     const nearestMs = connections.reduce(
       (least, connection) => Math.min(least, connection.latencyOf(isWrite).minMs),
@@ -293,7 +295,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return best
   }
 
-  /** While somebody waits, addresses are dialled as their pauses end. */
+  /** Redials after each backoff for as long as calls are waiting. */
   #keepDialing(): void {
     this.#dialDue()
     this.#dialTimer ??= this.#platform.later(DIAL_POLL_MS, () => {

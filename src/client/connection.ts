@@ -1,4 +1,7 @@
-/** One WebSocket to one address, with many requests under way: those of a turn of the event loop go out in one frame. */
+/**
+ * One multiplexed WebSocket to a node, with its liveness probes and latency. The requests of one event loop turn share
+ * a frame.
+ */
 import { MsgpackReader, MsgpackWriter } from '../msgpack.js'
 import { answerTimer } from './deadline.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
@@ -17,18 +20,18 @@ export interface Hello {
 }
 
 export interface ConnectionEvents {
-  /** Why this node is not the one that is wanted; undefined: it is. */
+  /** Returns the reason to reject this node, or undefined to accept it. */
   checkHello(connection: Connection, hello: Hello): string | undefined
-  /** Where tokens are in use: what is said first, and again once the node no longer takes the last one. */
+  /** Supplies the token, which is sent first and again whenever the node rejects it. */
   readonly token: (() => Promise<string>) | undefined
   opened(connection: Connection): void
-  /** `reason` of a link that never opened says why. */
+  /** Also called for a connection that never opened. */
   closed(connection: Connection, reason: string): void
-  /** It has room again, or has answered. */
+  /** The connection may be able to take more requests. */
   capacityChanged(): void
-  /** It is late in answering a probe. */
+  /** A probe's answer is late. */
   stalled(): void
-  /** What the server says without being asked. */
+  /** The server has pushed a message. */
   notified(connection: Connection, message: Reply & { readonly op: string }): void
 }
 
@@ -41,22 +44,23 @@ interface Pending {
 }
 
 const PROTOCOL = 'rotunda.v1'
-/** Bytes that may wait in the socket before this link takes nothing new: what is given to it can not be taken back. */
+/** With this many bytes buffered the connection takes no new requests, because they could not be withdrawn. */
 const UNSENT_BYTES = 4 * 1024 * 1024
-/** About what a request takes beside its value. */
+/** The estimated size of a request without its value. */
 const REQUEST_OVERHEAD_BYTES = 2_048
 const GOING_AWAY = 1001
 /** The reason that a node gives with GOING_AWAY. A proxy closes with the same code, whatever it has passed on. */
 const NODE_STOPS = 'this node is stopping'
-/** An idle link is probed this often: a NAT may forget a connection after a minute. */
+/** An idle connection is probed this often, because a NAT may drop it after a minute. */
 const KEEP_ALIVE_MS = 20_000
-/** A second connection is raced after this share of a call's time, and no later than that. */
+/** A second connection is raced after this share of the timeout, at most MAX_RACE_MS. */
 const RACE_SHARE = 0.1
 const MAX_RACE_MS = 500
 const LONGEST_OPENING_MS = 5_000
 /**
- * A node that leaves a probe unanswered for this share of a call's time, and no longer than that, is given up, and with it whatever waits for it. No sooner, where there is time: one that stood
- * still for a second knows it, and drops the writes that waited for it (src/node/membership/peers.ts). Carried out later, they would replace what was written since.
+ * A connection and its requests are abandoned when a probe goes unanswered for this share of the timeout, at most
+ * MAX_SILENT_MS. The wait exceeds a second if the timeout allows: a node that stalled for a second notices it and
+ * drops its queued writes (src/node/membership/peers.ts), which could otherwise overwrite newer ones.
  */
 const SILENT_SHARE = 0.4
 const MAX_SILENT_MS = 1_100
@@ -72,7 +76,7 @@ export class Connection implements Target {
   readonly #timeoutMs: number
   #opening: Timer
   #queue: Pending[] = []
-  /** About what the queue and its values take. */
+  /** An estimate, including the values. */
   #queuedBytes = 0
   #flushIsDue = false
   #keepAlive: Timer | undefined
@@ -82,15 +86,15 @@ export class Connection implements Target {
   #ids = 0
   #reason = ''
   hello: Hello | undefined
-  /** `greeted`: it says who asks. `closing`: it answers what is under way. */
+  /** `greeted`: authenticating. `closing`: waiting for the answers in flight. */
   state: 'opening' | 'greeted' | 'open' | 'closing' | 'closed' = 'opening'
   lastHeardMs: number
   readonly #reads = new LatencyTracker()
   readonly #writes = new LatencyTracker()
-  /** Runs while it has been asked for a sign of life and has given none. */
+  /** Set while a probe is unanswered. */
   #probeTimer: Timer | undefined
 
-  /** `address` is a URL of HTTP, with a path before ours where there is one; `timeoutMs` that of the client's calls. */
+  /** `address` is an HTTP URL, with an optional path prefix. `timeoutMs` is the client's call timeout. */
   constructor(platform: Platform, address: string, timeoutMs: number, events: ConnectionEvents) {
     this.address = address
     this.#platform = platform
@@ -146,7 +150,7 @@ export class Connection implements Target {
       this.#platform.afterTurn(() => this.#flush())
     }
     return () => {
-      // One that was sent still takes a place until its answer comes: the server counts it too.
+      // A sent request keeps its slot until it is answered, because the server counts it too.
       if (request.isSent) request.done = () => {}
       else this.#pending.delete(id)
     }
@@ -179,7 +183,7 @@ export class Connection implements Target {
     if (!this.wasOpen || this.#pending.size === 0) this.abandon('another connection has replaced it')
   }
 
-  /** A look for which this process itself came late counts half: what the node has said may lie unread. */
+  /** A check counts half if this process ran it late, because the node's answer may be waiting unread. */
   #awaitProbeReply(checks: number): void {
     const checkMs = Math.min(MAX_SILENT_MS, this.#timeoutMs * SILENT_SHARE) / PROBE_CHECKS
     const dueMs = this.#platform.monotonicMs() + checkMs
@@ -209,7 +213,7 @@ export class Connection implements Target {
     this.#closed(1006, reason)
   }
 
-  /** After the answers that are under way, by the server; nothing new is asked. */
+  /** Takes no more requests. The server closes the socket after answering those in flight. */
   close(): void {
     if (this.state === 'closed') return
     this.state = 'closing'
@@ -267,7 +271,7 @@ export class Connection implements Target {
       this.#events.notified(this, message as Reply & { readonly op: string })
   }
 
-  /** A refusal is soon said. */
+  /** Skips errors, which come quickly and would make the node look fast. */
   #recordLatency({ fields: { op }, sinceMs }: Pending, { status }: Reply): void {
     if (status === 'error' || (op !== 'get' && op !== 'put')) return
     this.latencyOf(op === 'put').record(this.lastHeardMs - sinceMs, this.lastHeardMs)
@@ -285,7 +289,7 @@ export class Connection implements Target {
     else void this.#authenticate(this.#events.token)
   }
 
-  /** Says who asks. What the node thinks of it shows in its answers to requests. */
+  /** Sends the token. A bad token shows in the answers to later requests. */
   async #authenticate(tokenNow: () => Promise<string>): Promise<void> {
     this.state = 'greeted'
     this.#opening.cancel()
@@ -329,7 +333,7 @@ export class Connection implements Target {
     this.#pending.clear()
     this.#queue = []
     this.#events.closed(this, reason)
-    // A node that goes away has answered whatever it had begun.
+    // A stopping node answers every request that it has begun.
     const isNodeStopping = code === GOING_AWAY && said === NODE_STOPS
     for (const { done, isSent } of waiting)
       done({ status: 'lost', reason, mayHaveBegun: isSent && !isNodeStopping })
@@ -340,23 +344,25 @@ function sizeOf({ value }: Fields): number {
   return ((value as Uint8Array | undefined)?.length ?? 0) + REQUEST_OVERHEAD_BYTES
 }
 
-/** How long a node took to answer lately, reads and writes apart: at the least, so that the pauses and queues that every node has now and then do not count. */
-
 const WINDOW_MS = 500
-/** Of a node that is avoided, one call in so long tells whether it is still slow. */
+/** A slow node gets one call in this interval, to see if it has recovered. */
 const TRIAL_MS = 5_000
-/** A node that takes longer than the nearest by this factor, and by so much, is far. */
+/** A node is far if it is slower than the nearest both by this factor and by FAR_MS. */
 const FAR_TIMES = 2
 const FAR_MS = 10
 
+/**
+ * A node's recent latency for reads or for writes. It takes the minimum, so that occasional pauses and queues do not
+ * count.
+ */
 export class LatencyTracker {
-  /** Of this window and of the one before it. */
+  /** The minimum of the current window. */
   #minMs = Number.POSITIVE_INFINITY
   #previousMinMs = Number.POSITIVE_INFINITY
   #windowEndsMs = 0
   #nextTrialMs = 0
 
-  /** Infinity: nothing is known. */
+  /** Infinity if there are no samples. */
   get minMs(): number {
     return Math.min(this.#minMs, this.#previousMinMs)
   }
@@ -366,7 +372,7 @@ export class LatencyTracker {
       this.#minMs = Math.min(this.#minMs, ms)
       return
     }
-    // What is older than two windows says nothing any more.
+    // Samples older than two windows are dropped.
     this.#previousMinMs = nowMs < this.#windowEndsMs + WINDOW_MS ? this.#minMs : Number.POSITIVE_INFINITY
     this.#minMs = ms
     this.#windowEndsMs = nowMs + WINDOW_MS
@@ -377,7 +383,7 @@ export class LatencyTracker {
     return minMs !== Number.POSITIVE_INFINITY && minMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
   }
 
-  /** True once in a while: the call that is under consideration may go there all the same. */
+  /** True once every TRIAL_MS. */
   mayTry(nowMs: number): boolean {
     if (nowMs < this.#nextTrialMs) return false
     this.#nextTrialMs = nowMs + TRIAL_MS

@@ -1,4 +1,4 @@
-/** The time that one call of the application has, over everything that it does: waiting, all attempts, and what the application itself computes within it. */
+/** Timeouts and abort signals. A Deadline covers a whole call: queueing, all attempts, and the application's callbacks. */
 
 import { isPromise } from '../realms.js'
 import { checkOption } from './arguments.js'
@@ -18,7 +18,7 @@ export class Deadline {
   readonly #platform: Platform
   /** On the platform's monotonic clock. */
   readonly endMs: number
-  /** What the call has taken of its client's memory budget. Above 0, the call is admitted, with all requests that it makes. */
+  /** The call's share of the client's memory budget. Above 0, the call and all its requests are admitted. */
   heldBytes = 0
 
   constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined, endMs?: number) {
@@ -33,21 +33,21 @@ export class Deadline {
     return this.endMs - this.#platform.monotonicMs()
   }
 
-  /** For requests of an admitted call that another signal ends. */
+  /** The same deadline with another signal, for requests of an admitted call. */
   withSignal(signal: AbortSignal): Deadline {
     const deadline = new Deadline(this.#platform, this.timeoutMs, signal, this.endMs)
     deadline.heldBytes = 1
     return deadline
   }
 
-  /** What the application computes before a write, as long as the call's time lasts. Nothing has been written when that is over. */
+  /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. */
   async holds<T>(work: T | Promise<T>): Promise<T> {
     const result = await this.awaits(work)
     if (this.leftMs <= 0) throw this.#timeoutError()
     return result
   }
 
-  /** Waits no longer than the call's time lasts, but takes a result that is there. */
+  /** Awaits a promise until the deadline. A plain value is returned even after it. */
   awaits<T>(work: T | Promise<T>): T | Promise<T> {
     return isPromise(work) ? this.#race(work) : work
   }
@@ -57,7 +57,7 @@ export class Deadline {
     return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
   }
 
-  /** The work, the end of the time, or that of the signal. */
+  /** Races the work against the deadline and the signal. */
   async #race<T>(work: Promise<T>): Promise<T> {
     const { signal } = this
     const { promise: ended, reject } = rejectablePromise()
@@ -84,8 +84,6 @@ function rejectablePromise(): {
   })
   return { promise, reject }
 }
-
-/** The two ways in which a wait ends early: a time limit and an AbortSignal. */
 
 /** A timer that is later than this was held up by the program. */
 const HELD_UP_MS = 5

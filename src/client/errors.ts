@@ -1,4 +1,4 @@
-/** What a call rejects with. `code` suffices to decide; nothing here needs `instanceof`. */
+/** The errors of client calls. `code` identifies each one, so callers need no `instanceof`. */
 import type { ErrorCode } from '../errors.js'
 
 /** The server's codes (docs/errors.md) and those that only a client knows. */
@@ -13,7 +13,7 @@ export type ClientErrorCode =
   /** A value that the codec or the schema of the bucket refuses. */
   | 'CODEC'
 
-/** One try of a call: where, what became of it, and how long that took. */
+/** One failed attempt of a call. */
 export interface Attempt {
   readonly address: string
   readonly reason: string
@@ -49,18 +49,18 @@ export class RotundaError extends Error {
   }
 }
 
-/** One of several values of a key that nobody has reconciled. */
+/** One version of a key. Concurrent writes leave several, called siblings. */
 export interface Version<Value> {
   readonly value: Value
   readonly contentType: string
   readonly meta: Readonly<Record<string, string>>
-  /** By the clock of the node that took it: for people, not for order. */
+  /** By the clock of the node that took the write. It is for display, and does not order writes. */
   readonly writtenAt: Date
   /** Absent if this version never expires. */
   readonly expiresAt?: Date
 }
 
-/** A read found several versions. Write what they amount to with `context`, and one is left. */
+/** A read found siblings. To resolve them, write the merged value with `context`. */
 export class SiblingsError<Value = unknown> extends RotundaError {
   override readonly name = 'SiblingsError'
   readonly versions: readonly Version<Value>[]
@@ -75,12 +75,12 @@ export class SiblingsError<Value = unknown> extends RotundaError {
   }
 }
 
-/** A value that cannot be written so that it comes back the same, or bytes that are no value of this bucket. */
+/** A value would not survive encoding, or stored bytes are not a valid value for this bucket. */
 export class CodecError extends RotundaError {
   override readonly name = 'CodecError'
-  /** What was read; undefined for a write. */
+  /** The stored bytes. Undefined for a write. */
   readonly bytes: Uint8Array | undefined
-  /** Of a schema (https://standardschema.dev). */
+  /** The schema's issues (https://standardschema.dev). */
   readonly issues: readonly unknown[]
   constructor(message: string, bytes?: Uint8Array, issues: readonly unknown[] = [], cause?: unknown) {
     super({ code: 'CODEC', message }, cause === undefined ? undefined : { cause })

@@ -1,4 +1,4 @@
-/** What both builds of the client give beside `connect` and `open`. */
+/** The exports that the Node and browser builds share. */
 export type {
   Absent,
   Bucket,

@@ -1,19 +1,25 @@
-/** The same requests by HTTP, one `fetch` each, with nothing kept between them: for places where a WebSocket cannot live (workers, edge functions). */
+/**
+ * The HTTP transport: one stateless `fetch` for each request. It is for runtimes that cannot keep a WebSocket, such as
+ * workers and edge functions.
+ */
 import type { ErrorCode } from '../errors.js'
 import { answerTimer } from './deadline.js'
 import type { Platform } from './platform.js'
 import type { Fields, Lost, Reply, Target, TargetQuery, Targets } from './target.js'
 
 const NOT_FOUND = 404
-/** What every build says of a missing key. Its other 404s are about the path, such as one with a gateway's prefix left in it. */
+/**
+ * Every build's message for a missing key. Other 404s mean a wrong path, such as one that still has a gateway's
+ * prefix.
+ */
 const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
 const META = 'rotunda-meta-'
-/** Each request under way takes a connection, and a process may open only so many. */
+/** Each request in flight takes a connection, and a process has a limit on those. */
 const MAX_FETCHES = 256
 const PING_MS = 2_000
-/** A node that has its timeout from us answers by then, or says nothing at all. */
+/** A live node answers within the timeout that it was sent, so a small margin is enough. */
 const TIMEOUT_FACTOR = 1.1
 
 function base64url(bytes: Uint8Array): string {
@@ -32,7 +38,7 @@ function bytesOf(name: unknown): Uint8Array {
   return typeof name === 'string' ? encoder.encode(name) : (name as Uint8Array)
 }
 
-/** In base64url throughout: it reaches every key, and no proxy on the way rewrites it. */
+/** Uses base64url, which can express every key and which proxies do not rewrite. */
 function pathOf({ op, bucket, key, prefix }: Fields): string {
   if (op === 'ping') return '/health/live'
   if (op === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
@@ -90,13 +96,13 @@ interface VersionJson {
   readonly value: string
 }
 
-/** What a WebSocket would have answered. */
+/** Converts an HTTP response to the reply format of the WebSocket protocol. */
 async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
-  // Earlier builds do not mark their answers, but all about a value have a context.
+  // Older builds send no Rotunda-Api, but all their answers about a value have a context.
   const isMarked = context !== undefined || headers.has('Rotunda-Api')
-  // Without quotes, and without what the form of the answer or a compressing proxy adds.
+  // Strips the quotes, and anything added for the representation or by a compressing proxy.
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
@@ -200,7 +206,7 @@ class HttpTarget implements Target {
 
   probe(): void {}
 
-  /** Browsers would answer from memory. Cloudflare Workers with an older compatibility date refuse the option, before they send. */
+  /** Bypasses the browser cache. Cloudflare Workers with an older compatibility date reject the option before sending. */
   async #fetchUncached(url: string, request: RequestInit): Promise<Response> {
     try {
       if (this.#knowsCacheOption)
@@ -219,7 +225,7 @@ class HttpTarget implements Target {
       headers: headersOf(fields, token),
       signal,
     }
-    // What a token opens is for nobody but the address that it was given for.
+    // An authenticated request must not be redirected to another address.
     if (token !== undefined) request.redirect = 'manual'
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
     const reply = await replyOf(await this.#fetchUncached(urlOf(this.address, fields), request), fields)

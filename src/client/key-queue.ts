@@ -33,12 +33,12 @@ export interface Update {
 
 interface Job<Work = Overwrite | Update> {
   readonly work: Work
-  /** Neighbours of one group may share a write. */
+  /** Adjacent jobs of the same group may share a write. */
   readonly group: string
   readonly deadline: Deadline
   readonly resolve: (context: string) => void
   readonly reject: (error: unknown) => void
-  /** Runs while the job waits. Once its work has begun, that keeps the deadline. */
+  /** Enforces the deadline while the job waits. After that, the work enforces it. */
   timer?: Timer
   stopListening?: (() => void) | undefined
 }
@@ -71,14 +71,17 @@ function inCallersContext(update: Update): Update {
 export class KeyQueue {
   readonly #platform: Platform
   readonly #whenEmpty: () => void
-  /** Those that have not settled. The client bounds them, with all its calls. */
+  /** The unfinished jobs. Bounded by the client's limit on pending calls. */
   readonly #jobs = new Set<Job>()
   #isRunning = false
-  /** Of the last read or write. */
+  /** The context of the last read or write. */
   #context: string | undefined
-  /** Is told of each abort while a shared update is written. */
+  /** Called on each abort while a shared update is being written. */
   #aborted: (() => void) | undefined
-  /** True while the function of an update runs, up to its first await, and again once it is stuck: calls then pass the queue by. */
+  /**
+   * True while an update's callback runs, up to its first await, and again once it is stuck. New calls then bypass the
+   * queue.
+   */
   isChanging = false
   /** The jobs that were added while the function of an update has been pending: it may be waiting for them. */
   #duringChange: Job[] | undefined
@@ -167,7 +170,7 @@ export class KeyQueue {
     this.#context = context ?? this.#context
   }
 
-  /** False if the job has settled already. */
+  /** False if the job has already ended. */
   #begin(job: Job): boolean {
     job.timer?.cancel()
     return this.#jobs.has(job)

@@ -1,16 +1,16 @@
 /**
- * Ready-made merges for buckets. Each is a function of a set of values: associative, commutative and idempotent, so that whoever merges, in whatever order
- * and however often, ends with the same value. (`newest` is so by time and then by the value itself.)
+ * Ready-made merge functions. Each is associative, commutative and idempotent, so all clients reach the same value, in
+ * any order and however often they merge. (`newest` achieves this by comparing time, then value.)
  */
 
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
 import { jsonText } from './codecs.js'
 import type { Version } from './errors.js'
 
-/** Given all versions of a key (two or more), what they amount to. `versions` has the same values with time, type and meta. */
+/** Merges two or more siblings. `versions` has the same values with their time, content type and meta. */
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value
 
-/** A name for a value by which the same one is known: object members in the order of their names. */
+/** Equal values get the same text: object members are sorted by name. */
 function canonicalText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`
@@ -28,7 +28,7 @@ function instanceText(value: object): string {
   return jsonText({ ...value })
 }
 
-/** The one written last by the clocks of the nodes; of several at the same moment the one whose name is greatest. What others wrote at the same time is lost. */
+/** Last write wins, by the nodes' clocks; the other values are lost. Ties are broken by comparing the values as text. */
 export function newest<Value>(_values: Value[], versions: readonly Version<Value>[]): Value {
   return versions.reduce((best, one) => {
     const later = one.writtenAt.getTime() - best.writtenAt.getTime()
@@ -36,7 +36,7 @@ export function newest<Value>(_values: Value[], versions: readonly Version<Value
   }).value
 }
 
-/** All members of lists, each once, in an order that does not depend on who had them. A member that one writer removed comes back if another version still has it. */
+/** The distinct members of all lists, in a fixed order. A removed member comes back if another sibling still has it. */
 export function union<Member>(lists: readonly (readonly Member[])[]): Member[] {
   const byName = new Map(lists.flat().map((member) => [canonicalText(member), member]))
   return [...byName].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, member]) => member)
@@ -47,7 +47,10 @@ export function maximum<Value extends number | string | bigint | Date>(values: r
   return values.reduce((best, value) => (value > best ? value : best))
 }
 
-/** A total order of named values: two numbers, bigints or dates by size, all others by name. Names begin with the type, so the two rules agree. */
+/**
+ * A total order: numbers, bigints and dates by size, others by canonical text. That text begins with the type, so the
+ * two rules agree.
+ */
 function ascending([name, one]: [string, unknown], [otherName, other]: [string, unknown]): number {
   const isNumeric = typeof one === 'number' || typeof one === 'bigint'
   if (isNumeric ? typeof other === typeof one : isDate(one) && isDate(other)) {
@@ -62,8 +65,9 @@ type FieldMerges<Value extends object> = {
 }
 
 /**
- * Objects field by field: `perField({ items: union, seenAt: maximum })`. A field that no version lacks and all have alike stays; one that is named here is merged by its
- * function; of any other the greatest is taken (numbers and dates by size, other values as text). A field that one version lacks is kept.
+ * Merges objects field by field: `perField({ items: union, seenAt: maximum })`. A field that is equal in all siblings
+ * stays. Otherwise its function merges it, or the greatest value wins if it has none (numbers and dates by size,
+ * others as text). A field that some siblings lack is kept.
  */
 export function perField<Value extends object>(merges: FieldMerges<Value> = {}): (values: Value[]) => Value {
   return (values) => {

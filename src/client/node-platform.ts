@@ -1,4 +1,4 @@
-/** What Node gives a client. Sockets and background timers never keep the process alive; a call that is under way does. */
+/** The Platform for Node.js. A pending call keeps the process alive; sockets and background timers do not. */
 
 import { coreIn, coreProtocol } from '../core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
@@ -6,7 +6,7 @@ import { badArgument, checkOption } from './arguments.js'
 import { type Platform, type PlatformSocket, refusedSocket, type TracedCall } from './platform.js'
 import { WebSocket } from './ws.js'
 
-/** Nobody stands between it and its node: the connection is encrypted, or does not leave this machine. */
+/** True if no proxy can read the connection, because it is encrypted or on loopback. */
 function isDirect(url: string): boolean {
   const { protocol, hostname } = new URL(url)
   return (
@@ -17,7 +17,7 @@ function isDirect(url: string): boolean {
   )
 }
 
-/** Longer than any sentence of a node. */
+/** Longer than any error message of a node. */
 const LONGEST_REFUSAL_BYTES = 4_096
 
 interface HttpAnswer extends AsyncIterable<Uint8Array> {
@@ -25,7 +25,7 @@ interface HttpAnswer extends AsyncIterable<Uint8Array> {
   readonly headersDistinct: Readonly<Record<string, string[] | undefined>>
 }
 
-/** Why no WebSocket was opened: a node says it in its usual words. */
+/** Reads the node's error from a refused WebSocket upgrade. */
 async function reasonOf(refusal: HttpAnswer): Promise<string> {
   const parts: Uint8Array[] = []
   let bytes = 0
@@ -42,7 +42,7 @@ async function reasonOf(refusal: HttpAnswer): Promise<string> {
   }
 }
 
-/** What OpenSSL says of an answer in the clear differs from version to version. */
+/** OpenSSL's errors for a plaintext answer, which vary by version. */
 const NO_TLS = /wrong version number|packet length too long/
 
 const { connect, isIP } = process.getBuiltinModule('node:net')
@@ -54,23 +54,23 @@ interface ConnectionOptions {
   readonly secureContext?: ReturnType<typeof createSecureContext>
 }
 
-/** What Node's own `https` calls so, in PEM. */
+/** PEM contents, as in the options of Node's `https`. */
 export interface ClientTls {
-  /** Whose certificates nodes may have, and nobody else's. Default: those that Node trusts. */
+  /** The only CAs to trust. Default: those that Node trusts. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[]
-  /** What is shown to nodes that ask for it, and its key. */
+  /** The client certificate, for nodes that ask for one. `key` is its private key. */
   readonly cert?: string | Uint8Array
   readonly key?: string | Uint8Array
 }
 
-/** TLS upon a connection that `opened` is given: the one that Node makes for TLS cannot be reset. */
+/** Runs TLS over our own TCP socket, which `opened` receives. The socket that Node would create cannot be reset. */
 function secureConnection(url: string, tls: ConnectionOptions, opened: (tcp: Tcp) => void): typeof connect {
   const { hostname, port, pathname } = new URL(url)
   const host = hostname.replace(/^\[|\]$/g, '')
   return () => {
     const tcp = connect({ host, port: Number(port || 443) })
     opened(tcp)
-    // Certificates are asked for by name; addresses are none.
+    // A core is selected by ALPN. SNI takes only host names, not IP addresses.
     const core = coreIn(pathname)
     const wanted = core === undefined ? {} : { ALPNProtocols: [coreProtocol(core), 'http/1.1'] }
     return connectSecurely({ ...tls, ...wanted, socket: tcp, host, servername: isIP(host) === 0 ? host : '' })
@@ -80,14 +80,15 @@ function secureConnection(url: string, tls: ConnectionOptions, opened: (tcp: Tcp
 function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}): PlatformSocket {
   let lastError = ''
   let reset = (): void => {}
-  /** Otherwise what is on its way still arrives when the network does its work again. */
+  /** A reset discards unsent data, which would otherwise arrive once the network recovers. */
   const resetBy = (tcp: Tcp): void => {
     reset = () => void tcp.resetAndDestroy()
   }
   const isMasked = !isDirect(url)
   const webSocket = new WebSocket(url, protocol, {
     perMessageDeflate: false,
-    // Masks keep what a client sends from being taken for requests by proxies on the way (RFC 6455, 10.3). Without any on it, a mask of zeros leaves each value as it is.
+    // Masking stops proxies from mistaking frames for requests (RFC 6455, 10.3). Without proxies, a zero mask saves
+    // that work.
     ...(isMasked ? {} : { generateMask: (mask: Buffer) => void mask.fill(0) }),
     ...(url.startsWith('wss:') && { createConnection: secureConnection(url, tls, resetBy) }),
     finishRequest(request) {
@@ -108,7 +109,8 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
       if (webSocket.readyState !== WebSocket.OPEN) return
       const last = pieces.length - 1
       for (const [index, piece] of pieces.entries()) {
-        // Masking makes a copy. Without it ours is sent: whoever gave up waiting may use the memory again while this is still on its way.
+        // Masking copies the bytes. Otherwise we must, because a caller that gave up may reuse its buffer before it is
+        // sent.
         const bytes = isMasked ? piece : Buffer.from(piece)
         webSocket.send(bytes, { binary: true, fin: index === last })
       }
@@ -132,7 +134,7 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   return socket
 }
 
-/** Named here, found by whoever subscribes: `diagnostics_channel.subscribe('rotunda:call', …)`. */
+/** For tracing: `diagnostics_channel.subscribe('rotunda:call', …)`. */
 const channel = process.getBuiltinModule('node:diagnostics_channel').channel('rotunda:call')
 
 export const nodePlatform: Platform = {
@@ -151,7 +153,10 @@ export const nodePlatform: Platform = {
   },
 }
 
-/** Node takes a path in `ca` for a list without certificates, and then trusts nobody. The text may be a key, so it is not shown. */
+/**
+ * Refuses file paths: Node reads one in `ca` as an empty list, and trusts nothing. The error omits the text, which may
+ * be a key.
+ */
 function checkTls(tls: ClientTls): void {
   checkOption('tls', tls, typeof tls !== 'string', 'an object: { ca, cert, key }')
   for (const name of ['ca', 'cert', 'key'] as const) {
@@ -162,7 +167,7 @@ function checkTls(tls: ClientTls): void {
   }
 }
 
-/** The same with certificates of its own. `tls` is asked anew for each connection: certificates are renewed. */
+/** The platform with custom certificates. A `tls` function is called for each connection, to pick up renewals. */
 export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
   if (typeof tls !== 'function') checkTls(tls)
   const now = (): ConnectionOptions => {
@@ -176,7 +181,7 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
       try {
         return openSocket(url, protocol, now())
       } catch (error) {
-        // A certificate and a key that do not fit are the trouble of this connection: the next one may be given others.
+        // A mismatched certificate and key fail only this connection. The next may get a valid pair.
         return refusedSocket(`option tls: ${(error as Error).message}`)
       }
     },
@@ -185,7 +190,7 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
   }
 }
 
-/** What this library needs of `fetch`, which can be told of no certificates. */
+/** A minimal `fetch` on node:https, because the global one takes no certificates. */
 async function fetchSecurely(
   url: string,
   { method = 'GET', headers, body, signal }: RequestInit,

@@ -7,17 +7,20 @@ export * from './exports.js'
 export type { ClientTls }
 
 export interface NodeClientOptions extends ClientOptions {
-  /** For nodes with TLS: a certificate to show them, and whose certificates to trust. A function is asked anew for each connection, so that a renewed one is shown. */
+  /**
+   * The client certificate and the trusted CAs. A function is called for each connection, so it can supply renewed
+   * certificates.
+   */
   readonly tls?: ClientTls | (() => ClientTls)
 }
 
-/** A client at once; its calls wait until a node answers. */
+/** Returns a client at once. Its calls wait until a node answers. */
 export function open(urls: string | readonly string[], options: NodeClientOptions = {}): Client {
   const platform = options?.tls === undefined ? nodePlatform : nodePlatformWith(options.tls)
   return openOn(platform, true, urls, options)
 }
 
-/** A client that has reached a node. Rejects by the deadline (`timeoutMs`), naming each address and why. */
+/** Resolves with a client once a node answers. Rejects within `timeoutMs`, with the error of each address. */
 export async function connect(
   urls: string | readonly string[],
   options?: NodeClientOptions,

@@ -1,11 +1,11 @@
-/** Opening a client, the same wherever it runs. */
+/** Creates a client on any platform: checks URLs and options, and picks the transport. */
 import { badArgument, checkOption, checkOptions } from './arguments.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
 import { ConnectionPool } from './connection-pool.js'
 import { HttpTargets } from './http-targets.js'
 import type { Platform } from './platform.js'
 
-/** A node's URL as people write it: `n1:7400` and `ws://…` are meant as well. */
+/** Also accepts `n1:7400` and `ws://…`. */
 function normalUrl(given: unknown): string {
   const text = given instanceof URL ? given.href : given
   const refuse = (): never => {
@@ -22,7 +22,7 @@ function normalUrl(given: unknown): string {
   } catch {
     return refuse()
   }
-  // What a template makes of a variable that is not set.
+  // These come from a template string with an unset variable.
   if (/^(undefined|null|true|false)$/.test(url.hostname)) refuse()
   if (url.protocol !== 'http:' && url.protocol !== 'https:')
     throw new TypeError(`${JSON.stringify(text)} is no URL of a node: it takes http or https`)
@@ -69,7 +69,7 @@ export function openOn(
   return client
 }
 
-/** Resolves once any of the URLs has answered; rejects by the deadline, with each address and why. */
+/** Resolves once any URL has answered. Rejects by the deadline, with the error of each address. */
 export async function untilConnected(client: Client): Promise<Client> {
   try {
     await client.call({ op: 'ping' }, false, client.deadline({}))

@@ -1,16 +1,15 @@
-/** What a client needs of where it runs: browsers and Node differ in sockets, and in what keeps a process alive. */
+/** The client's interface to its runtime. Browsers and Node differ in their sockets, and in what keeps a process alive. */
 
 /** One WebSocket, open or opening. Handlers are set before anything can happen. */
 export interface PlatformSocket {
   received: (message: Uint8Array) => void
-  /** Once; also where it never opened. `code` is 1006 where there was no close frame. */
+  /** Called once, even if the socket never opened. `code` is 1006 if there was no close frame. */
   closed: (code: number, reason: string) => void
-  /** Bytes given to it and not sent yet. */
   readonly unsentBytes: number
   /** One binary message in pieces. */
   send(pieces: readonly Uint8Array[]): void
   close(): void
-  /** At once, whatever the other side does. */
+  /** Closes at once, without waiting for the other side. */
   terminate(): void
 }
 
@@ -20,9 +19,9 @@ export interface Timer {
 
 export interface Platform {
   openSocket(url: string, protocol: string): PlatformSocket
-  /** One that a call waits for keeps a Node process alive; one `inBackground` does not. */
+  /** Sets a timer. It keeps a Node process alive unless it is `inBackground`. */
   later(ms: number, work: () => void, inBackground?: boolean): Timer
-  /** After the turn of the event loop that is under way: what was asked in it shares a frame. */
+  /** Runs `work` after the current event loop turn, so that the turn's requests share a frame. */
   afterTurn(work: () => void): void
   monotonicMs(): number
   /** 0 to 1. */
@@ -30,7 +29,7 @@ export interface Platform {
   fetch(url: string, request: RequestInit): Promise<Response>
   /** One request of the program must not wait for I/O that another began (Cloudflare Workers): calls share no queue. */
   readonly isolatesRequests?: boolean
-  /** Shows each call to whoever looks, where there is a way to (node:diagnostics_channel). */
+  /** Publishes each finished call, on platforms with node:diagnostics_channel. */
   readonly traced?: (call: TracedCall) => void
 }
 
@@ -44,7 +43,7 @@ export interface TracedCall {
   readonly attempts: number
 }
 
-/** One that never opens, and says why. */
+/** A socket that never opens, and closes with `reason`. */
 export function refusedSocket(reason: string): PlatformSocket {
   const nothing = (): void => {}
   const socket = {

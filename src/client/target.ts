@@ -1,12 +1,12 @@
-/** What a call is given to: a node reached in some way. */
+/** The interface between calls and transports. A target is a node that a request can be sent to. */
 
-/** Fields of a request as the contract of the WebSocket names them; `id` is added by who carries it. */
+/** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** What a node said; `status` is 'error' with `code`, `message` and, of a write, `written`. */
+/** A node's answer. Status 'error' comes with `code`, `message` and, for a write, `written`. */
 export type Reply = { readonly status: string } & Readonly<Record<string, unknown>>
 
-/** The way there broke before an answer came. */
+/** The connection broke before an answer came. */
 export interface Lost {
   readonly status: 'lost'
   readonly reason: string
@@ -22,27 +22,27 @@ export interface Target {
   readonly isSuspected?: boolean
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
-  /** `done` is called once, later. The function that comes back forgets the request: then it is not called. */
+  /** Calls `done` once, asynchronously. Returns a function that cancels that call. */
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void
-  /** Asks for a sign of life; if none comes in time, whatever waits for this node is lost. */
+  /** Pings the node. If it does not answer in time, its pending requests are lost. */
   probe(): void
 }
 
-/** A request for one key or bucket, as far as it decides who is asked. */
+/** The input for choosing a target. */
 export interface TargetQuery {
   readonly fields: Fields
   readonly isWrite: boolean
-  /** Asked already, for this call. */
+  /** The targets that this call has already tried. */
   readonly tried: readonly Target[]
 }
 
 export interface Targets {
-  /** Who is to be asked next; undefined: nobody can be, now. */
+  /** Returns the next target, or undefined if none is available now. */
   choose(asked: TargetQuery): Target | undefined
-  /** Calls `again` once, when there may be somebody; the function that comes back takes that back. */
+  /** Calls `again` once, when a target may be available. Returns a function that cancels the wait. */
   wait(again: () => void): () => void
   /** False while no connection works. */
   readonly isReachable?: boolean
-  /** Why nobody can be reached, for the error. */
+  /** The reasons to list in an UNREACHABLE error. */
   readonly connectErrors: readonly { readonly address: string; readonly reason: string }[]
 }

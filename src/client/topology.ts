@@ -1,11 +1,11 @@
-/** Which member owns a key, as the cluster said last. */
+/** Finds the owners of a key in the latest ring that the cluster sent. */
 import { md5Top32 } from './md5.js'
 
 export interface Member {
   readonly id: string
   readonly name: string
   readonly address: string
-  /** They speak TLS there. Nodes of earlier builds do not say it, and put a slash behind the address of one that does. */
+  /** True if the address uses TLS. Older nodes omit this, and append a slash to the address instead. */
   readonly tls?: boolean
   readonly status: string
   readonly liveness: string
@@ -35,7 +35,7 @@ export class Topology {
   readonly ringDigest: string
   readonly members: readonly Member[]
   readonly #partitions: readonly (readonly Member[])[]
-  /** How far the top 32 bits of a hash go down to be the number of its partition. */
+  /** The right shift that turns the top 32 bits of a hash into a partition number. */
   readonly #shift: number
 
   constructor({ ringDigest, members, partitions }: TopologyMessage) {

@@ -1,9 +1,9 @@
-/** The node that has given this page, asked by the routes that everybody has. */
+/** Requests to the public HTTP API of the node that served the dashboard. */
 
 const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
 
-/** It answered, and did not do it. */
+/** The node answered with an error. */
 export class ApiError extends Error {
   readonly code: string
   readonly status: number
@@ -15,7 +15,7 @@ export class ApiError extends Error {
   }
 }
 
-/** It did not answer, or something else did. */
+/** The node did not answer, or the answer did not come from a node. */
 export class NoAnswerError extends Error {}
 
 interface RequestOptions {
@@ -26,7 +26,7 @@ interface RequestOptions {
   readonly withinMs?: number
 }
 
-/** Of this tab alone, and gone with it. */
+/** The API token. It is kept for this tab only, until the tab closes. */
 export const token = {
   get value(): string | undefined {
     return sessionStorage.getItem(TOKEN) ?? undefined
@@ -37,7 +37,7 @@ export const token = {
   },
 }
 
-/** Throws Refusal and Silence. */
+/** Throws ApiError or NoAnswerError. */
 export async function ask<Answer>(path: string, question: RequestOptions = {}): Promise<Answer> {
   const text = await askText(path, question)
   try {
@@ -77,7 +77,7 @@ function parseApiError(status: number, text: string): ApiError {
     const { error } = JSON.parse(text) as { error: { code: string; message: string } }
     return new ApiError(status, error.code, error.message)
   } catch {
-    // Something that stands before the node.
+    // The answer came from a proxy.
     return new ApiError(status, '', `${status} without a reason`)
   }
 }

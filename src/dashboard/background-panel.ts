@@ -1,4 +1,4 @@
-/** What the members do by themselves, and how far they are: hints, moves, comparisons, deletes, room. */
+/** The state of background work: hints, rebalancing, anti-entropy, tombstones and free space. */
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import type { Report } from '../diagnostics/survey.js'
 import { html } from './dom.js'

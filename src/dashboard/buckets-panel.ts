@@ -4,8 +4,6 @@ import { count } from '../diagnostics/amounts.js'
 import { type Child, html } from './dom.js'
 import { callNode, type Found, type Key, nameOf } from './keys.js'
 
-/** Lists the buckets and searches them for keys with siblings. It takes a page of each bucket in turn, so a large one does not hide the others. */
-
 interface SearchedBucket {
   readonly name: string
   conflicts: Key[]
@@ -15,10 +13,11 @@ interface SearchedBucket {
 
 /** Members read the value of every key of a page. */
 const KEYS_PER_PAGE = 200
-/** More than this is work for a program. */
+/** More conflicts than this should be resolved by a program. */
 const MAX_CONFLICTS = 200
 const MAX_BUCKETS = 1_000
 
+/** Lists the buckets and searches them for keys with siblings. It takes a page of each bucket in turn, so a large one does not hide the others. */
 class ConflictSearch {
   readonly buckets: SearchedBucket[] = []
   /** Buckets whose names are no text, which the page cannot open. */
@@ -68,7 +67,7 @@ class ConflictSearch {
   }
 }
 
-/** The search that nobody asked for is short: opening the page must not load the cluster. */
+/** The automatic search is short, so that opening the dashboard does not load the cluster. */
 const FIRST_SEARCH_MS = 2_000
 
 type Open = (bucket: string, key?: Key) => void

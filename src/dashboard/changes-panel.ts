@@ -1,11 +1,12 @@
-/** A change of the cluster: first its plan, then, once somebody has said yes, the change itself. How far it is stands above (rebalance-panel.ts). */
+/**
+ * The cluster changes that operators can make, with their fields and labels. The panel shows a plan, and applies it
+ * once confirmed. Progress is shown by rebalance-panel.ts.
+ */
 
 import type { ClusterJson } from '../cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
-
-/** What operators may do with members and with the cluster: what each change takes, and in which words it is told. */
 
 interface Plan {
   readonly moving: number
@@ -28,25 +29,25 @@ interface Share {
   readonly partitions: number
 }
 
-/** As parameters of a plan, and as the body of the change. */
+/** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
 
 interface Field {
   readonly name: string
   readonly words: string
-  /** `member`: one of those that there are. */
+  /** `member`: a choice among the current members. */
   readonly kind: 'member' | 'text' | 'number'
   readonly isRequired: boolean
 }
 
 interface Change {
   readonly kind: string
-  /** In the list of changes. */
+  /** The label in the list of changes. */
   readonly words: string
   readonly fields: readonly Field[]
-  /** On the button that does it. Undefined: it is done elsewhere, as `elsewhere` says. */
+  /** The label of the confirm button. Undefined if the change is made only as `elsewhere` describes. */
   readonly does?: (values: Values) => string
-  /** What is to be done besides, on another machine. */
+  /** Instructions for steps on another host. */
   readonly elsewhere?: (values: Values, peer: string) => string
 }
 
@@ -58,7 +59,7 @@ const field = (name: string, words: string, kind: Field['kind'], isRequired = tr
 })
 const MEMBER = field('member', 'Member', 'member')
 
-/** The command for a machine that comes, as a shell takes it. */
+/** The shell command that starts a new node. */
 function start(flags: Values): string {
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
   return ['rotunda start', ...given.map(([name, value]) => `--${name} ${quoted(`${value}`)}`), '…'].join(' ')
@@ -126,7 +127,7 @@ function planOf({ kind }: Change, values: Values): Promise<Plan> {
   return ask<Plan>('v1/cluster/plan', { query: { change: kind, ...values } })
 }
 
-/** Throws Refusal where the node does not do it, and Silence where nobody knows. */
+/** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
 async function make({ kind }: Change, values: Values): Promise<void> {
   await ask(`v1/cluster/${kind}`, { method: 'POST', body: JSON.stringify(values) })
 }
@@ -138,7 +139,7 @@ type Shown =
 
 export class ChangesPanel {
   readonly #changed: () => void
-  /** Called when something was done. */
+  /** Called after a change has been applied. */
   readonly #done: () => void
   #change = CHANGES[0]!
   #shown: Shown
@@ -253,7 +254,7 @@ function isForEver({ kind }: Change): boolean {
   return kind === 'remove' || kind === 'replace'
 }
 
-/** Ids keep what was typed for one change out of another. */
+/** Distinct ids keep one form's input from showing up in another. */
 function input(
   { kind }: Change,
   { name, words, kind: type, isRequired }: Field,
@@ -286,7 +287,7 @@ function input(
   )
 }
 
-/** Numbers as numbers; what cannot be one goes as it is, for the node to say so. */
+/** Parses number fields. Invalid numbers are sent as text, so that the node reports the error. */
 function valuesOf({ fields }: Change, form: FormData): Values {
   return Object.fromEntries(
     fields.map(({ name, kind }) => {
@@ -298,7 +299,7 @@ function valuesOf({ fields }: Change, form: FormData): Values {
   )
 }
 
-/** Where a new machine finds the cluster. */
+/** The value of `--join` for a new node. */
 function peersOf({ members }: ClusterJson): string {
   const up = members.filter(({ liveness, peerAddress }) => /^(self|up)$/.test(liveness) && peerAddress !== '')
   return up

@@ -1,4 +1,4 @@
-/** Requests for keys at this node, over the last minutes: how many, and how long they took. */
+/** Charts of this node's request rate and latency over the last minutes. */
 import { html, svg } from './dom.js'
 import { SHOWN_MS, type Traffic } from './traffic.js'
 
@@ -6,7 +6,7 @@ const [WIDTH, HEIGHT] = [300, 72]
 
 interface Line {
   readonly name: string
-  /** Of the style sheet: colour, and dashes for those who see none. */
+  /** The CSS class. It sets a colour, and dashes for colour-blind users. */
   readonly style: 'first' | 'second' | 'failed'
   readonly values: readonly (number | undefined)[]
   readonly now: string
@@ -127,7 +127,7 @@ function chart(traffic: readonly Traffic[], { title, unit, least, scale, lines }
   )
 }
 
-/** 1, 2 or 5 with zeros: the scale seldom changes. */
+/** Rounds up to 1, 2 or 5 times a power of ten, so that the scale seldom changes. */
 function niceAbove(value: number): number {
   const unit = 10 ** Math.floor(Math.log10(value))
   return [1, 2, 5, 10].map((step) => step * unit).find((step) => step >= value)!

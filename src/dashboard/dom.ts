@@ -1,6 +1,6 @@
 /**
- * Elements without HTML text: whatever users or members have named stays text. A panel describes itself anew each time, and `show` changes only what differs, so that focus, selections and
- * what somebody is typing stay.
+ * Builds DOM elements without parsing HTML, so names from users and members always stay text. Panels render from
+ * scratch, and `show` applies only the differences, which preserves focus, selection and typed input.
  */
 
 type Handler = 'onclick' | 'onsubmit' | 'oninput' | 'onchange' | 'onpointerenter' | 'onpointerleave'
@@ -14,7 +14,7 @@ const HANDLERS: readonly Handler[] = [
 ]
 
 type Attribute = string | number | boolean | undefined | ((event: never) => void)
-/** By their names, event handlers too; absent where undefined or false. */
+/** Attributes and event handlers by name. Undefined and false are omitted. */
 export type Attributes = Readonly<Record<string, Attribute>>
 export type Child = Node | string | number | undefined | false
 export type Children = readonly (Child | readonly Child[])[]
@@ -71,7 +71,7 @@ export function show(parent: Element, ...children: Children): void {
   for (const surplus of present.slice(wanted.length)) surplus.remove()
 }
 
-/** Elements with different ids are never made into each other. */
+/** An element is never reused for one with a different id. */
 function isAlike(old: Node, node: Node): boolean {
   if (old.nodeName !== node.nodeName) return false
   return !(old instanceof Element && node instanceof Element) || old.id === node.id

@@ -1,6 +1,6 @@
 /**
- * Where the page goes on when its node is gone: at another member that answers this browser. Nodes let no other page read their answers, so the page itself has to go there; that it would get
- * an answer can be seen all the same.
+ * Moves the dashboard to another reachable member when its node is down. Nodes do not allow cross-origin reads, so the
+ * browser has to navigate there. It can still check beforehand that the member answers.
  */
 import type { MemberJson } from '../cluster-json.js'
 import { token } from './api.js'
@@ -8,7 +8,7 @@ import { type Child, html } from './dom.js'
 import type { Snapshot } from './poller.js'
 
 const TIMEOUT_MS = 2_000
-/** Time to say no. */
+/** How long the user has to cancel the redirect. */
 const LEAVE_MS = 8_000
 
 type Found = 'looking' | 'nobody' | MemberJson
@@ -22,14 +22,14 @@ export class Failover {
     this.#changed = changed
   }
 
-  /** Call it with each look. */
+  /** Called after each poll. */
   consider({ isLost, cluster }: Snapshot): void {
     if (!isLost) this.#forget()
     else if (this.#found === undefined)
       this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
   }
 
-  /** What becomes of the page, and what one can do about it. */
+  /** The failover notice and its buttons. */
   panel(): Child[] {
     const found = this.#found
     if (found === undefined || found === 'looking')
@@ -76,7 +76,7 @@ export class Failover {
   }
 }
 
-/** Nobody is taken away from what he is writing. */
+/** True if the tab is hidden or the user may be typing. There is no automatic redirect then. */
 function isInUse(): boolean {
   return (
     document.hidden ||
@@ -85,7 +85,7 @@ function isInUse(): boolean {
   )
 }
 
-/** The answer itself is hidden from this page; that there is one is not. */
+/** A no-cors response is opaque, but shows that the member is reachable. */
 async function answers(member: MemberJson): Promise<MemberJson> {
   await fetch(new URL('health/live', urlOf(member)), {
     mode: 'no-cors',

@@ -1,4 +1,4 @@
-/** The top of the page: is all well, and if not, what is to be done? */
+/** The top of the dashboard: the cluster's health, with a remedy for each problem. */
 import type { Finding } from '../diagnostics/finding.js'
 import { type Child, html } from './dom.js'
 import type { Snapshot } from './poller.js'

@@ -1,11 +1,11 @@
-/** A member that uses several cores is told as one process for each. Here it is one again, with all that they own. */
+/** The API lists a multi-core member once for each process. This groups the processes and their partitions by host. */
 
 import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
 import { hostName } from '../core-names.js'
 import { processesByHost } from '../diagnostics/members.js'
 
 export interface Host extends MemberJson {
-  /** One of its further processes that is not there, or has something to do first, while the member itself is well. */
+  /** One of the host's other processes that is down or not ready, even if the first is healthy. */
   readonly unhealthyProcess?: MemberJson | undefined
 }
 

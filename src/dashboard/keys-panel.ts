@@ -1,4 +1,4 @@
-/** A key looked up: its versions side by side, who holds which, and how several become one. */
+/** The key browser. It shows a key's siblings and the replicas that hold them, and lets the user resolve them. */
 import { count } from '../diagnostics/amounts.js'
 import {
   answerText,
@@ -22,7 +22,7 @@ import {
 } from './keys.js'
 import { compacted, isJson, readable, reindented, sizeText, textIn } from './value-text.js'
 
-/** What is shown below the form. */
+/** The content below the form. */
 type Shown =
   | { readonly is: 'nothing' }
   | { readonly is: 'busy'; readonly what: string }
@@ -30,13 +30,13 @@ type Shown =
   | { readonly is: 'keys'; readonly keys: Keys }
   | { readonly is: 'found'; readonly found: Found; readonly asks: Asks; readonly note: Note | undefined }
 
-/** What became of what somebody did. */
+/** The outcome of the user's last action. */
 interface Note {
   readonly mood: 'done' | 'refused'
   readonly text: string
 }
 
-/** What somebody is about to do, and has not confirmed. */
+/** An action that waits for confirmation. */
 type Asks =
   | undefined
   | { readonly to: 'keep'; readonly version: Version }
@@ -51,11 +51,11 @@ export class KeysPanel {
   constructor(changed: (found: Found | undefined) => void) {
     this.#changed = changed
     const [bucket, key] = location.hash.slice(1).split('/').map(decoded)
-    // Later: whoever makes this does not have it yet.
+    // Deferred, because the caller has no reference to this panel yet.
     if (bucket) queueMicrotask(() => void (key ? this.#lookUp(bucket, key) : this.#list(bucket, '')))
   }
 
-  /** Where the key is that is shown. */
+  /** The partition of the displayed key. */
   get partition(): number | undefined {
     return this.#shown.is === 'found' ? this.#shown.found.explained?.partition : undefined
   }
@@ -155,7 +155,7 @@ export class KeysPanel {
       )
       return alike.length === 1 ? alike[0]!.letter : undefined
     })
-    // Some replica holds it, and it is gone or replaced for who reads.
+    // Versions that a replica still holds, but that reads no longer return.
     const unshown = known.filter(({ letter }) => !letters.includes(letter))
     const cards = versions.map((version, index) => this.#version(found, version, letters[index], asks))
     return [
@@ -261,7 +261,7 @@ export class KeysPanel {
           version,
           why: 'This is no JSON any more, and it was. Nothing was written.',
         })
-      // What was in one line stays so.
+      // Single-line JSON is written back as a single line.
       const written = wasJson && !text.includes('\n') ? compacted(typed) : typed
       void this.#write(found, { ...version, value: new TextEncoder().encode(written) })
     }
@@ -334,7 +334,7 @@ export class KeysPanel {
         note: { mood: 'done', text: done },
       })
     } catch (error) {
-      // What was typed stays.
+      // Keeps the user's input.
       if (this.#shown.is === 'found')
         this.#show({ ...this.#shown, note: { mood: 'refused', text: (error as Error).message } })
     }
@@ -410,7 +410,7 @@ function replicas(
   )
 }
 
-/** By a link of its own: the address of the value would need the token. */
+/** Downloads the bytes already loaded, because a link to the node would need the token. */
 function download(key: Key, { value, contentType }: Version): void {
   const url = URL.createObjectURL(
     new Blob([value as Uint8Array<ArrayBuffer>], { type: 'application/octet-stream' }),

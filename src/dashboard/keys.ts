@@ -1,4 +1,4 @@
-/** Keys and their versions, with all that stands beside the values: type, encoding and meta. */
+/** Reads and writes keys with their content type, encoding and meta. */
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/target.js'
 import type { Explained } from '../diagnostics/replicas.js'
@@ -13,16 +13,16 @@ export interface Version {
   readonly expiresAt?: string
 }
 
-/** Bytes where it is no text. */
+/** Bytes if the key is not valid text. */
 export type Key = string | Uint8Array
 
 export interface Found {
   readonly bucket: string
   readonly key: Key
   readonly versions: readonly Version[]
-  /** Covers them all; undefined where nothing is known of the key. */
+  /** Covers all versions. Undefined if the key is unknown. */
   readonly context: string | undefined
-  /** Undefined where the node cannot be asked for it: by the path of a URL goes text alone. */
+  /** Undefined for keys that cannot be put into a URL path, which takes only text. */
   readonly explained: Explained | undefined
 }
 
@@ -37,7 +37,7 @@ const KEYS_PER_PAGE = 60
 
 let client: { readonly token: string | undefined; readonly opened: Client } | undefined
 
-/** Opened when it is first needed, and anew for another token. */
+/** Opens the client on first use, and again when the token changes. */
 function database(): Client {
   if (client === undefined || client.token !== token.value) {
     void client?.opened.close()
@@ -79,7 +79,7 @@ export async function listKeys(bucket: string, prefix: string, cursor?: string):
   return { bucket, prefix, ...(reply as unknown as { keys: Key[]; cursor: string | undefined }) }
 }
 
-/** In the place of all versions that were found, and of nothing that came since. By HTTP: the library would leave out what stands beside the value. */
+/** Replaces exactly the versions that were read. Uses HTTP, because the client library would drop their metadata. */
 export async function replace({ bucket, key, context }: Found, by: Version): Promise<void> {
   const { value, contentType, contentEncoding, meta, expiresAt } = by
   const beside = Object.entries(meta).map(([name, text]) => [`Rotunda-Meta-${name}`, asHeader(text)])
@@ -100,7 +100,7 @@ export async function replace({ bucket, key, context }: Found, by: Version): Pro
   })
 }
 
-/** In UTF-8: a browser would take each character for a byte. */
+/** Encodes the text as UTF-8, because browsers send each header character as one byte. */
 function asHeader(text: string): string {
   return String.fromCharCode(...new TextEncoder().encode(text))
 }

@@ -1,4 +1,4 @@
-/** Asks for an API token where the node serves nobody without one. */
+/** Asks for an API token if the node requires one. */
 
 import { token } from './api.js'
 import { html } from './dom.js'

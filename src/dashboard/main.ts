@@ -1,4 +1,4 @@
-/** The page for operators: it watches one node, and shows what it knows in panels. */
+/** The operators' dashboard. It polls one node and renders the panels. */
 
 import { token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
@@ -23,9 +23,9 @@ const changesPanel = new ChangesPanel(
   () => draw(poller.state),
   () => poller.pollNow(),
 )
-/** Members, by id: to whom the pointer points, and who was chosen by a press. */
+/** The ids of the hovered and the selected member. */
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
-/** Made when the node has answered: whoever has no token is shown nothing. */
+/** Created once the node has answered, so users without a token see nothing. */
 let keysPanel: KeysPanel | undefined
 let bucketsPanel: BucketsPanel | undefined
 
@@ -115,7 +115,7 @@ function content(state: State): Child[] {
 }
 
 function overview(seen: Snapshot): Child[] {
-  // No member of a cluster yet: it can say no more than for whom it waits.
+  // A node that has not joined yet can only say which nodes it waits for.
   if (seen.cluster.members.length === 0) return healthPanel(seen)
   keysPanel ??= new KeysPanel((found) => {
     if (found !== undefined) bucketsPanel?.lookedUp(found)

@@ -1,4 +1,4 @@
-/** The members as the asked node sees them, and what each says of itself. */
+/** The table of members: this node's view of them, and each member's own report. */
 
 import type { MemberJson, RingJson } from '../cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
@@ -7,7 +7,7 @@ import { type Child, html } from './dom.js'
 import type { Host, HostView } from './hosts.js'
 import type { Snapshot } from './poller.js'
 
-/** Whoever is pointed at or pressed stands out in the ring. */
+/** The hovered or selected member, which the ring highlights. */
 interface Choice {
   readonly pointed: string | undefined
   readonly pressed: string | undefined
@@ -63,7 +63,7 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
   )
 }
 
-/** Who is away goes first: others may be many. */
+/** Sorts unreachable members first, because the list may be long. */
 function isThere({ liveness }: MemberJson): number {
   return liveness === 'self' || liveness === 'up' ? 1 : 0
 }
@@ -74,7 +74,7 @@ function partitionsOwned({ members, partitions }: RingJson): Map<string, number>
   return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
-/** By keyboard and by touch it shows the same as a pointer on the row. */
+/** Gives keyboard and touch users the same highlight as hovering over the row. */
 function nameOf({ id, name, liveness }: MemberJson, { pressed, press }: Choice): Node {
   const attributes = {
     type: 'button',
@@ -90,12 +90,12 @@ function nameOf({ id, name, liveness }: MemberJson, { pressed, press }: Choice):
   )
 }
 
-/** One zone for all says nothing. */
+/** Omits the zone if all members share one. */
 function place({ zone, weight, address }: MemberJson, hasZones: boolean): string {
   return [hasZones && `zone ${zone}`, weight !== 1 && `weight ${weight}`, address].filter(Boolean).join(' · ')
 }
 
-/** A sign, a word, and for how long. */
+/** An icon, the state, and its duration. */
 function stateOf(member: Host): Child[] {
   const { unhealthyProcess } = member
   const { status, liveness, incomplete, silentSeconds, address } = unhealthyProcess ?? member
@@ -119,7 +119,7 @@ function free(said: SeenMember | undefined): string {
   return bytes == null ? '–' : bytesText(bytes)
 }
 
-/** A bar of five steps of a hundredth each would be a style; a picture needs none. */
+/** A progress element needs no inline style for its width. */
 function share(part: number): Node {
   return html('progress', { max: 1, value: part.toFixed(2), 'aria-hidden': 'true' })
 }

@@ -1,6 +1,6 @@
 /**
- * Looks at the cluster through one node, again and again. What a look costs that node is small and bounded, however large the cluster: its own view, and what one or two other members say
- * of themselves. While nobody sees the page it asks for nothing.
+ * Polls the cluster through one node. The cost of a poll does not grow with the cluster: it fetches the node's view,
+ * and those of one or two other members. Polling stops while the tab is hidden.
  */
 
 import type { ClusterJson, RingJson } from '../cluster-json.js'
@@ -12,35 +12,34 @@ import { type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
 import { ApiError, ask } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
-/** What is known now. */
 export interface Snapshot {
   readonly cluster: ClusterJson
   readonly ring: RingJson
   readonly look: Survey | undefined
   readonly findings: readonly Finding[]
-  /** Of partitions that move; undefined where none does, or nobody can tell. */
+  /** The progress of rebalancing. Undefined if no partition moves, or if it is unknown. */
+  /** Oldest first. */
   readonly arrived: TransferProgress | undefined
-  /** The latest last. */
   readonly traffic: readonly Traffic[]
   /** When the node answered last. */
   readonly answeredMs: number
-  /** It does not answer any more. */
+  /** True if the node has stopped answering. */
   readonly isLost: boolean
 }
 
 export type State =
   | { readonly is: 'asking' }
-  /** `refused`: what the node said of the token that it was shown. */
+  /** `refused`: the node's reason for rejecting the token. */
   | { readonly is: 'locked'; readonly refused: string | undefined }
   | { readonly is: 'silent'; readonly sinceMs: number; readonly reason: string }
   | ({ readonly is: 'seen' } & Snapshot)
 
 const POLL_MS = 2_000
-/** Rates of shorter times would jump about. */
+/** Rates over shorter intervals would be noisy. */
 const POLLS_PER_READING = 2
-/** Others that are asked at a look, after the first. */
+/** Applies to every poll after the first. */
 const PEERS_PER_POLL = 2
-/** Without an answer the node is gone: one may be late. */
+/** The node counts as down after this many failed polls, since one may just be late. */
 const MISSED = 2
 
 export class Poller {
@@ -49,7 +48,7 @@ export class Poller {
   #ring: RingJson | undefined
   #reading: Reading | undefined
   #traffic: readonly Traffic[] = []
-  /** What other members said last, by id. */
+  /** The latest view of each other member, by id. */
   readonly #views = new Map<string, View>()
   #arrivals = new TransferMeter()
   #livenessKey = ''
@@ -66,7 +65,6 @@ export class Poller {
     return this.#state
   }
 
-  /** Looks at once: something was done. */
   pollNow(): void {
     this.#wake()
   }
@@ -106,7 +104,7 @@ export class Poller {
     return { is: 'silent', sinceMs, reason: error.message }
   }
 
-  /** Whoever has no token is shown nothing, also not what was seen before. */
+  /** Clears the cached state, so that a user without a token does not see earlier data. */
   #forget(): void {
     this.#ring = undefined
     this.#reading = undefined
@@ -152,7 +150,10 @@ export class Poller {
     this.#traffic = [...recent, traffic]
   }
 
-  /** All of them where somebody came, went or fell silent; else those whose word is the oldest, first of those that miss somebody. */
+  /**
+   * Fetches all views if membership or liveness changed. Otherwise refreshes the oldest, starting with members that
+   * cannot reach a peer.
+   */
   async #fetchPeerViews({ self, members }: ClusterJson): Promise<void> {
     const up = members.filter(({ id, liveness }) => id !== self && liveness === 'up')
     const company = members.map(({ id, liveness }) => `${id} ${liveness}`).join()
@@ -168,7 +169,7 @@ export class Poller {
       await Promise.all(asked.slice(from, from + AT_ONCE).map(({ id }) => this.#fetchView(id)))
   }
 
-  /** Only a new owner knows what it has. */
+  /** Only a new owner knows which partitions it has received. */
   #arrived({ move }: ClusterJson): TransferProgress | undefined {
     if (move == null) this.#arrivals = new TransferMeter()
     const others = [...this.#views.values()].map(({ cluster }) => (cluster as ClusterJson).move)
@@ -201,12 +202,12 @@ async function viewOf(member: string | undefined): Promise<View> {
   return { cluster, askedMs, answeredMs: wallMs() }
 }
 
-/** It does not jump while an answer is under way. */
+/** A wall clock that does not jump during a request. */
 function wallMs(): number {
   return performance.timeOrigin + performance.now()
 }
 
-/** What was silent then has been silent for longer now. */
+/** Adds the age of a cached view to the silence times in it. */
 function aged(view: View | undefined): View | undefined {
   if (view === undefined) return undefined
   const seconds = Math.round((wallMs() - view.answeredMs) / 1_000)

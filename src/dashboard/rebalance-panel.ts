@@ -1,4 +1,7 @@
-/** How far partitions are on their way to other owners; nothing where none moves. What to do about members that hold them up stands at the top of the page. */
+/**
+ * The progress of rebalancing, hidden while no partition moves. The health panel has the advice on members that block
+ * it.
+ */
 
 import type { ClusterJson } from '../cluster-json.js'
 import { barText, shareMoved } from '../diagnostics/rebalance.js'

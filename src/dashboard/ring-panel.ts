@@ -1,6 +1,7 @@
 /**
- * The ring as a picture: inside, all partitions with their owners from the first (outermost) to the last; around them the members, each as long as its weight, those of a zone side by side.
- * Shades tell members apart; one that cannot be reached is hatched. Whoever is chosen stands out.
+ * Draws the ring. The inner bands show each partition's owners, with the first outermost. The outer band shows the
+ * members, sized by weight and grouped by zone. Each member has a shade; unreachable ones are hatched, and the
+ * selected one is highlighted.
  */
 
 import type { ClusterJson, MemberJson, RingJson } from '../cluster-json.js'
@@ -17,14 +18,14 @@ const ZONES = 78
 /** Between members and between zones, in turns. */
 const GAP = 0.006
 const ZONE_GAP = 0.01
-/** With more, names stand along the radius. */
+/** With more members than this, labels run along the radius. */
 const LABELS_FLAT = 12
 const NAME_LETTERS = 11
 const SHADES = 6
-/** With more partitions there is no room for gaps between them. */
+/** With more partitions than this, gaps between them do not fit. */
 const GAPS_UP_TO = 128
 
-/** Turns, from the top and clockwise, to a point. */
+/** Converts polar coordinates to a point. Turns count clockwise from the top. */
 function point(radius: number, turn: number): string {
   const angle = 2 * Math.PI * (turn - 0.25)
   return `${(radius * Math.cos(angle)).toFixed(1)} ${(radius * Math.sin(angle)).toFixed(1)}`
@@ -46,7 +47,7 @@ interface Placed {
   readonly to: number
 }
 
-/** Those who own partitions, by zone and name, each with its part of the circle. */
+/** Assigns an arc to each member that owns partitions, sorted by zone and name. */
 function placed(cluster: ClusterJson, ring: RingJson): readonly Placed[] {
   const members = ring.members
     .flatMap(({ id }, index) => {
@@ -59,12 +60,12 @@ function placed(cluster: ClusterJson, ring: RingJson): readonly Placed[] {
   const zones = new Set(members.map(({ member }) => member.zone)).size
   const weights = members.reduce((sum, { member }) => sum + member.weight, 0)
   const free = 1 - (members.length > 1 ? members.length * GAP : 0) - (zones > 1 ? zones * ZONE_GAP : 0)
-  // The first gap is half on this side of the top, and half on the other.
+  // The first gap is centred on the top.
   let turn = members.length > 1 ? (GAP + (zones > 1 ? ZONE_GAP : 0)) / 2 : 0
   return members.map(({ member, index }, place) => {
     if (place > 0 && members[place - 1]!.member.zone !== member.zone) turn += ZONE_GAP
     const from = turn
-    // A whole circle has no beginning, and an arc needs one.
+    // An SVG arc cannot be a full circle.
     const to = from + Math.min(0.9999, (free * member.weight) / weights)
     turn = to + GAP
     return { member, index, from, to }
@@ -75,7 +76,7 @@ function compare(one: string, other: string): number {
   return one < other ? -1 : one > other ? 1 : 0
 }
 
-/** For each member, by its index in the ring, what it owns. Neighbours are one piece where there is no room for gaps. */
+/** The cells of each member, by ring index. Adjacent cells are joined if gaps do not fit. */
 function cells({ q, n, partitions, members }: RingJson): string[] {
   const paths = members.map(() => '')
   const height = (PARTITIONS.outer - PARTITIONS.inner) / n
@@ -111,12 +112,12 @@ export class RingPanel {
   #cells: { readonly ring: RingJson; readonly paths: readonly string[] } | undefined
   #shown = ''
 
-  /** `choose` is called with the member to which somebody points. */
+  /** `choose` receives the id of the hovered member. */
   constructor(choose: (id: string | undefined) => void) {
     this.#choose = choose
   }
 
-  /** `marked`: a partition that somebody has asked for. */
+  /** `marked`: the partition of the key that the user looked up. */
   show(cluster: ClusterJson, ring: RingJson, chosen: string | undefined, marked: number | undefined): void {
     const facts = cluster.members.map(({ id, name, zone, weight, status, liveness }) => [
       id,
@@ -186,7 +187,7 @@ export class RingPanel {
   }
 }
 
-/** Lines across, for what cannot be reached: a sign that needs no colour. */
+/** The pattern for unreachable members, which does not rely on colour. */
 function hatch(): SVGElement {
   const attributes = {
     id: 'hatch',
@@ -240,7 +241,7 @@ function label(member: MemberJson, turn: number, members: number): SVGElement {
   )
 }
 
-/** Along the inside; below the middle they run the other way, so that nobody stands on his head. */
+/** Labels follow the inside of the band, and are reversed in the lower half to stay upright. */
 function zoneLabels(members: readonly Placed[]): Child[] {
   const zones = [...new Set(members.map(({ member }) => member.zone))]
   if (zones.length < 2) return []

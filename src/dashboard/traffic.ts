@@ -1,14 +1,14 @@
-/** Rates and percentiles of one member, from what two of its answers differ by. */
+/** Computes a member's request rates and latency percentiles from two readings of its counters. */
 import type { KeyRequestsJson } from '../cluster-json.js'
 
-/** What the member had counted at a moment. */
+/** A member's counters at one time. */
 export interface Reading extends KeyRequestsJson {
   readonly atMs: number
-  /** Of these processes, by id. */
+  /** The ids of the processes that were counted. */
   readonly of: string
 }
 
-/** Clients are served by any process of a member. */
+/** Sums over all processes of a member, since each serves clients. */
 export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyRequestsJson>): Reading {
   const all = [...processes.values()]
   const sum = (of: (one: KeyRequestsJson) => number) => all.reduce((total, one) => total + of(one), 0)
@@ -34,10 +34,10 @@ export interface Traffic {
   readonly p99Ms: number | undefined
 }
 
-/** Older ones are not shown any more. */
+/** The time span of the charts. */
 export const SHOWN_MS = 4 * 60_000
 
-/** Undefined where a process was started between the two, or one of them did not say. */
+/** Undefined if a process started between the readings, or is missing from one. */
 export function trafficBetween(one: Reading, other: Reading): Traffic | undefined {
   if (one.of !== other.of) return undefined
   const seconds = (other.atMs - one.atMs) / 1_000
@@ -54,7 +54,7 @@ export function trafficBetween(one: Reading, other: Reading): Traffic | undefine
   }
 }
 
-/** Within the class in which it lies they are taken to be evenly spread, as Prometheus does. */
+/** Interpolates linearly within a histogram bucket, as Prometheus does. */
 function percentile(limits: readonly number[], counts: readonly number[], share: number): number | undefined {
   const wanted = share * counts.reduce((sum, count) => sum + count, 0)
   if (wanted <= 0) return undefined

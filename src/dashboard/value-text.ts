@@ -1,7 +1,7 @@
-/** Values as people read them. Nothing is guessed that would change them: numbers and names of JSON stay as they were written. */
+/** Formats values for display without changing them: JSON numbers and names keep their spelling. */
 import { bytesText } from '../diagnostics/amounts.js'
 
-/** What the browser lays out at once. */
+/** The amount of text that the browser lays out at once. */
 const TEXT_LETTERS = 4_000
 const HEX_BYTES = 512
 const HEX_A_LINE = 16
@@ -27,7 +27,7 @@ export function readable(value: Uint8Array, contentType: string, contentEncoding
   }
 }
 
-/** Undefined where it is none, or would not be shown as it is. */
+/** Undefined if the value is not text, or would not display faithfully. */
 export function textIn(value: Uint8Array): string | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value)
@@ -50,10 +50,10 @@ export function sizeText(value: Uint8Array): string {
   return bytesText(value.length)
 }
 
-/** Strings whole; signs; everything else that is no space. */
+/** Matches JSON strings, punctuation and other literals. */
 const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\]:,]|[^\s"{}[\]:,]+/g
 
-/** JSON with a line for each member, and not one letter changed beside spaces. Undefined: it is no JSON. */
+/** Puts each JSON member on its own line, changing only whitespace. Undefined for invalid JSON. */
 export function reindented(json: string): string | undefined {
   if (!isJson(json)) return undefined
   let depth = 0

@@ -1,4 +1,4 @@
-/** The sentence at the top of the page, and the one below it: is all well, and what does it mean for clients? */
+/** Words the dashboard's headline: the cluster's health, and its effect on clients. */
 
 import type { ClusterJson, RingJson } from '../cluster-json.js'
 import { hostName } from '../core-names.js'
@@ -10,11 +10,11 @@ export type Severity = 'well' | 'soon' | 'now'
 export interface Verdict {
   readonly mood: Severity
   readonly sentence: string
-  /** What to do, where the sentence is about one thing. */
+  /** The remedy, if the headline is about a single finding. */
   readonly remedy: string | undefined
-  /** What clients notice. */
+  /** The effect on clients. */
   readonly meaning: string
-  /** What the sentence does not say itself. */
+  /** The findings that the headline does not cover. */
   readonly others: readonly Finding[]
 }
 
@@ -35,7 +35,7 @@ export function verdictOf(cluster: ClusterJson, ring: RingJson, findings: readon
   return { mood: 'well', sentence: 'All is well.', remedy: undefined, meaning, others: findings }
 }
 
-/** What is too long for large letters ends at its colon there, and goes on in small ones. */
+/** A longer headline is split at its colon, and continues in small type. */
 const LARGE_LETTERS = 60
 
 function halves(problem: string): readonly [string, string] {
@@ -51,7 +51,7 @@ function inWords(number: number): string {
   return WORDS[number] ?? `${number}`
 }
 
-/** What clients notice, as far as this node reaches the others. */
+/** The effect on clients, judged by which members this node can reach. */
 function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions }: RingJson): string {
   if (n === 0) return 'It serves nobody until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))

@@ -1,10 +1,10 @@
-/** The node in this process as a client's only target: no network, the same requests and answers. */
+/** The client's transport to a node in the same process: the usual requests and replies, without a network. */
 import type { Transport } from '../client/client.js'
 import type { Fields, Lost, Reply, Target } from '../client/target.js'
 import { isBytes } from '../realms.js'
 import type { Api } from '../server/api.js'
 
-/** Bytes that belong to whoever gets them: the other side uses its own again. */
+/** Bytes are copied in both directions, because the sender may reuse its buffer. */
 function copyBytes<Value>(value: Value): Value {
   return isBytes(value) ? (Uint8Array.from(value) as Value) : value
 }
@@ -24,7 +24,7 @@ export class LocalTargets implements Transport, Target {
     this.#perform = perform
   }
 
-  /** It never falls silent without this process. */
+  /** The node cannot stall unless this process does, so it is never probed. */
   get lastHeardMs(): number {
     return Number.POSITIVE_INFINITY
   }

@@ -1,4 +1,4 @@
-/** What `startNode` takes: the flags of `rotunda start` in camel case, with values of their own kinds. */
+/** The settings of `startNode`: the flags of `rotunda start` in camel case, with typed values. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ type Value<Row> = Row extends { repeats: true }
 
 export type NodeSettings = { readonly [Each in Exclude<Key, 'name'>]?: Value<Table[Each]> | undefined } & {
   readonly name: string
-  /** Takes the node's log: pino's logger, or whatever has its four levels. Without it there is none. */
+  /** A pino logger, or any object with its four level methods. Default: no logging. */
   readonly log?: Logger | undefined
   /** Gives up a start that waits for other nodes. */
   readonly signal?: AbortSignal | undefined

@@ -1,6 +1,6 @@
 /**
- * A node in the process of a program: no signal handlers, no output, no end of the process. What the command does when a node cannot go on (say why, end the
- * process) is up to the program here: `ended` tells it.
+ * Runs a node inside an application. It installs no signal handlers, prints nothing and never exits the process. The
+ * application learns of a fatal error through `ended`.
  */
 import { rmSync } from 'node:fs'
 import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../cli/startup/compose.js'
@@ -31,7 +31,6 @@ const PORT_IN_USE = /EADDRINUSE|another process listens at/
 
 const NO_LOG: Log = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** Parts that the caller supplies. */
 export interface StartOverrides {
   readonly makeNode?: MakeNode
   readonly clientClass?: typeof Client
@@ -39,9 +38,9 @@ export interface StartOverrides {
 
 export class StartedNode {
   readonly name: string
-  /** Where clients on this machine or others reach it. */
+  /** The URL for local and remote clients. */
   readonly url: string
-  /** What other nodes `join`. */
+  /** The address that other nodes give as `join`. */
   readonly peerAddress: string
   /** Resolves when the node has ended: with undefined after `stop()`, else with why it could not go on. */
   readonly ended: Promise<string | undefined>
@@ -82,7 +81,7 @@ export class StartedNode {
     return this.#client.buckets(options)
   }
 
-  /** Lets calls and requests finish, writes everything out, and lets go of ports and directory. May be repeated. */
+  /** Finishes pending requests, flushes storage, and frees the ports and the directory. May be repeated. */
   async stop(): Promise<void> {
     this.#stop()
     await this.ended
@@ -93,7 +92,7 @@ export class StartedNode {
   }
 }
 
-/** Where its storage hangs, no request under way will end either, and neither will the close of the database. */
+/** If storage is stuck, this waits for neither the pending requests nor the database: they would never finish. */
 async function close(
   { node, api, audit }: ComposedNode,
   failure: StartFailure | undefined,
@@ -107,7 +106,7 @@ async function close(
   await endAudit(audit, failure)
 }
 
-/** Resolves when the node serves. Rejects with one sentence where it cannot. */
+/** Resolves when the node serves requests. Rejects with a one-sentence error if it cannot start. */
 export async function startNode(
   settings: NodeSettings,
   { makeNode, clientClass = Client }: StartOverrides = {},
@@ -131,7 +130,7 @@ export async function startNode(
         const client = new clientClass(nodePlatform, new LocalTargets(composed.api.perform), {})
         return new StartedNode(config, composed, client, remove)
       } catch (error) {
-        // Others have to be told the port before the node listens there: meanwhile somebody may have taken it.
+        // The port is advertised, so it is picked before the node listens. Another process may take it in between.
         if (!isAnyPort || tries === PORT_TRIES || !PORT_IN_USE.test(String(error))) throw error
       }
     }
@@ -141,7 +140,7 @@ export async function startNode(
   }
 }
 
-/** Until it has reached the other members, or waited long enough for them. A node that waits for more members than are there has been started all the same. */
+/** Waits a limited time for the node to reach the other members. It counts as started even if some are missing. */
 async function untilReady({ node }: ComposedNode): Promise<void> {
   const untilMs = performance.now() + limits.hearMembersMs
   while (!node.health().ready && performance.now() < untilMs) await sleep(READY_STEP_MS)
@@ -175,7 +174,7 @@ async function startServing(
   await close(composed, failure === 'aborted' ? undefined : failure)
   if (failure === 'aborted') throw signal!.reason
   if (failure.kind !== 'superseded') throw new Error(failure.message)
-  // An old copy of its directory: the other members fill an empty one.
+  // The data directory is an outdated copy. Restart with an empty one, which the other members refill.
   const directory = await setAside(config, Date.now())
   log.warn('set-aside', { reason: failure.message, directory })
   return startServing(

@@ -113,7 +113,6 @@ export class FaultyNode {
 }
 
 /** A scheduler that holds back a node's work while the node is paused, and runs it in order afterwards. */
-
 class PausableScheduler implements Scheduler {
   /** Undefined while the node runs. A paused node sets no new timers, and FaultyNetwork bounds the frames. */
   #held: (() => void)[] | undefined
@@ -149,7 +148,6 @@ class PausableScheduler implements Scheduler {
 }
 
 /** A node's network with cuts. The real connections stay open, so a healed cut needs no redial; the node is told that the peer went down and came up. */
-
 class FaultyNetwork implements Network {
   readonly #real: Network
   readonly #scheduler: PausableScheduler
@@ -257,11 +255,10 @@ class FaultyNetwork implements Network {
   }
 }
 
-/** A TCP relay in front of a node's client port. While it is paused it accepts connections and moves no byte, like the kernel of a frozen process. */
-
 const HOST = '127.0.0.1'
 const SOCKETS = { noDelay: true, allowHalfOpen: true }
 
+/** A TCP relay in front of a node's client port. While it is paused it accepts connections and moves no byte, like the kernel of a frozen process. */
 class ClientRelay {
   /** The port at which the node itself listens. */
   targetPort = 0

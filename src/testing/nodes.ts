@@ -42,7 +42,7 @@ export class Nodes {
   }
 
   async start(settings: TestClusterSettings, wallMs: () => number): Promise<void> {
-    // Its own secret keeps the cluster apart from others on this machine, and out of the user's home directory.
+    // A separate secret isolates the cluster from others on this host, and leaves the user's home directory alone.
     const secretFile = join(this.#folder, 'secret')
     writeFileSync(secretFile, randomBytes(32).toString('base64'), { mode: 0o600 })
     let seed: string | undefined

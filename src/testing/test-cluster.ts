@@ -1,4 +1,7 @@
-/** What a test does with its cluster. Under Jest this file runs inside the sandbox and the nodes outside, so it imports only their types. */
+/**
+ * The API of a test cluster. Under Jest this file runs inside the sandbox and the nodes outside, so it imports only
+ * their types.
+ */
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { open } from '../client/node.js'
@@ -29,7 +32,7 @@ export class TestCluster {
     this.urls = [...nodes.urls]
   }
 
-  /** A bucket whose calls go to any node that answers. The cluster can stand in for a client. */
+  /** A bucket whose calls go to any node that answers. The cluster can be passed in place of a client. */
   bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value> {
     return this.#client(this.urls).bucket(name, options)
   }
