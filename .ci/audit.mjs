@@ -1,11 +1,11 @@
 /**
- * Is anything that we ship known to be broken? One question a run:
+ * Audits the dependencies that we ship, one check a run:
  *
- *   node .ci/audit.mjs packages     npm packages that come with Rotunda, by what the registry knows of flaws
- *   node .ci/audit.mjs crates       Rust crates, by licence and source (deny.toml); one in two versions is a warning
- *   node .ci/audit.mjs advisories   Rust crates with known flaws, and those that nobody keeps any more
+ *   node .ci/audit.mjs packages     npm packages, against the registry's advisories
+ *   node .ci/audit.mjs crates       licences and sources of Rust crates (deny.toml); duplicate versions are a warning
+ *   node .ci/audit.mjs advisories   vulnerable or unmaintained Rust crates
  *
- * Exit code 77: the question could not be put here, which is no answer.
+ * Exit code 77 means that the check could not run here.
  */
 import path from 'node:path'
 import { npmScript } from '../native/packaging/npm.mjs'
@@ -15,7 +15,7 @@ const NOT_RUN = 77
 
 const QUESTIONS = { packages, crates, advisories }
 
-/** npm ends with 1 for a flaw and for a registry that does not know of flaws: only its report tells which. */
+/** npm exits with 1 both for a vulnerability and for a registry without advisories. Only its report tells which. */
 const REPORT = /^(found 0|\d+( \w+ severity)?) vulnerabilit(y|ies)/m
 
 async function packages() {
@@ -49,7 +49,7 @@ async function advisories() {
   return code
 }
 
-/** The one that is installed, or conda-forge's where that can be had: compiling it takes minutes. */
+/** Uses an installed cargo-deny, or else conda-forge's, because compiling it takes minutes. */
 async function cargoDeny() {
   const folder = path.join(ROOT, 'target', 'cargo-deny')
   const fetched = path.join(folder, 'bin', 'cargo-deny')

@@ -1,10 +1,10 @@
-/** What a cart is, so that any two of them can be put together and nobody's work is lost. */
+/** A cart whose concurrent versions merge without losing a change. */
 import { perField, union } from 'rotunda/client'
 
 /**
- * Each piece that is put in has a name of its own, and to take it out is to write its name down once more, under `out`. Nothing ever leaves these two lists, so two carts that
- * have not seen each other are merged by uniting both. What one of them took out stays out, though the other still has it in; what the other put in meanwhile is a new
- * piece, and stays in.
+ * Each added piece gets a unique id under `in`, and removing it lists that id under `out`. Both lists only grow, so
+ * concurrent carts merge by union. A removed piece stays removed even if the other cart still has it, and a piece
+ * added concurrently has a new id, so it stays.
  */
 export const carts = { merge: perField({ in: union, out: union }) }
 
@@ -14,6 +14,6 @@ export const putIn = (cart, product) => ({ ...cart, in: [...cart.in, `${product}
 
 export const takeOut = (cart, pieces) => ({ ...cart, out: [...new Set([...cart.out, ...pieces])] })
 
-/** Those of one product that are in the cart. */
+/** The ids of one product's pieces in the cart. */
 export const piecesOf = (cart, product) =>
   cart.in.filter((piece) => piece.startsWith(`${product} `) && !cart.out.includes(piece))

@@ -1,4 +1,4 @@
-/** The line between the nodes: all that they say to each other passes here, and can be cut. */
+/** A proxy for all traffic between the nodes. Cutting it creates a network partition. */
 import { connect, createServer } from 'node:net'
 
 export class Line {
@@ -14,7 +14,7 @@ export class Line {
     if (isCut) for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Whoever connects to one port reaches the other, while the line is whole. */
+  /** Forwards connections from one port to the other, unless the line is cut. */
   lead(from, to) {
     const server = createServer((near) => {
       if (this.#isCut) return near.destroy()

@@ -5,7 +5,7 @@ import { startNode } from 'rotunda'
 import { Line } from './line.js'
 
 const port = Number(process.env.PORT ?? 7410)
-/** The browser loads the client library as it lies in the package. */
+/** The browser loads the client library straight from the package. */
 const library = new URL('../', import.meta.resolve('rotunda/client'))
 const page = new URL('page/', import.meta.url)
 const TYPES = {

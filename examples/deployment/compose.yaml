@@ -29,5 +29,5 @@ services:
     ports: ['127.0.0.1:7402:7400']
 secrets:
   rotunda: { file: ./secret }
-# Compose takes a name of one letter for a drive of Windows.
+# Compose mistakes a one-letter name for a Windows drive.
 volumes: { data-a: {}, data-b: {}, data-c: {} }

@@ -30,7 +30,7 @@ class RotundaError(Exception):
 
 
 class Read(NamedTuple):
-    """No value, one, or several that nobody has reconciled. What is written with `context` replaces them all."""
+    """No value, one, or several siblings. A write with `context` replaces them all."""
 
     values: list
     context: str | None
@@ -63,7 +63,7 @@ class Rotunda:
         return Read([version["value"] for version in answer.get("versions", [])], answer.get("context"))
 
     def put(self, bucket, key, value, context=None, replace=False, operation=None):
-        """Writes bytes in the place of what `context` has seen, with `replace` of what is there now, else of nothing.
+        """Writes bytes. They replace the versions that `context` covers, or with `replace` all current ones, else none.
 
         Returns the context for the next write.
         """
@@ -93,7 +93,7 @@ class Rotunda:
         waiting = self._waiting[request["id"]] = Future()
         try:
             self._socket.send(msgpack.packb(request))
-            # The node keeps to the time itself, and says more than silence does.
+            # The node enforces the timeout, and its error says more than a local one would.
             answer = waiting.result(self._timeout + 1)
         except ConnectionClosed:
             answer = self._lost()
@@ -123,7 +123,7 @@ class Rotunda:
                 waiting.set_result(self._lost())
 
     def _lost(self):
-        """A node that goes away has answered whatever it had begun. After any other end nobody knows."""
+        """A stopping node answers every request it has begun. After any other close, the outcome is unknown."""
         code = self._socket.close_code
         written = "no" if code == GOING_AWAY else "maybe"
         return {"status": "error", "code": "LOST", "message": f"the connection was closed ({code})", "written": written}

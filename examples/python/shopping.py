@@ -1,4 +1,4 @@
-"""Two people write one list without having seen each other's, and somebody reconciles them.
+"""Two people write one list concurrently, and a reader merges the siblings.
 
 python shopping.py ws://127.0.0.1:7400
 """

@@ -1,4 +1,4 @@
-/** For trying it: three nodes on this machine, and the application beside them. */
+/** Starts three local nodes and the application, as a demo. */
 import { spawn } from 'node:child_process'
 
 // They stop when this process does.

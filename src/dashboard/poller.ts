@@ -18,8 +18,8 @@ export interface Snapshot {
   readonly look: Survey | undefined
   readonly findings: readonly Finding[]
   /** The progress of rebalancing. Undefined if no partition moves, or if it is unknown. */
-  /** Oldest first. */
   readonly arrived: TransferProgress | undefined
+  /** Oldest first. */
   readonly traffic: readonly Traffic[]
   /** When the node answered last. */
   readonly answeredMs: number

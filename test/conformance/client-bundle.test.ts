@@ -1,4 +1,4 @@
-/** The client as others take it in: bundled for browsers without any configuration, and by `require()`. */
+/** The client bundled for browsers without configuration, and loaded by `require()`. */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'

@@ -1,4 +1,4 @@
-/** What the client library promises of each call and of its connections: time, failures, repeats, tokens, and an end that leaves nothing behind. */
+/** The client's calls and connections: timeouts, failures, retries, tokens and a clean close. */
 import { spawn } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import dns from 'node:dns'
@@ -10,7 +10,7 @@ import { TcpProxy } from '../model/tcp-proxy.js'
 import { TestServer } from '../model/test-server.js'
 import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
-/** Where nobody listens. */
+/** The URL of a closed port. */
 async function nobody(): Promise<string> {
   const proxy = await TcpProxy.to(0)
   await proxy.close()
@@ -200,7 +200,7 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   })
   const bucket = db.bucket<number>('b')
   await until(() => events.filter(({ type }) => type === 'connected').length === 2)
-  // It has said something since these calls were given to it.
+  // The node has sent a message since it got these calls.
   server.database.paused = true
   const calls = Array.from({ length: 20 }, (_, index) => bucket.set(`k${index}`, index))
   await until(() => server.database.waiting === 20)
@@ -358,7 +358,7 @@ test.serial('a value on its way stays as it was given when its caller uses the m
   const giveUp = new AbortController()
   const { signal } = giveUp
   const calls = values.map((value, index) => rejection(bucket.set(`${index}`, value, { signal })))
-  // Now what has room on the way has left.
+  // Waits until the data that fits into the socket buffers has been sent.
   await new Promise((resolve) => setTimeout(resolve, 50))
   giveUp.abort()
   await Promise.all(calls)

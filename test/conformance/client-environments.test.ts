@@ -1,4 +1,4 @@
-/** The client among what real programs and networks bring: odd arguments, long computations, NATs, proxies and gateways. */
+/** The client in real programs and networks: odd arguments, long computations, NATs, proxies and gateways. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'

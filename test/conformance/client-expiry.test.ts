@@ -1,4 +1,4 @@
-/** Expiry through the client library, by each way to a node. */
+/** Expiry through the client library, over each transport. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { maximum, open } from '../../src/client/node.js'

@@ -1,4 +1,4 @@
-/** What tests of the client library share: a node over the database in memory, and a client of it. */
+/** Fixtures for client tests: a server over the in-memory database, and clients of it. */
 import type { ExecutionContext } from 'ava'
 import { Client, type ClientOptions } from '../../src/client/client.js'
 import { connect, type RotundaError } from '../../src/client/node.js'
@@ -12,7 +12,7 @@ export function urlOf({ port }: { readonly port: number }): string {
   return `http://127.0.0.1:${port}`
 }
 
-/** A machine that is busy with other tests may be slower than any client; where time is the subject a test sets its own. */
+/** A generous timeout for a busy host. Tests of timeouts set their own. */
 const PATIENT: ClientOptions = { timeoutMs: 60_000 }
 
 export async function connected(
@@ -25,7 +25,7 @@ export async function connected(
   return db
 }
 
-/** `in-process`: what the buckets of a node in the same process are. */
+/** `in-process`: the transport of an embedded node. */
 type Transport = NonNullable<ClientOptions['transport']> | 'in-process'
 
 export async function opened(
@@ -43,7 +43,7 @@ export async function opened(
   return { server, db }
 }
 
-/** A client upon a platform of which the test changes something. */
+/** Opens a client with parts of its platform replaced. */
 export function openedOn(
   t: ExecutionContext,
   changed: Partial<Platform>,

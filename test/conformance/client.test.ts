@@ -1,4 +1,4 @@
-/** What the client library promises of buckets and their values, over the database in memory: by WebSocket and by HTTP. docs/client.md says it in words. */
+/** The bucket API of docs/client.md, by WebSocket and HTTP over the in-memory database. */
 import test from 'ava'
 import {
   type Bucket,

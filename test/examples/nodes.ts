@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test'
 import type { ExecutionContext } from 'ava'
 import { TestCluster } from '../cluster/cluster.js'
 
-/** Three of them, gone when the test ends. */
+/** Starts three nodes, which stop when the test ends. */
 export function startNodes(t: TestContext): Promise<TestCluster> {
   const ava = {
     passed: true,

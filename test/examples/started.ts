@@ -11,7 +11,7 @@ import { cleanEnvironment } from '../cluster/run.js'
 export const ROOT = join(import.meta.dirname, '..', '..', '..')
 const COMMAND = /^npm ci && npm run ([\w:]+)/m
 
-/** Resolves when it has printed what `ready` looks for, with its lines, to which others are added as they come. Ctrl-C ends it with the test. */
+/** Resolves with a growing list of output lines once the output matches `ready`. Sends Ctrl-C when the test ends. */
 export async function started(
   t: TestContext,
   example: string,
@@ -20,7 +20,7 @@ export async function started(
 ): Promise<readonly string[]> {
   const script = COMMAND.exec(readFileSync(join(ROOT, 'examples', example, 'README.md'), 'utf8'))?.[1]
   assert.ok(script, `the README of ${example} gives its command`)
-  // A group of its own gets the signal as a terminal gives it.
+  // A separate process group can be signalled as a terminal would do it.
   const child = spawn('npm', ['run', script], {
     cwd: ROOT,
     env: cleanEnvironment(env),

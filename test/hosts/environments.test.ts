@@ -1,4 +1,7 @@
-/** The package in bundles, under fake timers and in other realms. These are small likenesses; `npm run hosts` uses the real tools. */
+/**
+ * The package in bundles, under fake timers and in other realms. These tests imitate the tools; `npm run hosts` runs
+ * the real ones.
+ */
 import { readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { join } from 'node:path'

@@ -6,7 +6,7 @@ import path from 'node:path'
 import test from 'ava'
 import { ROOT } from './repository.js'
 
-/** What `.ci/audit.mjs packages` makes of a registry that answers every question in this way. */
+/** Runs `.ci/audit.mjs packages` against a mock registry that always gives this answer. */
 async function audited(answer: (response: ServerResponse) => void) {
   const registry = createServer((request, response) => {
     request.resume()

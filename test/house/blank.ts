@@ -1,7 +1,6 @@
 /**
- * TypeScript with everything that is not code blanked out: comments, and what stands between quotes, become spaces of the
- * same length, so that a pattern searched in the result never hits a comment or a message, and an offset in it is an offset in the
- * source. Quotes and backticks stay. A small hand-written lexer, because a word like `Promise` in a sentence must not fail a rule.
+ * Replaces comments and string contents with spaces, keeping quotes, backticks and offsets. Rules search the result,
+ * so a word like `Promise` in a sentence does not fail them. It is a small hand-written lexer.
  */
 export function blanked(source: string): string {
   return new Blanker(source).run()
@@ -24,7 +23,7 @@ class Blanker {
     return this.#out
   }
 
-  /** Copies code up to the end, or up to the brace that closes a template's hole. */
+  /** Copies code up to the end, or up to the brace that closes a template placeholder. */
   #code(inHole: boolean): void {
     let depth = 0
     while (this.#at < this.#source.length) {

@@ -3,7 +3,7 @@ import path from 'node:path'
 import test from 'ava'
 import { ROOT, repositorySources } from './repository.js'
 
-/** Names in the first column of the page's tables, as they stand there. */
+/** The names in the first column of the page's tables. */
 function explained(): string[] {
   const rows = readFileSync(path.join(ROOT, 'docs', 'dependencies.md'), 'utf8')
     .split('\n')
@@ -17,7 +17,7 @@ function npmPackages(): string[] {
   return Object.keys({ ...dependencies, ...peerDependencies, ...devDependencies })
 }
 
-/** `name = …` below a heading that ends in `dependencies]`; those of a path are our own. */
+/** The entries of all `dependencies]` sections, except our own path dependencies. */
 function crates(): string[] {
   return repositorySources()
     .filter(({ path: file }) => file.endsWith('Cargo.toml'))

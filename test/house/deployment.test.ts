@@ -1,4 +1,4 @@
-/** Docker, systemd, nginx and Grafana run on few of the machines that test this, so their files are checked here. */
+/** Checks the files for Docker, systemd, nginx and Grafana, since few test hosts can run those programs. */
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'

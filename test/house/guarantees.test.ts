@@ -1,10 +1,10 @@
-/** Every guarantee of docs/guarantees.md has tests: what the simulator checks of it, and tests of its own by their titles. */
+/** Maps each guarantee of docs/guarantees.md to its simulator checks and test titles. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { INVARIANTS, type Invariant } from '../sim/check/violation.js'
 
 interface Guarantee {
-  /** As the page has it. */
+  /** The wording on the page. */
   readonly words: string
   readonly simulated: readonly Invariant[]
   /** By file below test/. */

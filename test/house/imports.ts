@@ -4,7 +4,7 @@ import { lineAt, type Source } from './repository.js'
 
 /** One import or re-export of a TypeScript file. */
 export interface Import {
-  /** As written: './lanes.js', 'node:fs', 'ws'. */
+  /** As written: './limits.js', 'node:fs', 'ws'. */
   readonly specifier: string
   /** The file of the repository that it names, as a source path ('src/limits.ts'), or undefined for packages and Node's modules. */
   readonly target: string | undefined

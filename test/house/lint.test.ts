@@ -6,7 +6,7 @@ import path from 'node:path'
 import test from 'ava'
 import { ROOT } from './repository.js'
 
-/** Functions of more than 70 lines: counted by biome, which parses them, and told as advice: a count never fails the build. */
+/** Biome reports functions of more than 70 lines. This is advice, and never fails the build. */
 const RULE = 'complexity/noExcessiveLinesPerFunction'
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-lint-'))

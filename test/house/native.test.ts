@@ -6,7 +6,7 @@ import test from 'ava'
 import { type Runtime, wouldAbort } from '#native'
 import { ROOT } from './repository.js'
 
-/** The doors to native code, in folders of their own: what they say when something is missing, and what they must never do. */
+/** Tests the native loaders in scratch folders: their errors for missing parts, and what they must never do. */
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-native-'))
 test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
 
@@ -48,7 +48,7 @@ function node(folder: string, args: readonly string[], env: Record<string, strin
   return { status, signal, out: stdout + stderr }
 }
 
-/** Loads, and prints how it went. `node` pretends to be another Node version before the loader looks. */
+/** Runs the loader and prints the outcome. `node` fakes another Node version. */
 function loadIn(
   folder: string,
   what: 'loadKernel' | 'loadRocksdb',

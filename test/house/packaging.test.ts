@@ -15,11 +15,11 @@ import test from 'ava'
 import { ROOT } from './repository.js'
 import { documents } from './rules/documents.js'
 
-/** What npm does with a git URL: a clone in its cache, `prepare` in there, and a package of what is there then. */
+/** Imitates an install from a git URL: npm clones into its cache, runs `prepare`, and packs the result. */
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-packaging-'))
 test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
 
-/** A clone as npm leaves it before `prepare`; what takes minutes to build is there already. */
+/** A clone before `prepare`, with the slow build outputs already in place. */
 function clone(folder: string): string {
   mkdirSync(folder, { recursive: true })
   for (const entry of readdirSync(ROOT)) {

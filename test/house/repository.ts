@@ -22,10 +22,10 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const TEXT =
   /\.(ts|cts|mts|js|cjs|mjs|rs|toml|json|md|yml|yaml|sh)$|(^|\/)(\.ci\/run|\.gitignore|\.npmrc|LICENSE)$/
 
-/** Folders that are made, never written; for a copy without git, which would know. */
+/** Generated folders, to skip in a copy without git. */
 const MADE = new Set(['.git', 'node_modules', 'dist', 'target', 'build', 'prebuilds'])
 
-/** Every file that is tracked or about to be, as it is now (pictures and the like without their bytes); ignored files are not ours to judge. */
+/** Reads all files that git tracks or does not ignore. Binary files come without their content. */
 export function repositorySources(): Source[] {
   const files = existsSync(path.join(ROOT, '.git')) ? filesKnownToGit() : filesBelow('')
   return files
@@ -55,7 +55,7 @@ export function lineAt(text: string, offset: number): number {
   return text.slice(0, offset).split('\n').length
 }
 
-/** For messages of a failing test: `src/node/turn.ts:12 what`. */
+/** Formats findings as `src/limits.ts:12 what`. */
 export function printed(findings: readonly Finding[]): string[] {
   return findings.map(({ path: file, line, what }) => `${file}:${line} ${what}`)
 }

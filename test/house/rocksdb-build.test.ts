@@ -20,8 +20,8 @@ import { findBinary } from '#native'
 import { ROOT } from './repository.js'
 
 /**
- * Where the stock binary of RocksDB would end the process, `prepare` makes a copy of it that does not, and where there is none it compiles the package's source. A
- * stand-in for node-gyp is given to it here, which takes milliseconds instead of minutes and leaves a real binary.
+ * `prepare` patches a copy of RocksDB's stock binary if that would abort, and compiles the source if there is none.
+ * These tests give it a fake node-gyp, which leaves a real binary in milliseconds instead of minutes.
  */
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-build-'))
 test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
@@ -29,7 +29,7 @@ test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
 const onGlibc = process.platform === 'linux' && process.arch === 'x64' ? test : test.skip
 const rocksdbVersion = (createRequire(import.meta.url)('rocksdb/package.json') as { version: string }).version
 
-/** The function that hides symbols; the build scripts are no part of what is compiled. */
+/** Imports the function that hides symbols from the build scripts, which are not compiled. */
 async function hiding(): Promise<(library: Buffer) => Buffer | undefined> {
   const file = path.join(ROOT, 'native', 'prepare', 'hidden-symbols.mjs')
   return (await import(pathToFileURL(file).href)).withHiddenSymbols
@@ -64,7 +64,7 @@ function checkout(): string {
   return folder
 }
 
-/** Says what a compiler run says, and then leaves a binary, or fails. */
+/** A fake node-gyp. It prints compiler output, and then leaves a binary or fails. */
 function standIn(folder: string, ending: string): string {
   const script = path.join(folder, 'node-gyp.js')
   writeFileSync(script, `console.log('  CXX(target) a.o\\n  CC(target) b.o');\n${ending}`)
@@ -85,7 +85,7 @@ function checkoutWithoutStock(): string {
   return folder
 }
 
-/** Runs prepare as Node 24 would, whose answer to the stock binary is an abort. */
+/** Runs prepare as Node 24, which the stock binary would abort. */
 function prepare(folder: string, nodeGyp: string): { status: number | null; out: string } {
   const pretend = path.join(folder, 'pretend.cjs')
   writeFileSync(
@@ -180,7 +180,7 @@ onGlibc('a build that fails shows its last lines and says what is needed', (t) =
   t.false(existsSync(path.join(folder, OWN, 'rocksdb.node')))
 })
 
-/** Its own symbols by how far they are seen: 0 = by everybody, 2 = within the library. */
+/** The library's own symbols by visibility: 0 = default, 2 = hidden. */
 function visibilities(library: Buffer): Map<number, number> {
   const sections = Number(library.readBigUInt64LE(0x28))
   const counts = new Map<number, number>()

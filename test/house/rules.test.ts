@@ -10,7 +10,7 @@ import { names } from './rules/file-names.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
 
-/** Each rule of the house is given a source that breaks it: a rule that finds nothing here would find nothing anywhere. */
+/** Each house rule gets a source that breaks it, to show that the rule can fail. */
 function file(path: string, text: string): Source {
   return { path, text }
 }

@@ -1,6 +1,6 @@
 /**
- * Keys for backups: most with a value, some with several, some with a deletion beside it, some written over. The same number gives the same bytes. None is nothing but a
- * deletion: those are let go of within seconds, and no two copies of a cluster would be the same.
+ * Deterministic rows for backup tests. Most have one value; some have siblings, a concurrent tombstone, or were
+ * overwritten. None is only a tombstone: GC would remove it within seconds, and copies of the cluster would differ.
  */
 import { makeRowKey, objectClock, rowObject } from '../../src/kernel/index.js'
 import type { CopiedRow } from '../../src/wire/backup-rows.js'

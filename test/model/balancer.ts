@@ -1,4 +1,4 @@
-/** A balancer as many put before a cluster: one address, and each request goes to another node. */
+/** A load balancer that sends each request to the next node. */
 import { request as ask, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ExecutionContext } from 'ava'

@@ -1,4 +1,4 @@
-/** A browser that is gone with all its processes, and all that it has written, when its test ends. */
+/** Runs a browser, and removes its processes and files when the test ends. */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -14,7 +14,7 @@ export interface BrowserProcess {
 
 export function startBrowser(program: string, flags: readonly string[], stdio: StdioOptions): BrowserProcess {
   const profile = mkdtempSync(join(tmpdir(), 'rotunda-browser-'))
-  // With its helpers in a group of its own: they go on writing into the profile when it has ended.
+  // Uses a process group, because the browser's helpers keep writing to the profile after it exits.
   const child = spawn(program, [`--user-data-dir=${profile}`, ...flags], { stdio, detached: true })
   const ended = new Promise((resolve) => child.once('close', resolve))
   const end = async () => {
@@ -30,6 +30,6 @@ function killGroup(pid: number): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {
-    // Nobody is left of it.
+    // All its processes have already exited.
   }
 }

@@ -1,4 +1,7 @@
-/** Chromium without a window, driven by its own protocol (https://chromedevtools.github.io/devtools-protocol). It can reach nothing but this machine. */
+/**
+ * Headless Chromium, driven by the DevTools protocol (https://chromedevtools.github.io/devtools-protocol). It can
+ * reach only this host.
+ */
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -24,7 +27,7 @@ interface Message {
   readonly error?: { readonly message: string }
 }
 
-/** Where there is one on the PATH. */
+/** The name of a browser on the PATH, if any. */
 export function browserName(): string | undefined {
   return NAMES.find((name) => spawnSync(name, ['--version']).status === 0)
 }
@@ -41,7 +44,7 @@ export class Page {
     })
   }
 
-  /** One command of the protocol; what it answers. */
+  /** Sends a DevTools command and returns its result. */
   async send<Value>(method: string, params: Readonly<Record<string, unknown>> = {}): Promise<Value> {
     const id = this.#waiting.size
     const answer = new Promise<Message>((resolve) => this.#waiting.set(id, resolve))
@@ -51,7 +54,7 @@ export class Page {
     return result as Value
   }
 
-  /** What an expression amounts to in the page. */
+  /** Evaluates an expression in the page. */
   async run<Value>(expression: string): Promise<Value> {
     const result = await this.send('Runtime.evaluate', {
       expression,
@@ -75,9 +78,9 @@ export class Browser {
     this.#address = address
   }
 
-  /** `after` is given what ends it, with all that it has written: call that when the test ends. */
+  /** `after` receives the cleanup function, which must run when the test ends. */
   static async start(name: string, after: (end: () => Promise<void>) => void): Promise<Browser> {
-    // It does not start as root with its protection on.
+    // Chromium refuses to start as root with its sandbox on.
     const asRoot = process.getuid?.() === 0 ? ['--no-sandbox'] : []
     const { child, end } = startBrowser(
       name,

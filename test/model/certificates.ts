@@ -1,4 +1,4 @@
-/** Certificates for tests, made anew by each: an authority of its own, and what it signs. */
+/** Creates a fresh CA and certificates for each test. */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,17 +10,17 @@ export interface Pair {
 }
 
 export interface Wish {
-  /** Default 30; with 0 it has ended when it is there. */
+  /** Default 30. With 0 the certificate is already expired. */
   readonly days?: number
   /** Default: the authority itself. */
   readonly by?: Pair
-  /** Default: a curve. */
+  /** Default: an elliptic curve key. */
   readonly rsaBits?: number
   /** It may sign others. */
   readonly isAuthority?: boolean
   /** Default: the name alone. */
   readonly subject?: string
-  /** Default: where nodes are reached. */
+  /** Default: the addresses of test nodes. */
   readonly extensions?: string
 }
 
@@ -31,7 +31,7 @@ export class Certificates {
   readonly authority: Pair = this.#files('authority')
   #serial = 1
 
-  /** `atEnd` takes what removes them. */
+  /** `atEnd` receives the cleanup function. */
   constructor(atEnd: (work: () => void) => void) {
     atEnd(() => rmSync(this.directory, { recursive: true, force: true }))
     this.#newKey(this.authority.key)
@@ -40,7 +40,7 @@ export class Certificates {
     this.openssl('req', '-x509', '-new', '-key', key, '-out', certificate, ...subject)
   }
 
-  /** A certificate of this machine, with a key of its own. */
+  /** Creates a certificate and key for this host. */
   make(name: string, wish: Wish = {}): Pair {
     const { days = 30, by = this.authority, isAuthority = false, rsaBits, subject = `/CN=${name}` } = wish
     const { extensions: wanted = `subjectAltName=${REACHED_AT}` } = wish

@@ -15,7 +15,7 @@ export function hex(value: Uint8Array): string {
   return Buffer.from(value).toString('hex')
 }
 
-/** Runs something that writes into a buffer and gives the length; what it wrote. */
+/** Returns the bytes that `write` puts into a buffer. `write` returns their length. */
 export function written(bound: number, write: (out: Uint8Array) => number): Buffer {
   const out = Buffer.alloc(bound)
   const length = write(out)

@@ -1,4 +1,4 @@
-/** Writes a backup that no cluster was asked for, with the product's own writers. */
+/** Writes a backup without a cluster, using the product's own writers. */
 import * as manifests from '../../src/cli/commands/backup/manifest.js'
 import { type RangeEnd, RangeFileWriter } from '../../src/cli/commands/backup/range-file.js'
 import type { CopiedRow } from '../../src/wire/backup-rows.js'

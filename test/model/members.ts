@@ -1,5 +1,5 @@
-/** Nodes as a cluster's page shows them, for tests of the edge. */
-/** The only member, but for its name and addresses. */
+/** Nodes as the cluster's JSON shows them, for tests of the server. */
+/** A single member, without name and addresses. */
 export const ALONE = {
   zone: '',
   weight: 1,
@@ -10,7 +10,7 @@ export const ALONE = {
   replacedBy: undefined,
   speaks: { wire: { min: 1, max: 2 }, storage: { min: 1, max: 1 } },
 } as const
-/** A node that it does not talk to. */
+/** A node that was refused. */
 export const REFUSED = {
   id: 'f'.repeat(32),
   name: 'n9',

@@ -60,7 +60,7 @@ export function idOf(number: number): string {
 
 export class MovingCluster {
   readonly nodes: ModelNode[] = []
-  /** Died for ever, with its rows; at most one. */
+  /** The one node that has died for good, with its rows. */
   #dead: ModelNode | undefined
   readonly #mayDie: boolean
   readonly #chance: Chance
@@ -70,7 +70,10 @@ export class MovingCluster {
   acknowledged = 0
   reads = 0
 
-  /** `mayDie`: one node may die, and is removed or replaced then; where a quorum is one node there is nothing left of what it alone took. */
+  /**
+   * `mayDie`: one node may die, and is then removed or replaced. With a quorum of one, writes that only it held are
+   * lost.
+   */
   constructor(n: number, members: number, chance: Chance, mayDie = false) {
     this.#chance = chance
     this.#mayDie = mayDie && quorum(Math.min(n, members)) > 1
@@ -234,7 +237,7 @@ export class MovingCluster {
       if (presentMembers(state).length > 2 && !departed(dies.state).has(dies.id)) this.#die(dies)
       return
     }
-    // Where one copy would do, one that dies takes writes along.
+    // With a quorum of one, a dying node would lose writes.
     const amount = !this.#mayDie && this.#chance(3) === 0 ? this.#amountFor(node.ring) : undefined
     if (amount !== undefined) return this.#record(node, amount)
     const present = presentMembers(state).filter(({ id }) => !departed(state).has(id))
@@ -245,7 +248,7 @@ export class MovingCluster {
     }
   }
 
-  /** With it go the requests that it coordinates. */
+  /** The requests that the node coordinates die with it. */
   #die(node: ModelNode): void {
     this.#dead = node
     for (const request of this.#open.filter(({ coordinator }) => coordinator === node))

@@ -1,4 +1,4 @@
-/** A way to a server that can be cut, or stand still without closing, as a paused machine does. */
+/** A TCP proxy that can cut connections, or freeze them like a paused host. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 
 export class TcpProxy {
@@ -7,13 +7,13 @@ export class TcpProxy {
   #isFrozen = false
   #target: number
   port = 0
-  /** What arrives passes so much later. */
+  /** The delay added to each chunk. */
   delayMs = 0
-  /** So many of the next connections lead to a dead backend. */
+  /** This many of the next connections lead to a dead backend. */
   deadEnds = 0
-  /** Connections that came. */
+  /** The number of connections accepted. */
   connections = 0
-  /** Pieces that arrived, in both directions. */
+  /** The number of chunks received, in both directions. */
   passed = 0
 
   constructor(target: number) {
@@ -47,7 +47,7 @@ export class TcpProxy {
     for (const socket of this.#sockets) socket.resume()
   }
 
-  /** Breaks what is open. */
+  /** Breaks the open connections. */
   cut(): void {
     for (const socket of this.#sockets) socket.resetAndDestroy()
   }

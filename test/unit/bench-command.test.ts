@@ -1,4 +1,4 @@
-/** The load of `rotunda bench`, upon a client that answers as the test says. */
+/** The load generator of `rotunda bench`, with a scripted client. */
 import test from 'ava'
 import { resultJson, resultText } from '../../src/cli/commands/bench/bench.js'
 import { Load, type Workload } from '../../src/cli/commands/bench/load.js'

@@ -1,4 +1,4 @@
-/** Members with several processes, as the page shows them. */
+/** The dashboard groups a member's processes by host. */
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import { groupByHost } from '../../src/dashboard/hosts.js'

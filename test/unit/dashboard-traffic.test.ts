@@ -1,4 +1,4 @@
-/** Rates and percentiles that the page makes of two answers of a node. */
+/** The dashboard computes rates and percentiles from two readings of a node. */
 import test from 'ava'
 import { type Reading, readingOf, trafficBetween } from '../../src/dashboard/traffic.js'
 

@@ -1,4 +1,4 @@
-/** Values as the page shows them: nothing that is written back may have changed on the way. */
+/** The dashboard's formatting must not change a value that is written back. */
 import test from 'ava'
 import fc from 'fast-check'
 import { compacted, readable, reindented } from '../../src/dashboard/value-text.js'

@@ -1,4 +1,4 @@
-/** The sentences at the top of the page. */
+/** The dashboard's headline. */
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import { verdictOf } from '../../src/dashboard/verdict.js'

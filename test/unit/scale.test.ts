@@ -1,4 +1,7 @@
-/** docs/scale.md holds what the code gives: the smallest sizes are measured again, and the largest are held to what the page says of them. */
+/**
+ * Keeps docs/scale.md current: the smallest sizes are measured again, and the largest are checked against the page's
+ * claims.
+ */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { cells, grouped, HEAD, SIZES } from '../../bench/scale/report.js'

@@ -14,7 +14,7 @@ async function lineIs(request) {
 }
 
 function tell(text) {
-  // A screen reader repeats what is written anew.
+  // A screen reader would repeat text that is set again.
   if (news.textContent !== text) news.textContent = text
 }
 

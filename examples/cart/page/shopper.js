@@ -58,7 +58,7 @@ export class Shopper {
     })
   }
 
-  /** One thing after another: each click builds on the one before. */
+  /** Runs actions in order, so that each click builds on the one before. */
   #inTurn(work) {
     this.#last = this.#last.then(work).then(
       () => this.#section.classList.remove('away'),
@@ -67,7 +67,7 @@ export class Shopper {
     return this.#last
   }
 
-  /** Returns the products of which there are more or fewer than were shown. */
+  /** Returns the products whose count has changed. */
   #show(cart) {
     this.cart = cart
     const changed = []

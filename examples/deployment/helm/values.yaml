@@ -3,7 +3,7 @@ image: rotunda
 pullPolicy: IfNotPresent
 
 replicas: 3
-# So many nodes begin the cluster together. Leave it when replicas change: later ones join.
+# The number of nodes that bootstrap the cluster. Leave it when replicas change: later nodes join.
 founders: 3
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
@@ -26,7 +26,7 @@ resources:
 # Names by which clients call the nodes, besides their own and that of the service.
 allowHosts: []
 
-# A node that is told to stop serves on for so many seconds, so that nobody is sent to it any more.
+# A stopping node keeps serving for this many seconds, until clients are no longer routed to it.
 drainSeconds: 10
 
 # Copies of a key are spread over the zones of the machines. Kubernetes tells a pod its zone from 1.35 on (feature gate PodTopologyLabelsAdmission).
@@ -37,9 +37,9 @@ monitor:
   enabled: false
   # With requireAuth: a secret with an API token of scope `status` as `token`. docs/deployment.md#metrics says how to make it.
   tokenSecretName: rotunda-metrics
-  # By which your Prometheus finds it, such as { release: prometheus }.
+  # The labels that your Prometheus selects, such as { release: prometheus }.
   labels: {}
-  # With tlsSecretName: the name under which that secret has the certificate of the authority. Empty: one that all trust.
+  # With tlsSecretName: the key of the CA certificate in that secret. Empty: a publicly trusted CA.
   caKey: ca.crt
 
 # More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/tls.md#client-certificates).

@@ -15,7 +15,7 @@ const within =
 
 /** Steps and codecs: the same input must give the same output, in production and in the simulator. */
 const PURE = within('src/protocol/', 'src/wire/', 'src/kernel/')
-/** What the simulator runs: it may use the ports, and nothing beside them. */
+/** Code that runs in the simulator, and so may do I/O only through ports. */
 const SIMULATED = within(
   'src/protocol/',
   'src/wire/',
@@ -25,7 +25,7 @@ const SIMULATED = within(
   'src/errors.ts',
 )
 const SHIPPED = within('src/')
-/** Only io makes ports real; cli and main are the process itself, and so is what a client library and a page find around them. */
+/** Code that may use the real environment: io, the command, the client's platforms and the dashboard. */
 const OUTSIDE = within(
   'src/io/',
   'src/cli/',

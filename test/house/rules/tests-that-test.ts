@@ -39,7 +39,7 @@ export function switchedOff(sources: readonly Source[]): Finding[] {
     )
 }
 
-/** What is left to do belongs in an issue, where someone finds it. */
+/** Unfinished work belongs in an issue, not in a comment. */
 export function leftovers(sources: readonly Source[]): Finding[] {
   const word = new RegExp(
     `\\b(${['TO', 'FIX'].map((half, i) => half + ['DO', 'ME'][i]).join('|')}|todo!|unimplemented!)`,

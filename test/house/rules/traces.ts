@@ -1,8 +1,8 @@
 import { type Finding, lineAt, type Source } from '../repository.js'
 
 /**
- * What a build machine leaves behind: folders that exist on one machine only, and hosts of package registries, which are each
- * installer's own choice. Written in halves, so that this file does not find itself.
+ * Traces of a build host: its local folders, and registry hosts, which each user chooses. The patterns are split so
+ * that they do not match this file.
  */
 const TRACES: readonly RegExp[] = [
   new RegExp(`(?<![\\w.~-])/(?:ro${'ot'}|wo${'rk'})/[\\w.]`, 'g'),

@@ -17,14 +17,14 @@ spec:
       {{- if .Values.tlsSecretName }}
       scheme: https
       tlsConfig:
-        # Pods are asked by their addresses, which no certificate has.
+        # Pods are scraped by IP address, which no certificate lists.
         serverName: {{ .Release.Name }}-clients
         {{- with .Values.monitor.caKey }}
         ca: { secret: { name: {{ $.Values.tlsSecretName }}, key: {{ . }} } }
         {{- end }}
       {{- end }}
       relabelings:
-        # As the rules in examples/monitoring know them.
+        # The rules in examples/monitoring expect these labels.
         - { targetLabel: job, replacement: rotunda }
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
 {{- end }}

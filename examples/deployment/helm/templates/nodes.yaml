@@ -20,7 +20,7 @@ spec:
     metadata:
       labels: { app: {{ $name }} }
       {{- if not .Values.requireAuth }}
-      # Whoever goes by these has no token to show.
+      # Scrapers that use these annotations have no token.
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '7400', prometheus.io/scheme: {{ $scheme }} }
       {{- end }}
     spec:
