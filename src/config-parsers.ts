@@ -280,7 +280,7 @@ export function time(text: string): string {
 const QUOTED = /^(?:"([^"]+)"|'([^']+)'|[“„”]([^“”]+)[“”]|[‘‚’]([^‘’]+)[‘’])$/
 
 /** A sentence to follow the setting's name; undefined where the text may be meant as it is. */
-export function pasteMistake(text: string): string | undefined {
+function pasteMistake(text: string): string | undefined {
   if (/[\r\n]$/.test(text))
     return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with line ends of Unix (LF)`
   if (/\p{Cc}/u.test(text))

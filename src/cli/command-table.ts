@@ -172,7 +172,7 @@ export const KEY_COMMANDS: readonly Command[] = [
 
 const NAME: Operand = { name: 'NAME', check: label }
 
-export const CLUSTER_COMMANDS: readonly Command[] = [
+const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster add',
     synonyms: ['context', 'target', 'profile', 'remote', 'config'],
@@ -220,9 +220,9 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
 /** What rotunda can be told to do. The code of a command is loaded when it is run, so that none pays for the others. */
 
 /** The exit code: 0 done (or stopped as asked), 1 a fault. Usage errors are thrown and become 2. */
-export type Run = (invocation: Invocation) => Promise<number>
+type Run = (invocation: Invocation) => Promise<number>
 
-export interface Operand {
+interface Operand {
   readonly name: string
   /** Refuses what cannot be meant; what it gives back is not looked at. */
   readonly check?: (text: string) => unknown

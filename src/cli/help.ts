@@ -68,7 +68,7 @@ function description(key: SettingKey): string {
 }
 
 /** What holds without the setting, in words or as one would write it. */
-export function defaultText(key: SettingKey): string | undefined {
+function defaultText(key: SettingKey): string | undefined {
   const { fallback, without } = setting(key)
   return fallback ?? without
 }

@@ -17,7 +17,7 @@ import { nearest } from './nearest.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
 import { type Clusters, clustersPath, load, SAVED_SETTINGS } from './saved-clusters.js'
 
-export interface SettingSources {
+interface SettingSources {
   readonly env: Environment
   readonly readBytes: (path: string) => Uint8Array
 }
@@ -213,10 +213,10 @@ export function givenValue(where: string, key: SettingKey, value: unknown): read
 
 /** Settings from the environment: ROTUNDA_ and the flag's name. */
 
-export type Environment = Readonly<Record<string, string | undefined>>
+type Environment = Readonly<Record<string, string | undefined>>
 
 /** An empty variable counts as none, as is the custom. */
-export function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<SettingKey, Given> {
+function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<SettingKey, Given> {
   const found = new Map<SettingKey, Given>()
   for (const key of keys) {
     const variable = environmentVariable(setting(key))
@@ -227,7 +227,7 @@ export function fromEnvironment(keys: readonly SettingKey[], env: Environment): 
 }
 
 /** A sentence for each variable that somebody meant for us, and that nothing reads. */
-export function unknownVariables(env: Environment): string[] {
+function unknownVariables(env: Environment): string[] {
   const known = [TOKEN_VARIABLE, ...settingKeys.map((key) => environmentVariable(setting(key)))]
   // Names of variables have no case on Windows.
   const isKnown = (name: string) => known.includes(process.platform === 'win32' ? name.toUpperCase() : name)
@@ -311,7 +311,7 @@ type Layer = ReadonlyMap<SettingKey, Given>
  * The layers, the highest first, with one more for what is remembered of the cluster that is asked. It goes below the layer that names it. Where a URL is given higher up it is
  * left out as a whole: what opens one cluster is not shown to another.
  */
-export function withCluster(layers: readonly Layer[], load: () => Clusters): readonly Layer[] {
+function withCluster(layers: readonly Layer[], load: () => Clusters): readonly Layer[] {
   const place = layers.findIndex((layer) => layer.has('url') || layer.has('cluster'))
   const [url, named] = [layers[place]?.get('url'), layers[place]?.get('cluster')]
   if (url !== undefined && named !== undefined)

@@ -26,7 +26,7 @@ export interface Explained {
   readonly replicas: readonly Replica[]
 }
 
-export interface Lettered {
+interface Lettered {
   readonly letter: string
   readonly version: Version
 }

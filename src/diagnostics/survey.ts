@@ -38,7 +38,7 @@ export interface View {
 }
 
 /** Asks for GET /v1/cluster, of the member with this id or of whoever is asked. Undefined: it did not answer in time. */
-export type Ask = (member: string | undefined) => Promise<View | undefined>
+type Ask = (member: string | undefined) => Promise<View | undefined>
 
 /** A large cluster is not asked all at once: all answers come through one node. */
 const AT_ONCE = 16

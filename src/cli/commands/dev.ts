@@ -151,11 +151,11 @@ function printReady(plans: readonly NodePlan[], supervisor: Supervisor): void {
 /** Where the nodes of a development cluster live: names, ports, directories. The same directory gives the same plan again. */
 
 /** Where the nodes talk to each other. */
-export const HOST = '127.0.0.1'
+const HOST = '127.0.0.1'
 /** How far above a node's port for clients its port for the other nodes is, if that one is free. */
 const PEER_PORT_DISTANCE = 100
 
-export interface NodePlan {
+interface NodePlan {
   readonly name: string
   readonly port: number
   /** Where clients on this machine reach it. */
@@ -166,7 +166,7 @@ export interface NodePlan {
   readonly hasHistory: boolean
 }
 
-export interface PlanOptions {
+interface PlanOptions {
   readonly root: string
   readonly nodes: number
   readonly firstPort: number
@@ -198,7 +198,7 @@ export async function planNodes({ root, nodes, firstPort, host }: PlanOptions): 
 }
 
 /** The address itself, and loopback for "all addresses". */
-export function connectableHost(host: string): string {
+function connectableHost(host: string): string {
   if (!isWildcard(host)) return host
   return host === '0.0.0.0' ? HOST : '::1'
 }
@@ -252,7 +252,7 @@ const ASK_EVERY_MS = 40
 const REPORT_EVERY_MS = 10_000
 
 /** Resolves once every one of these nodes is ready and sees all of them up, or when aborted. Rejects never. */
-export async function untilReady(
+async function untilReady(
   plans: readonly NodePlan[],
   signal: AbortSignal,
   stillWaiting: (what: string) => void,
@@ -306,7 +306,7 @@ const RESTART_DELAY_MS = 5_000
 const STABLE_UPTIME_MS = 10_000
 const MAX_QUICK_EXITS = 3
 
-export interface SupervisorOptions {
+interface SupervisorOptions {
   readonly plans: readonly NodePlan[]
   readonly flags: (plan: NodePlan) => readonly string[]
   /** Settings that must not show in the process list. */
@@ -318,7 +318,7 @@ export interface SupervisorOptions {
 
 const LEVELS = ['debug', 'info', 'warn', 'error']
 
-export class Supervisor {
+class Supervisor {
   readonly #options: SupervisorOptions
   readonly #nodes = new Map<string, NodeProcess>()
   readonly #quickDeaths = new Map<string, number>()
@@ -421,14 +421,14 @@ const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.
 /** A node ends its requests in flight within 10 s; past this it hangs. */
 const TIMEOUT_MS = 15_000
 
-export interface LogLine {
+interface LogLine {
   readonly level: string
   readonly event: string
   /** The whole line, JSON. */
   readonly text: string
 }
 
-export interface ProcessListener {
+interface ProcessListener {
   logged(line: LogLine): void
   /** A line that is not of the log: a crash, a fault. */
   said(line: string): void
@@ -436,7 +436,7 @@ export interface ProcessListener {
   ended(how: string, code: number | null): void
 }
 
-export class NodeProcess {
+class NodeProcess {
   readonly startedAtMs = performance.now()
   readonly #child: ChildProcess
   readonly #gone: Promise<void>

@@ -107,7 +107,7 @@ const UNWATCHED_MS = 3_000
 const STOP_TIMEOUT_MS = 60_000
 
 /** `member`: a name or id. Throws Fault if the cluster cannot be asked, or the process does not stop. */
-export async function untilLeft(
+async function untilLeft(
   member: string,
   recordedBy: string | undefined,
   { url, timeout, json: isSilent }: Invocation['settings'],

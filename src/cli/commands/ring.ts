@@ -56,7 +56,7 @@ export async function copies(invocation: Invocation): Promise<number> {
 }
 
 /** An operand that counts something. */
-export function wholeNumber(text: string, name: string): number {
+function wholeNumber(text: string, name: string): number {
   if (/^[1-9][0-9]{0,8}$/.test(text)) return Number(text)
   throw new UsageError(`${name} is a whole number from 1 on, not ${text}`)
 }

@@ -31,7 +31,7 @@ export async function start(invocation: Invocation): Promise<number> {
   return 0
 }
 
-export interface ServeOptions {
+interface ServeOptions {
   readonly config: NodeConfig
   /** Of its member, which share what the machine has, where this is a further one. Undefined: it is the first, and looks after the others. */
   readonly processes: number | undefined

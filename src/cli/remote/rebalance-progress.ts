@@ -50,7 +50,7 @@ export async function look(
   return answer.status === 200 && isFromMember(answer, member) ? answer : ask(url, httpRequest)
 }
 
-export interface ProgressReporter {
+interface ProgressReporter {
   show(move: MoveJson, arrived: TransferProgress | undefined): void | Promise<void>
   end(): void | Promise<void>
 }
@@ -77,7 +77,7 @@ const FULL = 1_000
 const CELLS = 16
 const EXIT_INTERRUPTED = 130
 
-export async function progressBar(): Promise<ProgressReporter> {
+async function progressBar(): Promise<ProgressReporter> {
   const { SingleBar } = await import('cli-progress')
   const stream = process.stdout
   const shown = new SingleBar({ format: '{bar} {text}', barsize: CELLS, hideCursor: true, stream })

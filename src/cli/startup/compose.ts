@@ -35,7 +35,7 @@ export interface ComposedNode {
 }
 
 /** The member that the node belongs to. */
-export interface Sharing {
+interface Sharing {
   /** They share what the machine has and what the operator allows. */
   readonly processes: number
   /** The others, where this process looks after them. */

@@ -49,7 +49,7 @@ const STOP_MS = 15_000
 /** One that hangs must not hide the others. */
 const METRICS_MS = 1_000
 
-export interface CoreProcessesDeps {
+interface CoreProcessesDeps {
   /** Of the member. */
   readonly config: NodeConfig
   readonly log: Log

@@ -13,7 +13,7 @@ const IDLE_SHARE = 0.05
 /** It has worked for so long since the last time, and may have left something to give back. */
 const WORKED_MS = 2_000
 
-export interface IdleMemoryPorts {
+interface IdleMemoryPorts {
   /** Processor time of this process so far. */
   usedMs(): number
   collect(): void

@@ -81,7 +81,7 @@ function whyNot(flag: string, address: HostPort, { code, message }: NodeJS.Errno
 }
 
 /** A port of this host that nobody listens on now. */
-export function freePort(host: string): Promise<number> {
+function freePort(host: string): Promise<number> {
   return listening(host, 0)
 }
 

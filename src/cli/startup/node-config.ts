@@ -9,7 +9,12 @@ import type { ReplacedMember } from '../../node/options.js'
 import type { EngineName } from '../../ports/engine.js'
 import { HELLO_TEXT_BYTES } from '../../wire/handshake.js'
 import { UsageError } from '../errors.js'
-import type { MysqlSettings } from './storage.js'
+
+export interface MysqlSettings {
+  readonly url: string
+  readonly passwordFile: string | undefined
+  readonly ca: string | undefined
+}
 
 export interface NodeConfig {
   readonly name: string

@@ -22,7 +22,7 @@ const STOP_TIMEOUT_MS = 20_000
 
 type End = 'asked' | StartFailure
 
-export interface Run {
+interface Run {
   readonly config: NodeConfig
   readonly secret: Secret
   readonly log: ProcessLog

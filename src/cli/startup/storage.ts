@@ -14,9 +14,9 @@ import type { SideFile, Space } from '../../ports/disk.js'
 import type { Engine } from '../../ports/engine.js'
 import { Fault, UsageError } from '../errors.js'
 import { claimDirectory } from './data-directory.js'
-import type { NodeConfig } from './node-config.js'
+import type { MysqlSettings, NodeConfig } from './node-config.js'
 
-export interface StoragePorts {
+interface StoragePorts {
   readonly engine: Engine
   readonly sideFile: SideFile
   readonly space: Space
@@ -46,10 +46,8 @@ export async function storagePorts(
       return { engine: rocksdb, ...(await onDisk(dataDirectory)), floorBytes }
     }
     case 'lmdb': {
-      const { loadLmdb } = await import('../../io/engines/lmdb.js')
+      const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../../io/engines/lmdb.js')
       await loadLmdb().catch(missing)
-      const { LmdbEngine } = await import('../../io/engines/lmdb.js')
-      const { LmdbSpace } = await import('../../io/engines/lmdb.js')
       const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
       const { sideFile, space } = await onDisk(dataDirectory)
       return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), floorBytes }
@@ -81,7 +79,7 @@ function missing({ message }: Error): never {
 }
 
 /** The table is named like the node. */
-export function mysqlTable({ name, mysql, durability }: NodeConfig): MysqlTable {
+function mysqlTable({ name, mysql, durability }: NodeConfig): MysqlTable {
   return { server: mysqlServer(mysql!), table: name, durable: durability !== 'os' }
 }
 
@@ -103,12 +101,6 @@ async function onDisk(dataDirectory: string): Promise<{ sideFile: SideFile; spac
 }
 
 /** How a node reaches its MySQL server: what the URL says, and the files with the password and the authorities. */
-
-export interface MysqlSettings {
-  readonly url: string
-  readonly passwordFile: string | undefined
-  readonly ca: string | undefined
-}
 
 const LONGEST_PASSWORD_BYTES = 1024
 const LONGEST_AUTHORITIES_BYTES = 4 * 1024 * 1024

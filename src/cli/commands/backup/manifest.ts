@@ -10,7 +10,7 @@ import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 const NAME = 'manifest.json'
 const FORMAT = 1
 
-export interface BackupMember {
+interface BackupMember {
   readonly id: string
   readonly name: string
   /** Null: it keeps none, or could not be asked. */
@@ -19,7 +19,7 @@ export interface BackupMember {
   readonly run?: string
 }
 
-export interface RangeSummary extends RangeEnd {
+interface RangeSummary extends RangeEnd {
   /** Two hex digits: the first byte of the row keys. */
   readonly range: string
   readonly name: string

@@ -26,13 +26,13 @@ const BLOCK = 1
 const END = 2
 export const PREFIX_BYTES = MAGIC.length + 8
 export const BLOCK_HEAD_BYTES = 21
-export const END_BYTES = 1 + 8 + 8 + 32 + 32
+const END_BYTES = 1 + 8 + 8 + 32 + 32
 const TEXT_BYTES = 64
 /** The longest head; the most that a block may hold: one object of the largest kind goes alone. */
 const MAX_HEAD_BYTES = 1024
 const MAX_BLOCK_BYTES = 64 * 1024 * 1024
 
-export interface RangeHead {
+interface RangeHead {
   /** Names of the backup and of the cluster, 32 hex digits each. */
   readonly backup: string
   readonly cluster: string
@@ -40,7 +40,7 @@ export interface RangeHead {
   readonly range: number
 }
 
-export interface BlockHead {
+interface BlockHead {
   readonly number: number
   readonly rows: number
   readonly length: number
@@ -120,7 +120,7 @@ export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'e
   return head
 }
 
-export function blockChecksum(rows: Uint8Array, seed: number): number {
+function blockChecksum(rows: Uint8Array, seed: number): number {
   return crc32c(rows, seed)
 }
 

@@ -169,7 +169,7 @@ function heldText(held: number, canTell: boolean): string {
  * taken of these are the members that were there then; in any other, a member that was there from the foundation.
  */
 
-export interface Outcome {
+interface Outcome {
   readonly written: number
   readonly known: number
   readonly held: number
@@ -185,7 +185,7 @@ const BATCH_MS = 60_000
 /** Rows that were refused or did not reach enough owners are sent again, so often. */
 const TRIES = 5
 
-export class RestoreTarget {
+class RestoreTarget {
   readonly #members: Members
   readonly #routes: readonly Route[]
   /** A member vouches for what it lets pass; else every key is looked at as one that may have been deleted. */
@@ -263,9 +263,9 @@ interface SavedProgress {
   readonly done: Readonly<Record<string, number>>
 }
 
-export type RestoreOf = Pick<SavedProgress, 'backup' | 'cluster' | 'allowReaped'>
+type RestoreOf = Pick<SavedProgress, 'backup' | 'cluster' | 'allowReaped'>
 
-export class RestoreProgress {
+class RestoreProgress {
   readonly #path: string
   readonly #of: RestoreOf
   readonly #begunMs: number

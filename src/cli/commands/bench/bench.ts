@@ -138,7 +138,7 @@ const SHOWN = { p50: 0.5, p90: 0.9, p99: 0.99, 'p99.9': 0.999 }
 const BUSY = 0.85
 const WINDOW_MS = 1_000
 
-export interface Circumstances {
+interface Circumstances {
   /** The share of the time in which this process computed. */
   readonly busy: number
   /** The cluster's address is one of this machine. */
@@ -146,7 +146,7 @@ export interface Circumstances {
 }
 
 /** The last second, for those who look on. */
-export function liveText(load: Load, seconds: number): () => string {
+function liveText(load: Load, seconds: number): () => string {
   let [sinceMs, answered] = [performance.now(), 0]
   let shown = ''
   return () => {

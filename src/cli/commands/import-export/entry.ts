@@ -242,7 +242,7 @@ function endOfText(json: string, start = json.indexOf('"')): number {
 
 const MAX_REPORTED = 20
 
-export interface SkippedEntry {
+interface SkippedEntry {
   /** A line, a file or a key. */
   readonly what: string
   readonly reason: string

@@ -73,7 +73,7 @@ const MAX_CONCURRENCY = 256
 /** Values that are read ahead take about so much, as far as the last ones tell. */
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
-export class Reader {
+class Reader {
   readonly #client: Client
   readonly #bucket: string
   readonly #sink: Sink

@@ -157,7 +157,7 @@ const FATAL_ERRORS = new Set(['UNAUTHENTICATED', 'FORBIDDEN'])
 const MAX_CONSECUTIVE_FAILURES = 64
 
 /** Something to be stored, or why it is not. */
-export type Item = {
+type Item = {
   /** Where it stands, for whoever looks for it: "line 3", or the path of a file. */
   readonly place: string
 } & (
@@ -260,7 +260,7 @@ export class Writer {
 
 /** The files below a directory as entries: the path is the key, the content the value. */
 
-export interface Found {
+interface Found {
   /** From the directory on, with slashes. */
   readonly path: Buffer
   /** Why it is none that can be stored. */
@@ -271,7 +271,7 @@ export interface Found {
 const SLASH = Buffer.from('/')
 
 /** In the order of their names. Names are bytes: not all of them are text. */
-export async function* filesIn(directory: Buffer, below = Buffer.alloc(0)): AsyncGenerator<Found> {
+async function* filesIn(directory: Buffer, below = Buffer.alloc(0)): AsyncGenerator<Found> {
   const entries = await readdir(below.length === 0 ? directory : Buffer.concat([directory, SLASH, below]), {
     encoding: 'buffer',
     withFileTypes: true,
@@ -328,7 +328,7 @@ const TYPES: Readonly<Record<string, string>> = {
   xml: 'application/xml',
 }
 
-export async function entryOf(directory: Buffer, path: Buffer): Promise<Entry> {
+async function entryOf(directory: Buffer, path: Buffer): Promise<Entry> {
   const value = await readFile(Buffer.concat([directory, SLASH, path]))
   return { key: path, versions: [{ value, contentType: typeOf(path.toString(), value) }] }
 }

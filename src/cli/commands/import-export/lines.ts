@@ -8,7 +8,7 @@ import { createGunzip } from 'node:zlib'
 import { limits } from '../../../limits.js'
 import { Fault } from '../../errors.js'
 
-export interface Line {
+interface Line {
   /** From 1, as editors count. */
   readonly number: number
   /** Undefined: it is not in UTF-8. */
