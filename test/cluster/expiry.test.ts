@@ -179,6 +179,21 @@ test.serial(
   },
 )
 
+test.serial('removal waits for a member that is away, and the lag shows it', async (t) => {
+  await ask('PUT', 'kv/away/k?ttl=3600&w=all', 'v')
+  await nodes.pop()!.stop()
+  aheadMs += 2 * HOUR_MS
+  // Past the next rewind of the index, which forgets where its first entry is.
+  await sleep(500)
+  await until('an owner tells a lag of an hour', async () => {
+    const metrics = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
+    return metrics.some((text) => Number(/^rotunda_expiry_lag_seconds\S* (.+)$/m.exec(text)?.[1]) > 3_000)
+  })
+  nodes.push(await start('n3'))
+  await untilStored('away/k', 0)
+  t.is((await ask('GET', 'kv/away/k')).status, 404)
+})
+
 test.serial('a single node that starts ten years ahead hides its values and keeps them', async (t) => {
   const live = async (years: number, act: (node: StartedNode) => Promise<unknown>) => {
     aheadMs = years * 8_760 * HOUR_MS

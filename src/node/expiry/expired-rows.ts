@@ -105,6 +105,13 @@ export class ExpiredRows {
     else this.pause()
   }
 
+  /** Backs off while a member is missing. The first entry is still read, so that `lagMs` tells how long it has waited. */
+  blocked(): void {
+    const { expiryIndex } = this.#deps.replica
+    this.pause()
+    if (expiryIndex.nextEndMs === 0) expiryIndex.read(0, 1, () => {})
+  }
+
   /** Backs off when nothing can be removed. */
   pause(): void {
     const nowMs = this.#deps.clock.monotonicMs()

@@ -220,7 +220,8 @@ export class TombstoneGc implements Service {
   #beginExpiry(): void {
     const { membership, guard, hasExpiry } = this.#deps
     const isPossible = guard.state === 'open' && membership.confirmed && hasExpiry()
-    if (!isPossible || this.#absent().length > 0) return this.expiredRows.pause()
+    if (!isPossible) return this.expiredRows.pause()
+    if (this.#absent().length > 0) return this.expiredRows.blocked()
     this.#readingCandidates = true
     this.expiredRows.find(this.#keysPerRound, (keys) => {
       this.#readingCandidates = false
@@ -284,6 +285,7 @@ export class TombstoneGc implements Service {
     this.#round = undefined
     this.counts.expired += collected.length
     governor.spend('reaping', collected.length / DROPS_PER_UNIT)
+    if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     this.expiredRows.finished(stoppedBy.length === 0)
     if (replica.tombstones.isHalfFull) this.expiredRows.pause()
   }
@@ -297,15 +299,18 @@ export class TombstoneGc implements Service {
     this.counts.collected += collected.length - pruned
     this.counts.pruned += pruned
     this.#deps.governor.spend('reaping', collected.length / DROPS_PER_UNIT)
-    if (stoppedBy.length > 0) {
-      this.counts.stopped++
-      const by = stoppedBy.map(({ member, reason }) => `${member}: ${reason}`)
-      log.debug('reaping-stopped', { by: by.join(', ') })
-    } else if (collected.length > 0) {
+    if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
+    else if (collected.length > 0) {
       log.debug('reaped', { keys: collected.length })
       // There may be more.
       this.#nextMs = 0
     }
+  }
+
+  #reportStopped(stoppedBy: GcOutcome['stoppedBy']): void {
+    this.counts.stopped++
+    const by = stoppedBy.map(({ member, reason }) => `${member}: ${reason}`)
+    this.#deps.log.debug('reaping-stopped', { by: by.join(', ') })
   }
 
   /** Runs one flush at a time. A caller that comes during a flush waits for the next one. */
