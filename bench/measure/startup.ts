@@ -17,7 +17,7 @@ export async function untilFirstPut(port: number): Promise<void> {
   }
 }
 
-/** True once the node answers 204; false while nobody listens there or it is not ready. */
+/** True once the node answers 204; false while it is not listening or not ready. */
 function putOnce(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port })
