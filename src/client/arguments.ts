@@ -45,9 +45,9 @@ function isTypo(one: string, other: string): boolean {
 export function checkOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
-  // The result of `get` may be passed on for its context.
-  if ('found' in options) return
   for (const name in options) {
+    // The result of `get` may be passed on for its context.
+    if (name === 'expiresAt' && 'found' in options) continue
     if (OPTIONS.has(name) || options[name as never] === undefined) continue
     const stem = stemOf(name)
     for (const option of OPTIONS) {

@@ -39,13 +39,14 @@ async function* inBatches<Item, Result>(
   work: (item: Item) => Promise<Result>,
 ): AsyncGenerator<Result[]> {
   const batch: Item[] = []
-  let size = FIRST_BATCH
+  const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
+  let size = Math.min(FIRST_BATCH, maxSize)
   const run = async (): Promise<Result[]> => {
     const deadline = caller.deadline(options)
     const calls = batch.splice(0).map(work)
     await Promise.allSettled(calls)
     const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
-    size = wasQuick ? Math.min(2 * size, AT_ONCE) : Math.ceil(size / 2)
+    size = wasQuick ? Math.min(2 * size, maxSize) : Math.ceil(size / 2)
     return Promise.all(calls)
   }
   for await (const item of items) if (batch.push(item) === size) yield run()

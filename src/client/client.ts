@@ -49,6 +49,7 @@ export interface CallOptions {
 
 /** What buckets need of a client. */
 export interface Caller {
+  readonly maxPending: number
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
   /** Returns a unique operation id, which makes retries of a write idempotent. */
@@ -138,7 +139,7 @@ export class Client implements Caller {
   admit(deadline: Deadline, bytes = 0, requests = 1): void {
     if (this.#closed !== undefined)
       throw new RotundaError({ code: 'CLOSED', message: 'the client was closed' })
-    if (this.#pending >= (this.#options.maxPending ?? Number.POSITIVE_INFINITY)) throw this.#overloaded('')
+    if (this.#pending >= this.maxPending) throw this.#overloaded('')
     this.charge(deadline, requests * CALL_BYTES + bytes)
     this.#pending++
   }
@@ -153,6 +154,10 @@ export class Client implements Caller {
   #overloaded(more: string): RotundaError {
     const message = `${this.#pending} calls of this client are under way${more}`
     return new RotundaError({ code: 'OVERLOADED', message, isRetryable: true })
+  }
+
+  get maxPending(): number {
+    return this.#options.maxPending ?? Number.POSITIVE_INFINITY
   }
 
   release(deadline: Deadline): void {

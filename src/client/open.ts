@@ -40,6 +40,7 @@ function checkClientOptions(options: ClientOptions): void {
   const { token, transport, maxPending, onEvent } = options
   checkOption('token', token, /string|function/.test(typeof token), 'a string or a function')
   checkOption('transport', transport, /^(websocket|http)$/.test(transport!), "'websocket' or 'http'")
+  checkOption('ttlMs', (options as { ttlMs?: unknown }).ttlMs, false, 'given to each write')
   checkOption('maxPending', maxPending, maxPending! >= 1, 'a number above 0')
   checkOption('onEvent', onEvent, !onEvent || typeof onEvent === 'function', 'a function')
 }

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { getEventListeners } from 'node:events'
 import test, { type ExecutionContext } from 'ava'
 import { Client } from '../../src/client/client.js'
-import { union } from '../../src/client/node.js'
+import { connect, union } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import type { Fields } from '../../src/client/target.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
@@ -313,4 +313,17 @@ test('the function of an update may write its own key after an await, too', asyn
     return ['outer']
   })
   t.deepEqual((await lists.get('k')).value?.toSorted(), ['again', 'inner', 'outer'])
+})
+
+test('bulk calls keep within maxPending, and a misplaced time to live is never ignored', async (t) => {
+  const node = await startNode({ name: 'bounded', engine: 'memory', listen: '127.0.0.1:0' })
+  t.teardown(() => node.stop())
+  const db = await connect(node.url, { maxPending: 5 })
+  t.teardown(() => db.close())
+  const bucket = db.bucket<number>('b')
+  await bucket.setMany(times(50, (index) => [`k${index}`, index] as const))
+  const read = await bucket.get('k49')
+  t.is(read.value, 49)
+  await t.throwsAsync(async () => bucket.put('k49', 0, { ...read, ttl: 5 } as never), { message: /ttlMs/ })
+  await t.throwsAsync(connect(node.url, { ttlMs: 5 } as never), { message: /each write/ })
 })
