@@ -481,10 +481,10 @@ export class MsgpackWriter {
   }
 
   #longText(text: string): void {
-    const room = text.length * 3
-    this.#reserve(room + 5)
+    const maxBytes = text.length * 3
+    this.#reserve(maxBytes + 5)
     // As long a head as the longest encoding may need; the text is written behind it, and its length last.
-    const headBytes = room < 0x100 ? 2 : room < 0x10000 ? 3 : 5
+    const headBytes = maxBytes < 0x100 ? 2 : maxBytes < 0x10000 ? 3 : 5
     const at = this.#at
     const length = this.#texts.write(text, this.#bytes, at + headBytes)
     this.#bytes[at] = headBytes === 2 ? 0xd9 : headBytes === 3 ? 0xda : 0xdb

@@ -17,7 +17,7 @@ import { until } from './until.js'
 
 const BUCKET = 'b'
 /** A tombstone is left alone for fifteen seconds, and a round begins every five or so. */
-const REAPED_MS = 90_000
+const COLLECTED_MS = 90_000
 const PATIENCE = { timeoutMs: 110_000 }
 
 async function put(node: TestNode, key: string, body: string, context?: string): Promise<void> {
@@ -210,7 +210,7 @@ test.serial(
       'all tombstones are gone',
       async () =>
         (await Promise.all(nodes.map((node) => node.metric('tombstones')))).every((each) => each === 0),
-      REAPED_MS,
+      COLLECTED_MS,
     )
     const refused = await command('restore', copy, n3)
     t.is(refused.code, 1)

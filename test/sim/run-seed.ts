@@ -4,11 +4,11 @@ import { makeNode } from './node-maker.js'
 import { Simulation, type Verdict } from './simulation.js'
 import { type ConfigOverrides, configure } from './swarm.js'
 
-export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepStory = false): Verdict {
+export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepTranscript = false): Verdict {
   const config = configure(seed, overrides)
   const lift = ban()
   try {
-    return new Simulation(config, makeNode(config), keepStory).run()
+    return new Simulation(config, makeNode(config), keepTranscript).run()
   } finally {
     lift()
   }

@@ -71,10 +71,10 @@ export class Simulation {
   readonly #prng: Prng
   readonly #sessions: ExpiryScenario | undefined
 
-  constructor(config: Config, make: NodeMaker, keepStory = false) {
+  constructor(config: Config, make: NodeMaker, keepTranscript = false) {
     this.#config = config
     this.#prng = new Prng(`seed ${config.seed}`)
-    this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepStory))
+    this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepTranscript))
     const asked = config.unbudgeted ? WITHOUT_BUDGET : undefined
     this.#violations = new Violations(() => this.#timeline.nowMs, asked)
     const book = new RowBook(this.#ledger, this.#violations)

@@ -16,7 +16,7 @@ const KEY = rowKeyOf('k')
 class Scene {
   readonly world: World
   readonly hints: Hints
-  readonly settled: string[] = []
+  readonly committed: string[] = []
 
   constructor(disk?: Disk, hintBytes = 10_000) {
     this.world = new World(disk)
@@ -33,7 +33,7 @@ class Scene {
   }
 
   #effect(effect: Exclude<HintEffect, { kind: 'read-record' }>): void {
-    if (effect.kind === 'committed') this.settled.push(effect.fault ?? 'ok')
+    if (effect.kind === 'committed') this.committed.push(effect.fault ?? 'ok')
   }
 
   /** Until everything asked for is on the disk. */
@@ -80,7 +80,7 @@ test('record and hints are in one batch; what is kept can be found by key and by
   t.false(scene.hints.mayHold(KEY))
   scene.keep('one', A, B)
   t.is(scene.world.engine.calls.filter((call) => call.startsWith('batch')).length, 1)
-  t.deepEqual(scene.settled, ['ok'])
+  t.deepEqual(scene.committed, ['ok'])
   const kept = scene.read()
   t.true(typeof kept === 'object')
   if (typeof kept !== 'object') return

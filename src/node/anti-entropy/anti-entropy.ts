@@ -307,8 +307,8 @@ export class AntiEntropy implements Service {
   #waitsForTransfer({ peer, partitions }: Chunk, nowMs: number): boolean {
     const { ring, self } = this.#deps.membership
     const isInTransfer = (partition: number): boolean => {
-      const settled = ring.moving.get(partition)?.current
-      return settled !== undefined && !(settled.includes(self) && settled.includes(peer))
+      const current = ring.moving.get(partition)?.current
+      return current !== undefined && !(current.includes(self) && current.includes(peer))
     }
     if (ring.moving.size === 0 || !partitions.some(isInTransfer)) return false
     const sinceMs = this.#dueMs.get(peer) ?? nowMs
