@@ -1,7 +1,10 @@
 import type { Server, Socket } from 'node:net'
 import { hasRoutingBytes } from './core-address.js'
 
-/** Waits for a connection's first bytes, which say what it speaks and for which process it is, and takes them out. One that ends before has gone. */
+/**
+ * Consumes a connection's first bytes, which identify its protocol and target process. Destroys a connection that ends
+ * earlier.
+ */
 export function readFirstBytes(socket: Socket, then: (begun: Buffer) => void): void {
   const silent = (): void => void socket.destroy()
   let begun: Buffer = Buffer.alloc(0)
@@ -18,7 +21,7 @@ export function readFirstBytes(socket: Socket, then: (begun: Buffer) => void): v
   socket.once('end', silent)
 }
 
-/** What Node's types do not know. */
+/** A field of `Server` that Node's types omit. */
 interface Counting {
   _connections: number
 }

@@ -1,4 +1,7 @@
-/** From the text of a setting to its value. Each parser throws a UsageError that goes on after the setting's name: "--n" + " wants …". */
+/**
+ * Parsers for the settings in config.ts. Each throws a UsageError whose message follows the setting's name: "--n" + "
+ * wants …".
+ */
 
 import { existsSync } from 'node:fs'
 import { BlockList, isIP } from 'node:net'
@@ -27,7 +30,7 @@ export function hostPortText({ host, port }: HostPort): string {
 
 const WANTED_ADDRESS = 'HOST:PORT, such as 127.0.0.1:7400 or [::1]:7400'
 
-/** Any letters, digits, dots and hyphens may be a name of a host; whether it is one shows when it is looked up. */
+/** Deliberately loose: the DNS lookup decides whether the host exists. */
 const HOST_NAME = /^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_.])?$/
 
 export function hostPort(text: string): HostPort {
@@ -42,7 +45,7 @@ export function hostPort(text: string): HostPort {
   return known ? { host, port } : wants(WANTED_ADDRESS, text)
 }
 
-/** `fe80::1%eth0`: it means something on this machine alone, and clients are told URLs. */
+/** A zone, as in `fe80::1%eth0`, is local to this host and cannot appear in the URLs that clients get. */
 function refuseZone(host: string): void {
   const zone = isIP(host) === 6 && /%.*/.exec(host)?.[0]
   if (zone)
@@ -51,7 +54,7 @@ function refuseZone(host: string): void {
     )
 }
 
-/** An address or a name of this machine to listen at, without a port. */
+/** An address or host name, without a port. */
 export function listenHost(text: string): string {
   const host = /^\[(.*)\]$/.exec(text)?.[1] ?? text
   return hostAlone(host) ?? wants('an address or name without a port, such as 0.0.0.0', text)
@@ -62,7 +65,7 @@ function hostAlone(text: string): string | undefined {
   return HOST_NAME.test(text) || isIP(text) !== 0 ? text : undefined
 }
 
-/** An address that others are told: port 0 makes no sense there. */
+/** An address that others connect to, so port 0 is refused. */
 export function reachableHostPort(text: string): HostPort {
   const address = hostPort(text)
   return address.port === 0 ? wants('a port from 1 to 65535', text) : address
@@ -97,7 +100,7 @@ function webOrigin(text: string): string | undefined {
   const match = /^([a-z][a-z0-9+.-]*):\/\/([^/?#@*\s]+)\/?$/i.exec(text)
   if (match === null || !URL.canParse(text)) return undefined
   const scheme = match[1]!.toLowerCase()
-  // Browsers leave the usual port out. Pages of apps and extensions have schemes of their own, whose names are taken as they are.
+  // Browsers omit the default port. Origins with the custom schemes of apps and extensions stay unchanged.
   return /^https?$/.test(scheme) ? new URL(text).origin : `${scheme}://${match[2]}`
 }
 
@@ -105,14 +108,14 @@ const loopback = new BlockList()
 loopback.addSubnet('127.0.0.0', 8, 'ipv4')
 loopback.addAddress('::1', 'ipv6')
 
-/** 127.0.0.0/8, ::1 and the name localhost: nobody on another machine reaches them. */
+/** 127.0.0.0/8, ::1 or localhost. */
 export function isLoopback(host: string): boolean {
   const version = isIP(host)
   if (version === 0) return host.toLowerCase() === 'localhost'
   return loopback.check(host, version === 4 ? 'ipv4' : 'ipv6')
 }
 
-/** Addresses that mean "all of this machine's": something to listen on, nothing to connect to. */
+/** True for "all interfaces", which one can listen on but not connect to. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || (isIP(host) === 6 && new URL(`http://[${host}]`).hostname === '[::]')
 }
@@ -124,7 +127,7 @@ export function integer(min: number, max: number): Parser<number> {
   }
 }
 
-/** Of processor cores, or all that this process may use. */
+/** A number, or `auto` for all cores that this process may use. */
 export function coreCount(text: string): number {
   return text === 'auto' ? usableCores() : integer(1, limits.cores)(text)
 }
@@ -187,7 +190,7 @@ export function timeToLive(text: string): number | 'none' {
     : wants(`a time from 1ms to ten years, such as 90s, 30m or 12h, or none`, text)
 }
 
-/** In any letter case: LOG_LEVEL=INFO is the custom elsewhere. The choices are in small letters. */
+/** Ignores case, since LOG_LEVEL=INFO is common elsewhere. The choices must be lower case. */
 export function oneOf<const T extends string>(...choices: readonly T[]): Parser<T> {
   return (text) =>
     choices.find((choice) => choice === text.toLowerCase()) ?? wants(`one of ${choices.join(', ')}`, text)
@@ -207,7 +210,7 @@ export function headerText(text: string): string {
   return /^[\t\x20-\x7e]+$/.test(text) ? text : wants('visible ASCII characters', text)
 }
 
-/** The name or id of a member, as far as it can be told without the cluster. */
+/** A member's name or id. Only the syntax is checked. */
 export function memberName(text: string): string {
   return headerText(cleanText(text))
 }
@@ -229,14 +232,14 @@ export function toggle(text: string): boolean {
   }
 }
 
-/** R or W of one request; whether a number is within N is for the node to say. */
+/** R or W of one request. The node checks it against N. */
 export function quorum(text: string): string {
   return /^([1-9]\d?|one|quorum|all)$/.test(text)
     ? text
     : wants('a number of nodes, or one, quorum, all', text)
 }
 
-/** `host:port` will do. What would be taken for a host and is none is refused here, not looked up: a port alone, `http:/host`. */
+/** Also accepts `host:port`. Refuses typos that would otherwise be looked up as hosts: a bare port, `http:/host`. */
 export function nodeUrl(text: string): URL {
   refuseZone(/\[([^\]]*)\]/.exec(text)?.[1]?.replace('%25', '%') ?? '')
   const full = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`
@@ -253,7 +256,7 @@ export function metaPair(text: string): readonly (readonly [string, string])[] {
   return match === null ? wants('NAME=VALUE of ASCII characters', text) : [[match[1]!, match[2]!]]
 }
 
-/** Of an API token. */
+/** The scopes of an API token. */
 export function scopes(text: string): readonly string[] {
   const each = text.split(',')
   const bad = each.find((scope) => parseScope(scope) === undefined)
@@ -265,7 +268,7 @@ export function scopes(text: string): readonly string[] {
       )
 }
 
-/** A time as ISO 8601 has it, in that form whole; a day begins at midnight UTC. */
+/** Normalises an ISO 8601 time. A date alone means midnight UTC. */
 export function time(text: string): string {
   const ms = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/.test(text)
     ? Date.parse(text)
@@ -275,11 +278,12 @@ export function time(text: string): string {
     : new Date(ms).toISOString()
 }
 
-/** What gets into a value without being meant: the quotes of a file whose reader keeps them, the line end of a file from Windows. */
-
 const QUOTED = /^(?:"([^"]+)"|'([^']+)'|[“„”]([^“”]+)[“”]|[‘‚’]([^‘’]+)[‘’])$/
 
-/** A sentence to follow the setting's name; undefined where the text may be meant as it is. */
+/**
+ * Detects leftovers from env files and editors: quotes, Windows line ends, control characters. Returns a message to
+ * follow the setting's name.
+ */
 function pasteMistake(text: string): string | undefined {
   if (/[\r\n]$/.test(text))
     return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with line ends of Unix (LF)`
@@ -291,7 +295,7 @@ function pasteMistake(text: string): string | undefined {
   return inner === undefined ? undefined : `has quotes around it: write only ${inner}`
 }
 
-/** A text that is taken as it is, but for what nobody means. Throws UsageError. */
+/** Returns the text unchanged. Throws UsageError if it has a paste mistake. */
 export function cleanText(text: string): string {
   const mistake = pasteMistake(text)
   if (mistake !== undefined) throw new UsageError(mistake)
@@ -299,8 +303,8 @@ export function cleanText(text: string): string {
 }
 
 /**
- * A path that somebody means. What a shell, a compose file or an editor has left in it would be made as a directory of that name beside the right one, without a
- * word. Where there is one already it may hold data, so that is said first.
+ * Refuses paths with leftovers from a shell, compose file or editor, which would silently create a second directory.
+ * If that directory exists already it may hold data, and the message says so.
  */
 export function path(text: string): string {
   if (text === '') throw new UsageError('wants a path, not ""')
@@ -316,7 +320,7 @@ export function path(text: string): string {
   throw new UsageError(`${mistake}${there}`)
 }
 
-/** Names that are rare, but may be meant. */
+/** Detects names that are suspicious but may be intended. */
 function unexpanded(text: string): string | undefined {
   if (text !== text.trim()) return 'with a space around it: take that away'
   if (/^~([/\\]|$)/.test(text)) return 'in which no shell has replaced the ~: write the whole path'
@@ -324,11 +328,9 @@ function unexpanded(text: string): string | undefined {
   return undefined
 }
 
-/** `mysql://USER:PASSWORD@HOST:PORT/DATABASE`. */
-
 const MYSQL_PORT = 3306
 
-/** Leaves the text as it is. Never shows it, since there may be a password in it. */
+/** Validates `mysql://USER:PASSWORD@HOST:PORT/DATABASE`. The error never quotes the text, which may hold a password. */
 export function mysqlUrl(text: string): string {
   if (parseMysqlUrl(text) === undefined)
     throw new UsageError(
@@ -337,14 +339,14 @@ export function mysqlUrl(text: string): string {
   return text
 }
 
-/** What a good URL says; undefined for others. */
+/** Undefined if the URL is invalid. */
 export function parseMysqlUrl(text: string): MysqlServer | undefined {
   if (!/^mysql:\/\//i.test(text) || !URL.canParse(text)) return undefined
   const { hostname, port, pathname, searchParams, username, password, hash } = new URL(text)
   const [socketPath, ...others] = searchParams.values()
   const isKnown = [...searchParams.keys()].every((name) => name === 'socket') && others.length === 0
   const host = hostname.replace(/^\[(.*)\]$/, '$1')
-  // A number alone would be an address, though hardly the one that was meant.
+  // A bare number would parse as an address, but hardly the intended one.
   const isHost = isIP(host) !== 0 || (HOST_NAME.test(host) && !/^(\d+\.?)+$|^0x/i.test(host))
   try {
     const [user, secret, database] = [username, password, pathname.slice(1)].map(decodeURIComponent)

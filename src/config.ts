@@ -37,16 +37,16 @@ import { limits } from './limits.js'
 export interface Setting<T = unknown> {
   /** Without its two hyphens. The environment variable and the key follow from it. */
   readonly flag: string
-  /** What these follow from instead, where a flag means another thing to one command. */
+  /** Replaces `flag` in the variable and key, if one command uses the flag with another meaning. */
   readonly longName?: string
-  /** What stands for the value in --help; absent = a switch that takes none. */
+  /** The placeholder for the value in --help. Absent for a switch. */
   readonly shape?: string
   /** One sentence. */
   readonly help: string
   readonly parse: Parser<T>
-  /** In the form a user would write it, put through `parse` like any other. */
+  /** The default, as a user would write it. It goes through `parse` too. */
   readonly fallback?: string
-  /** What happens without it, where there is no one value to name. */
+  /** Describes the default if it is not a single value. */
   readonly without?: string
   /** May be given several times; the parsed lists are joined. */
   readonly repeats?: true
@@ -633,11 +633,11 @@ export type Settings = { readonly [Key in SettingKey]: ValueOf<Table[Key]> }
 
 export interface Invocation {
   readonly settings: Settings
-  /** The settings that someone gave, in any of the three ways. */
+  /** The settings that were set by flag, environment or file. */
   readonly given: ReadonlySet<SettingKey>
-  /** As many as the command wants, at least those that are not optional. */
+  /** Their number is already checked against the command. */
   readonly operands: readonly string[]
-  /** Sentences about what was given, works, and is hardly meant. */
+  /** Warnings about input that works but is probably a mistake. */
   readonly warnings: readonly string[]
 }
 

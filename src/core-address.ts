@@ -1,20 +1,20 @@
 /**
- * A member that uses several cores has one port for clients and one for other nodes, at which its first process listens. The others are reached there, too: their addresses have their
- * number for a path, `host:7400/2`, and so has every URL that is made of one. The first process reads the number, and hands the connection over. Within TLS it cannot read the path; there the
- * number stands in the protocols that the dialler offers (ALPN, RFC 7301).
+ * Addresses of the processes of a multi-core member. Its primary process listens on the client port and the peer port.
+ * A worker's address, and every URL built from it, has the worker's number as a path: `host:7400/2`. The primary reads
+ * the number and hands the socket off. TLS hides the path, so there the number is sent by ALPN (RFC 7301).
  */
 
-/** Of further processes alone: the first one's address has no path. */
+/** The primary's address has no path. */
 export function coreAddress(address: string, number = 1): string {
   return number === 1 ? address : `${address}/${number}`
 }
 
-/** Of an address; undefined where it names no process. */
+/** The process number in an address, if any. */
 export function coreOf(address: string): number | undefined {
   return numberBy(/^[^/]+\/([1-9]\d{0,2})$/, address)
 }
 
-/** Of the target of a request, which goes on behind it. */
+/** The process number at the start of a request target, if any. */
 export function coreIn(target: string): number | undefined {
   return numberBy(/^\/([1-9]\d{0,2})\//, target)
 }
@@ -24,7 +24,7 @@ function numberBy(pattern: RegExp, text: string): number | undefined {
   return number === undefined ? undefined : Number(number)
 }
 
-/** What a dialler offers within TLS to reach this process. */
+/** The ALPN protocol that selects this process. */
 export function coreProtocol(number: number): string {
   return `rotunda/${number}`
 }
@@ -34,13 +34,13 @@ const RECORD_HEAD_BYTES = 5
 const CLIENT_HELLO = 1
 const PROTOCOLS = 16
 
-/** Whether all is there that `requestedCore` reads: within TLS the first record. */
+/** True once `requestedCore` has enough bytes. With TLS it needs the whole first record. */
 export function hasRoutingBytes(begun: Buffer): boolean {
   if (begun[0] !== HANDSHAKE) return begun.length > 0
   return begun.length >= RECORD_HEAD_BYTES && begun.length >= RECORD_HEAD_BYTES + begun.readUInt16BE(3)
 }
 
-/** The process that a connection is meant for, by its first bytes. Undefined: none is named. */
+/** The process that a connection's first bytes name, if any. */
 export function requestedCore(begun: Buffer): number | undefined {
   if (begun[0] !== HANDSHAKE) return numberBy(/^[A-Z]+ \/([1-9]\d{0,2})\//, begun.toString('latin1', 0, 16))
   return protocolsOffered(begun)
@@ -53,7 +53,7 @@ export function asksForValue(begun: Buffer): boolean {
   return /^(GET|HEAD|PUT|DELETE) \/v1\/kv/.test(begun.toString('latin1', 0, 16))
 }
 
-/** Reads on within bounds, and stops where there is nothing more. */
+/** A reader that returns zeros or empty buffers past the end. */
 class Cursor {
   readonly #bytes: Buffer
   #at = 0
@@ -78,12 +78,12 @@ class Cursor {
   }
 }
 
-/** Of a ClientHello (RFC 8446, 4.1.2). Anything else offers none. */
+/** The ALPN protocols of a ClientHello (RFC 8446, 4.1.2). Empty for other input. */
 function protocolsOffered(begun: Buffer): string[] {
   if (begun.length < RECORD_HEAD_BYTES) return []
   const hello = new Cursor(begun.subarray(RECORD_HEAD_BYTES, RECORD_HEAD_BYTES + begun.readUInt16BE(3)))
   if (hello.number(1) !== CLIENT_HELLO) return []
-  // Its length, the version and the random bytes; then the session, the ciphers and the ways to compress.
+  // Skip length, version and random bytes, then session id, cipher suites and compression methods.
   hello.take(3 + 2 + 32)
   hello.take(hello.number(1))
   hello.take(hello.number(2))

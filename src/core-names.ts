@@ -1,11 +1,14 @@
-/** What the processes of a member are called that uses several cores: n1, n1/2, n1/3. No name that people choose has a slash. */
+/**
+ * Process names of a multi-core member: n1 is the primary, n1/2 and n1/3 are workers. Names chosen by users cannot
+ * contain a slash.
+ */
 
-/** `number`: 2 for the first that is not the member itself. */
+/** The first worker has number 2. */
 export function coreName(member: string, number: number): string {
   return `${member}/${number}`
 }
 
-/** Whether it is a further process of a member, and no member itself. */
+/** True for the name of a worker process. */
 export function isCoreName(name: string): boolean {
   return name.includes('/')
 }
@@ -15,7 +18,7 @@ export function hostName(process: string): string {
   return process.split('/')[0]!
 }
 
-/** Of a further process. */
+/** For workers only. */
 export function coreNumber(name: string): number {
   return Number(name.split('/')[1])
 }

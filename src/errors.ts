@@ -7,7 +7,7 @@ export interface ErrorKind {
   readonly status: number
   /** May the same request, unchanged, succeed later? */
   readonly retry: boolean
-  /** May a write that was answered so exist, now or later? False = it certainly changed nothing. */
+  /** True if a write with this error may still take effect. False if it certainly changed nothing. */
   readonly mayBeWritten: boolean
   readonly sentence: string
 }
@@ -162,7 +162,7 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS
 
-/** What a NOT_FOUND says of a path that no route has: clients tell by it that their URL is wrong, and not what they look for. */
+/** The NOT_FOUND message for an unknown route. Clients use it to tell a wrong URL from a missing key. */
 export const NOTHING_AT_PATH = "Nothing of Rotunda's is at this path."
 
 /** Numbers that explain an error, such as `needed`, `got`, `n`, `limitBytes`. */
@@ -179,13 +179,13 @@ export class RotundaError extends Error {
   }
 }
 
-/** An error as a value: how machines and nodes say no. */
+/** An error as a value, returned by state machines and nodes. */
 export interface Failure {
   readonly status: 'error'
   readonly code: ErrorCode
   /** Replaces the table's sentence where something more precise can be said. */
   readonly message?: string
   readonly numbers?: ErrorNumbers
-  /** Certainly nobody began the write, where the code alone does not say so: another owner may be asked. */
+  /** The write certainly never started, whatever the code implies, so another owner may be tried. */
   readonly begun?: false
 }

@@ -1,4 +1,4 @@
-/** A first-in-first-out queue whose `shift` does not move what is left, however long it grows. Its bound is its owner's. */
+/** A queue with amortised constant-time `shift`. Its owner must bound its length. */
 export class Fifo<T> {
   #items: (T | undefined)[] = []
   #head = 0
@@ -25,7 +25,7 @@ export class Fifo<T> {
     return item
   }
 
-  /** Takes out those of which this is true, and gives them. */
+  /** Removes and returns the matching items. */
   remove(isOut: (item: T) => boolean): T[] {
     const out: T[] = []
     this.#items = this.#items.slice(this.#head).filter((item) => {
@@ -39,8 +39,8 @@ export class Fifo<T> {
 }
 
 /**
- * Takes everything out of a list that is filled and emptied again and again, and keeps its room. Item by item: setting `length` leaves
- * V8's compiled code for its runtime each time (measured: half a microsecond, several times a request).
+ * Empties a reused array and keeps its capacity. It pops, because setting `length` calls into V8's runtime (measured:
+ * half a microsecond, several times per request).
  */
 export function empty(list: unknown[]): void {
   while (list.length > 0) list.pop()

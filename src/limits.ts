@@ -3,7 +3,7 @@
 const KiB = 1024
 const MiB = 1024 * KiB
 
-/** What names of members and zones are made of: they appear in logs, metrics and host lists. */
+/** Valid names of members and zones, which appear in logs, metrics and host lists. */
 export const LABEL_PATTERN = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$'
 
 export const limits = {
@@ -19,7 +19,7 @@ export const limits = {
   operationBytes: 64,
   /** Content type, encoding and meta of one version together. */
   attributesBytes: 8 * KiB,
-  /** A context token of 250 actors stays under 8 KiB; the head has room for several. */
+  /** A context token of 250 actors stays under 8 KiB; the request head can hold several. */
   contextTokenBytes: 48 * KiB,
   headBytes: 64 * KiB,
   /** Request target: a bucket and a key with every byte percent-encoded, or a listing's prefix and cursor, need less. */
@@ -30,9 +30,9 @@ export const limits = {
   listPageKeysDefault: 100,
   /** Each bucket of a page costs every member a seek and a short listing. */
   listPageBuckets: 100,
-  /** Those listings at a time; a member runs its scans one after another. */
+  /** Concurrent listings for that page. A member runs its scans one after another. */
   bucketProbes: 8,
-  /** Calls of the database that one request for many keys has under way: enough to share a commit, a quarter of `minAdmittedRequests`. */
+  /** Concurrent database calls of one bulk request: enough to share a commit, a quarter of `minAdmittedRequests`. */
   bulkConcurrency: 64,
   /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */
   clearStepKeys: 500,
@@ -44,87 +44,102 @@ export const limits = {
   replicas: 15,
   /** Buckets that properties were ever set for, dropped ones included: with a thousand members the gossiped state still fits its frame. */
   buckets: 2_048,
-  /** Settings of buckets that wait to be written here. */
+  /** Bucket changes queued for the local disk. */
   bucketChanges: 256,
-  /** API tokens, revoked ones included, and bytes of all that is known of them: they fit a frame between nodes, also where several nodes made some at once. */
+  /**
+   * API tokens, revoked ones included, and their encoded size. They must fit one peer frame, even if several nodes
+   * create tokens at once.
+   */
   tokens: 4_096,
   tokensBytes: 512 * KiB,
   /** Tokens that ended long ago stay on the disk in case the clock is wrong. More than `tokensBytes`, so that all valid ones fit. */
   retiredTokensBytes: 768 * KiB,
-  /** Verified tokens that an edge remembers. */
+  /** Verified tokens that the server caches. */
   tokenCacheEntries: 1_024,
-  /** Scopes of one token, each with a prefix, and its name. */
+  /** Scopes per token, each with a prefix. */
   tokenScopes: 16,
   tokenNameBytes: 64,
-  /** Changes of tokens that wait to be written here. */
+  /** Token changes queued for the local disk. */
   tokenChanges: 256,
-  /** Whoever opens a WebSocket where tokens are asked for has shown a good one by then. */
+  /** If tokens are required, a WebSocket client must authenticate within this time. */
   socketAuthTimeoutMs: 30_000,
   /** Members of one cluster; the paper's full membership scales to hundreds. */
   members: 1_000,
   /** Processes of one member. */
   cores: 128,
-  /** A node that has learnt something tells so many others, chosen by chance: one in three thousand hears it from nobody, and learns it by digests within seconds. */
+  /**
+   * Gossip fan-out to random members. About one node in 3,000 misses a rumour, and catches up by digests within
+   * seconds.
+   */
   gossipPartners: 8,
-  /** A member that misses another one for so long dials the addresses that it was started with: longer than a restart takes. */
+  /** A member dials its seeds after another member has been missing this long. Longer than a restart takes. */
   seedsAfterMs: 15_000,
-  /** So long a cluster is young: what was begun by mistake is noticed within seconds of a call. */
+  /** How long a cluster counts as new. One created by mistake is detected within seconds of a connection. */
   youngClusterMs: 600_000,
-  /** Nodes that were there when their cluster began are waited for, so long at most, before clients write: a write before they are in would have fewer copies. */
+  /** Client writes wait at most this long for the founding nodes to join. An earlier write would get fewer replicas. */
   awaitFoundersMs: 10_000,
-  /** Requests of peers that wait for lists of owners to be adopted which are known here and not yet on the disk, bytes of their keys and objects (not of the frames that they came in), and for how long at the most. */
+  /**
+   * Peer requests that name owners this node has heard of but not saved yet wait until it has: at most this many, this
+   * many bytes (keys and objects, not frames), this long.
+   */
   deferredRequests: 4_096,
   deferredBytes: 16 * MiB,
   deferredMs: 100,
-  /** Of what members handed over, as it was last spelled, for each of the few spellings that are remembered. */
+  /** Size of each of the few caches of encoded transfer progress. */
   movesBytes: 4 * MiB,
-  /** Rumours that are known when they come again, from another side: some seconds' worth where many nodes start at once. */
+  /** Recent rumours kept to detect duplicates: a few seconds' worth when many nodes start at once. */
   rumoursRemembered: 256,
-  /** Slots of changes, and of facts, in the summary of a membership state that is compared: one kilobyte says which sixteenth of ten thousand entries differs. */
+  /**
+   * Slots for changes, and for facts, in a membership summary. One kilobyte tells which sixteenth of 10,000 entries
+   * differs.
+   */
   gossipSlots: 64,
-  /** Nodes remembered that this one does not talk to, for people to see, and for how long after the last attempt. */
+  /** Refused nodes listed for operators, and how long they stay after their last attempt. */
   refusedNodes: 16,
   refusedNodeMs: 600_000,
-  /** Requests one node coordinates at a time; beyond it they are shed before any work. */
+  /** Requests that one node coordinates at a time. More are rejected before any work. */
   requestsInFlight: 10_000,
   /**
-   * What input may wait before work on it begins, in the mean; beyond it requests of clients are held back. Three nodes that share a core are
-   * saturated at 4 ms; at 15 ms a request, which waits several times on its way, takes a tenth of a second.
+   * Target mean queueing delay, above which client requests are held back. Three nodes on one core saturate at 4 ms.
+   * At 15 ms a request, which queues several times, takes 100 ms.
    */
   queueTargetMs: 12,
-  /** Over how long that is judged: several collections of garbage, some thirty requests of a client. */
+  /** The window for that mean: several garbage collections, about 30 requests of a client. */
   queueIntervalMs: 250,
-  /** Requests of clients that are never held back for it: so few are not the reason why a node is late. */
+  /** This many client requests are always admitted: too few to be the cause of a delay. */
   minAdmittedRequests: 256,
   /**
-   * New connections wait unread while requests are held back: about this long (a health check must not take it for death), and then so many at a time are
-   * read, one look after the other.
+   * While requests are held back, new connections wait unread about this long, which must not fail a health check.
+   * Then `acceptsPerPoll` are read at a time.
    */
   acceptWaitMs: 250,
   acceptsPerPoll: 64,
-  /** Rows that peers want written, and keys that wait for a look-up, beyond which a replica says that it is overloaded. Some seconds' worth. */
+  /** Queued peer writes and key lookups above which a replica reports overload. A few seconds' worth. */
   replicaOperations: 16_384,
   replicaReads: 32_768,
-  /** It says so too while the disk has been behind for as long as this: writes that do not fit into the next batch. */
+  /** A replica also reports overload once its queued writes have exceeded one batch for this long. */
   diskBehindMs: 2_000,
-  /** Forwarded writes by which a frame that arrives again is known. */
+  /** Recent forwarded writes kept to detect duplicate frames. */
   forwardsRemembered: 1_024,
-  /** Requests that were answered and stay for stragglers: replicas that do not answer must not shed those that could be served. */
+  /**
+   * Answered requests that wait for slow replicas. Counted separately, so that a silent replica does not cause load
+   * shedding.
+   */
   requestsAnswered: 10_000,
-  /** Bytes of values that they hold: as much as a peer is behind that takes a second longer than the others. */
+  /** The value bytes that they hold: enough for a peer that lags by a second. */
   answeredBytes: 64 * MiB,
   /**
-   * A replica that holds another object than the coordinator shows it whole up to this size, which costs less than being asked once more; of a larger one it tells
-   * clock and dots first.
+   * A replica whose object differs from the coordinator's sends it whole up to this size, which is cheaper than
+   * another round trip. For larger ones it sends clock and dots first.
    */
   inlineObjectBytes: 4 * KiB,
-  /** Bytes of hints that a node keeps for others, counted once for each target: a share of the disk that a long outage cannot pass. */
+  /** Bytes of stored hints, counted once per target, so that a long outage cannot fill the disk. */
   hintBytes: 4 * 1024 * MiB,
-  /** Operations waiting in one key's lane: a hot key must not hold the memory of all. */
+  /** Operations in one key queue. A hot key must not use up the memory. */
   keyQueueOperations: 4_096,
   /** Values above this are large: their writes take turns. */
   largeValueBytes: 64 * KiB,
-  /** Large values that are being written at a time, and those that wait: with the first a disk and a network of a gigabyte a second are busy. */
+  /** Bytes of large writes in flight, and waiting. The first saturates a disk and network of 1 GB/s. */
   largeWriteBytes: 16 * MiB,
   largeWriteBytesWaiting: 128 * MiB,
   /** Bytes of values held by requests in flight. */
@@ -135,11 +150,17 @@ export const limits = {
   responseBytesCounted: 64 * KiB,
   /** Requests of one connection that wait for the answer to one before them. */
   pipelinedRequests: 100,
-  /** Client connections of one node at the most; where the process may open few files there are fewer (diagnostics/file-budget.ts). Each may hold a head of 64 KiB. */
+  /**
+   * Client connections per node; fewer under a low open-file limit (diagnostics/file-budget.ts). Each may hold a 64
+   * KiB request head.
+   */
   clientConnections: 10_000,
-  /** When all are taken, one that was idle for so long gives way to the next. A client that works asks more often; one that keeps a pool expects to lose some of it. */
+  /**
+   * At the connection limit, one that was idle this long is evicted for a new one. Active clients send more often, and
+   * pools expect to lose connections.
+   */
   idleEvictionMs: 1_000,
-  /** With room for fewer than this a start says that the process may open few files. */
+  /** A node warns at startup if its open-file limit allows fewer client connections than this. */
   clientConnectionsWarning: 1_000,
   /** Files of a node beside tables and connections: it idles with 27 of them, and compactions, backups and checks of tables open more. */
   ownFiles: 64,
@@ -147,84 +168,98 @@ export const limits = {
   tableFiles: 4_096,
   /** A request's head must be complete by then (slow-header attack), and so must the handshake of TLS before it. */
   headTimeoutMs: 10_000,
-  /** The files of a node's certificate are read again so often: a renewed one is in force soon, and it is two small files. */
+  /** How often the certificate files are re-read. They are two small files, and a renewal should apply soon. */
   certificateReloadMs: 5_000,
   /** A whole request must have arrived by then: 1 MiB at 20 KB/s. */
   requestTimeoutMs: 60_000,
-  /** How often the two above are looked at. */
+  /** How often `headTimeoutMs` and `requestTimeoutMs` are checked. */
   requestTimeoutCheckMs: 2_000,
   /** An open connection without a request is closed after this; above the 60 s at which common proxies give theirs up. */
   keepAliveMs: 72_000,
-  /** A day: no balancer keeps one for longer, and a client that has gone without a word is noticed by then. */
+  /** One day. No balancer keeps connections longer, and vanished clients are dropped by then. */
   maxKeepAliveSeconds: 86_400,
-  /** A connection on which nothing moves is closed; above `maxTimeoutMs`, for which an answer may take. */
+  /** A connection without traffic is closed after this. Longer than `maxTimeoutMs`, which a response may take. */
   idleSocketMs: 90_000,
   /** After a request was refused early, this much of its body is still taken, so that the client sees the answer and no reset. */
   lingerBytes: 9 * MiB,
   lingerMs: 2_000,
-  /** WebSocket connections of clients: bytes of a frame beside one value, and requests of one connection under way at a time. */
+  /** Client WebSockets: frame bytes in addition to one value, and requests in flight per connection. */
   socketFrameBytes: 4 * MiB,
   socketRequests: 1_024,
   /**
-   * Requests of one frame, four times what may be under way, and values in it: all of a frame is read and answered in one turn, and five million bytes that each are a value took seconds.
+   * Requests (four times `socketRequests`) and decoded values per frame. A frame is handled in one turn, and five
+   * million one-byte values took seconds.
    */
   socketFrameRequests: 4_096,
   socketFrameValues: 262_144,
   /**
-   * Pieces of one frame: fragments that its sender made, and portions in which they arrived. Each takes some hundred bytes beside its own; the largest frame arrives in
-   * fewer on every network.
+   * WebSocket fragments and received chunks per frame. Each has a few hundred bytes of overhead, and the largest frame
+   * needs fewer on any network.
    */
   socketFragments: 16_384,
   socketBufferedChunks: 32_768,
-  /** Answers that a connection has not taken yet, beyond which its requests are refused, and beyond twice of which it is closed at once; who has taken none of them for so long then is closed. */
+  /**
+   * Above this many unsent response bytes, a connection's requests are refused. It is closed at twice as many, or if
+   * it then reads nothing for `socketStalledMs`.
+   */
   socketUnsentBytes: 16 * MiB,
   socketStalledMs: 10_000,
-  /** So long any answer may wait for a client that takes nothing, though it goes on talking: 1 MiB at 17 KB/s. What it holds is missing to others. */
+  /**
+   * How long a response may wait for a client that sends but does not read: 1 MiB at 17 KB/s. It holds memory that
+   * others need.
+   */
   socketUnreadMs: 60_000,
   /** Answers of one turn go out in frames of about this size at the most, one larger answer alone. */
   socketAnswerBytes: MiB,
-  /** A client that said nothing for so long is asked whether it is there, and closed after twice that. */
+  /** A client is pinged after this much silence, and closed after twice as much. */
   socketPingMs: 30_000,
   /** The longest that balancers may need to notice that a node is about to stop. */
   maxDrainSeconds: 600,
   /** How long a closing node waits for requests in flight. */
   closeGraceMs: 10_000,
-  /** How long a closing node leaves connections open on which nothing was asked: a request may be on its way. */
+  /** How long a closing node leaves idle connections open, since a request may be in transit. */
   closeDrainMs: 300,
   /** Remembered spellings of an allowed Host. */
   hostCacheEntries: 256,
   /** Remembered encodings of a content type without more attributes. */
   contentTypes: 256,
-  /** Largest frame between peers on the data channel: an object of the largest value and siblings, and room for a batch around it. */
+  /** Largest frame on the peer data channel: the largest object with its siblings, plus a batch around it. */
   peerDataFrameBytes: 16 * MiB,
   /** Largest frame on the control channel: the gossiped state of a full cluster. */
   peerControlFrameBytes: MiB,
   /** A frame travels in pieces of at most this (header included), so that nothing waits longer than for one of them. */
   peerPieceBytes: 64 * KiB,
-  /** Large frames of one connection that are under way at a time, and their bytes: what a peer can make us hold while it never finishes. */
+  /**
+   * Incomplete large frames per connection, and their bytes. Bounds the memory held for a peer that never finishes
+   * them.
+   */
   peerPartialFrames: 8,
   peerPartialBytes: 32 * MiB,
   /**
-   * Values are given to a connection while less than this waits there for the peer. Enough to keep a fast network busy while the next ones are fetched; what waits
-   * behind it does so once for all peers, and not as a copy for each.
+   * A connection takes more values while less than this is queued, which keeps a fast network busy while the next are
+   * fetched. Further values wait once for all peers, without a copy for each.
    */
   peerCongestedBytes: 4 * MiB,
   /**
-   * Default send windows: bytes that may wait for one peer on one channel, the next frame included. On `data` what crowds it, one largest frame on top, and as much as a
-   * hundred thousand words. Whoever takes nothing for so long has lost its connection.
+   * Default send windows: queued bytes per peer and channel, the next frame included. `data` holds
+   * `peerCongestedBytes`, one largest frame and about 100,000 small messages. A peer that lets its window fill up
+   * loses the connection.
    */
   peerDataWindowBytes: 32 * MiB,
   peerControlWindowBytes: 4 * MiB,
-  /** Answers that were made and wait for a peer whose connection is crowded. Whoever asks for more is told that there is too much to do. */
+  /** Responses queued for a congested peer. Its further requests are answered as overloaded. */
   answerBytesWaiting: 32 * MiB,
   /** Bytes given to a socket ahead of the network: enough to keep it busy, few enough that a small frame soon gets its turn. */
   peerSocketBytes: 256 * KiB,
-  /** One message of the peer handshake, and all bytes of a connection before its proof (HTTP head excluded): strangers get no more memory. */
+  /**
+   * One handshake message, and all bytes before authentication except the HTTP head. Bounds the memory of
+   * unauthenticated peers.
+   */
   peerHandshakeMessageBytes: KiB,
   peerUnprovenBytes: 4 * KiB,
   /** Head of the HTTP request that opens a peer connection: ours has 200 bytes. */
   peerHeadBytes: 4 * KiB,
-  /** Connections without proof at a time; beyond it the oldest goes. */
+  /** Unauthenticated peer connections. Above this the oldest is closed. */
   peerUnprovenConnections: 64,
   peerHandshakeMs: 5_000,
   /** Cluster secrets known at a time: a rotation needs two. */
@@ -236,43 +271,49 @@ export const limits = {
   storageBatchOperations: 4_096,
   storageBatchBytes: 8 * MiB,
   /**
-   * Durability `buffered`: rows acknowledged from memory, beyond which an acknowledgement waits for the disk again; what a crash takes at most. They
-   * are written out after so long, or when there are so many bytes of them: one sync for each.
+   * Durability `buffered`: rows acknowledged from memory, which is the most that a crash can lose. Above this,
+   * acknowledgements wait for the disk. The buffer is flushed with one sync after `bufferMs` or at `bufferBatchBytes`.
    */
   bufferWrites: 16_384,
   bufferBytes: 32 * MiB,
   bufferMs: 20,
   bufferBatchBytes: 2 * MiB,
-  /** Keys that wait for a look-up; beyond it they are unreadable for now. */
+  /** Keys queued for a lookup. Further ones are reported as temporarily unreadable. */
   storageQueueReads: 262_144,
-  /** A batch that takes longer than this: the disk stands still, and nothing new is promised until it moves. */
+  /** If a batch takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */
   storageStallMs: 2_000,
-  /** One look-up in the engine and how many may be under way: the thread pool has four threads, and the writer needs one. */
+  /**
+   * Rows per engine lookup. `storageLookups` run at a time: the thread pool has four threads, and the writer needs
+   * one.
+   */
   storageLookupRows: 512,
-  /** Of the rows of one look-up, about. */
+  /** Approximate bytes per lookup. */
   storageLookupBytes: 16 * MiB,
   storageLookups: 2,
-  /** Pages of scans: under way, waiting, and the size of one, which a turn of the event loop has to check. */
+  /** Scan pages in flight, queued, and the size of one page, which is verified in one event-loop turn. */
   storageScans: 1,
   storageQueueScans: 1_024,
   storageScanRows: 4_096,
   storageScanBytes: 4 * MiB,
-  /** How often the free room on the disk is measured. */
+  /** How often free disk space is measured. */
   storageMeasureMs: 1_000,
-  /** The reserve is written after so many measurements. */
+  /** The reserve file is written after this many measurements. */
   storageReserveAfter: 5,
-  /** Default room on the disk below which rows are refused, beside the reserve: compaction must still be able to work. */
+  /**
+   * Default free space, in addition to the reserve, below which rows are refused. Compaction must still be able to
+   * run.
+   */
   storageFloorBytes: 128 * MiB,
-  /** Default reserve: what a reopen after a full disk must write, both write buffers and some. */
+  /** Default reserve for reopening after a full disk: both write buffers and a margin. */
   storageReserveBytes: 136 * MiB,
-  /** Commits put into hash trees by one native call, and those remembered beside a page of a tree's scan: some two milliseconds' worth. */
+  /** Commits applied to hash trees per native call, and buffered during one scan page: about 2 ms of work. */
   treeUpdates: 2_048,
   /** A page of a tree's scan: every row's checksum is verified in one turn. */
   treeScanRows: 512,
   treeScanBytes: MiB,
-  /** Every tree is built anew once in this time, one after the other, whether or not anything is known against it: two weeks, as in Riak. */
+  /** Every tree is rebuilt once per period, one at a time, even without known damage. Two weeks, as in Riak. */
   treeRebuildMs: 14 * 24 * 3_600_000,
-  /** How long two replicas go without comparing their trees, about; longer where a node has very many partitions. */
+  /** Approximate interval between exchanges of two replicas; longer if a node has very many partitions. */
   exchangeEveryMs: 10_000,
   /** The next exchange begins no sooner than this after the one before: a node with 65,536 partitions has hundreds of chunks. */
   exchangeGapMs: 250,
@@ -280,29 +321,38 @@ export const limits = {
   exchangePartitions: 256,
   /** Default of how many exchanges one node conducts at a time, each with another peer. */
   exchanges: 2,
-  /** The least that an operator can limit rows to that a node sends in a second: the largest value usually allowed goes within half a minute. */
+  /** The lowest --transfer-rate. It sends a value of the default maximum size in about 30 seconds. */
   minTransferRate: 32 * KiB,
-  /** An exchange that has not ended by then is broken off, and goes on soon with what still differs. */
+  /** An exchange is aborted after this long, and soon resumes with the remaining differences. */
   exchangeMs: 60_000,
-  /** For so long after the last one with a peer an exchange waits for hints that are being handed to it: it would find mostly what they bring. */
+  /**
+   * An exchange waits for hint replay to its peer, up to this long after the previous exchange. It would mostly find
+   * the same rows.
+   */
   exchangeWaitsMs: 600_000,
-  /** The longest wait for one answer within it. */
+  /** Timeout for one response within an exchange. */
   exchangeAnswerMs: 10_000,
-  /** Nodes asked for by one message (eight below each: 16 KiB), segments, and what an answer about segments holds at most. */
+  /** Tree nodes per request (eight children each: 16 KiB), segments per request, and keys per response. */
   exchangePlaces: 128,
   exchangeSegments: 64,
   exchangeKeys: 1_024,
-  /** Rows read to find them: a range of row keys holds sixteen segments. Beyond it the answer says where to go on. */
+  /**
+   * Rows scanned to find those keys; a range of row keys holds sixteen segments. Beyond this the response says where
+   * to resume.
+   */
   exchangeScanRows: 4_096,
   exchangeScanBytes: 4 * MiB,
-  /** Rows, and bytes of them, on their way in one direction of an exchange. One larger row goes alone. */
+  /** Rows and bytes in flight in each direction of an exchange. A larger row is sent alone. */
   exchangeRows: 64,
   exchangeBytes: MiB,
-  /** A member that starts serves no client for so long unless it has heard another one: that would know if it was removed while it was away. */
+  /**
+   * A starting member waits up to this long to hear from another before it serves clients, in case it was removed
+   * while down.
+   */
   hearMembersMs: 2_000,
   /**
-   * Units a second that a task in the background always gets (a unit is about one client's request) and the most that it gets, which is more than it can
-   * use; over how long clients' p99 is taken, and how long at most where there are few requests.
+   * Background rate limit in units per second (a unit costs about one client request): the guaranteed minimum, and a
+   * maximum above what a task can use. Then the window for client p99, and its longest extension under light traffic.
    */
   background: { least: 100, most: 20_000, windowMs: 500, longestMs: 5_000 },
   /** Metrics name each partition's last exchange up to this many partitions; beyond it only the oldest. */
@@ -311,62 +361,68 @@ export const limits = {
   ttlSeconds: 3_653 * 24 * 3_600,
   /** An expired value stays on the disks this long: twice as long as a touch may be under way (`maxTimeoutMs`). */
   expiryGraceMs: 120_000,
-  /** How often a node that has tombstones to let go of tries to, about. */
+  /** Approximate interval of tombstone GC rounds, while there are tombstones. */
   gcEveryMs: 5_000,
-  /** A tombstone is left alone for so long: a client that repeats a write meanwhile is recognised by what the row remembers. */
+  /** Minimum age of a tombstone before GC. Until then the row still recognises a retried write. */
   gcAfterMs: 15_000,
-  /** Entries of a clock that are left alone, although nothing is left of their actors: those of owners that will write again. */
+  /** Clock entries without live versions that are not pruned, for owners that will write again. */
   unusedEntries: 8,
   /**
-   * A key is left alone for so long before its clock sheds what it has to spare. Nothing presses, and a disk that loses the end of its log does not reach back so
-   * far: what it forgets, the others should still remember.
+   * A key must be unchanged this long before its clock is pruned. Pruning is not urgent, and a disk that loses the
+   * tail of its log loses less than this, so the other replicas still know what it forgot.
    */
   pruneAfterMs: 3_600_000,
   /**
-   * So long all members must have been there before operations of clients count as settled: exchanges have come round by then, and what was kept for owners has been handed over. Memory for
-   * operations that are: eight bytes for each that somebody went on from lately.
+   * All members must be up this long before operation fingerprints become prunable: anti-entropy and hint replay have
+   * finished by then. `prunableBytes` holds eight bytes for each recently superseded operation.
    */
   prunableAfterMs: 60_000,
   prunableBytes: 512 * KiB,
-  /** Keys of one round of reaping, and bytes of them: one message, and one look at each key on every member. */
+  /** Keys and key bytes per GC round: one message, and one lookup of each key on every member. */
   gcKeys: 512,
   gcKeyBytes: 256 * KiB,
-  /** A round of reaping that has not ended by then has failed. */
+  /** A GC round fails after this long. */
   gcRoundMs: 20_000,
-  /** The longest wait for all members to say that what was sent to them has arrived. */
+  /** Timeout for all members to confirm that messages sent to them have arrived. */
   gcFlushMs: 10_000,
-  /** Tombstones known at a time, and what they may take in memory. Beyond it they are looked for on the disk when these have gone. */
+  /** Tombstones tracked in memory. Further ones are found by a disk scan after these are collected. */
   tombstones: 131_072,
   tombstoneBytes: 32 * MiB,
   /** Between two pages of the scan that finds tombstones of earlier starts: four megabytes a second at most. */
   tombstoneScanMs: 250,
-  /** One page of rows for a backup: as one of a tree's scan. Pages asked for at a time. */
+  /** Size of a backup page, similar to a tree scan's, and concurrent page requests. */
   backupPageRows: 1_024,
   backupPageBytes: MiB,
   backupPagesAtOnce: 32,
-  /** Rows of a backup in one request: some pages, or one of the largest objects; requests at a time. */
+  /** Size of a restore request (a few pages, or one largest object), and concurrent requests. */
   restoredRows: 4_096,
   restoredBytes: 16 * MiB,
   restoresAtOnce: 8,
   /**
-   * Pages and rows of backups on their way to one other member because the request reached the wrong one: a quarter of the link's window, so that clients' requests find room. And
-   * such requests under way to one member.
+   * Backup and restore bytes, and requests, being proxied to one member. A quarter of the send window, which leaves
+   * capacity for client requests.
    */
   proxiedBytes: 4 * MiB,
   proxiedAtOnce: 16,
-  /** Of one request, rows on their way to their owners at a time, and those begun in one piece: half a millisecond or two. */
+  /** Per restore request: rows in flight to their owners, and rows started in one slice (0.5 to 2 ms). */
   restoredRowsAtOnce: 256,
   restoredRowsInSlice: 128,
-  /** Lines that wait for a reader of the log who stands still. Beyond it they are lost, so that nothing ever waits for the log. */
+  /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
-  /** Acts that were refused, or are made of many requests, and are told apart within a minute of the audit log; half of them for those whom nobody knows. */
+  /**
+   * Distinct refused or multi-request actions that the audit log tracks per minute. Unauthenticated clients get half
+   * of them.
+   */
   auditKinds: 1_000,
-  /** Lines that wait for the audit log's file while its disk stands still. */
+  /** Audit lines queued while the disk is stalled. */
   auditWaiting: 10_000,
-  /** RocksDB closes in milliseconds, or a second where the disk is slow. After this it is taken for one that never does. */
+  /** RocksDB closes in milliseconds, or a second on a slow disk. After this it counts as hung. */
   storageCloseMs: 30_000,
-  /** So long after a node has come back, reads spare it first: it may lack what hints bring within seconds. */
+  /**
+   * Reads prefer other replicas for this long after a node returns. It may lack writes that hint replay brings within
+   * seconds.
+   */
   steadyMs: 10_000,
-  /** Of memory for rows, where the engine has them all in memory as well. */
+  /** Row cache size if the engine holds all rows in memory anyway. */
   storageCacheOfMemoryBytes: 128 * MiB,
 } as const

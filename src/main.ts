@@ -25,7 +25,7 @@ async function main(args: readonly string[]): Promise<number> {
   return asksForHelp(rest) ? help(words) : perform(command, rest)
 }
 
-/** Of the command that these words name; without any, of all. */
+/** Prints the help of the named command, or the overview. */
 async function help(words: readonly string[]): Promise<number> {
   const command = commandOf(words)
   if (command === undefined && words.length > 0) throw new UsageError(noSuchCommand(words[0]))
@@ -82,10 +82,10 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   return run(invocation)
 }
 
-/** By name, so that nobody loads what throws them only to compare. */
+/** Matched by name, to avoid loading their modules. */
 const EXPECTED_ERRORS = new Set(['Fault', 'SecretError', 'CertificateError', 'AuditLogError', 'NativeError'])
 
-/** A sentence for what was foreseen; for a bug the stack too, since nobody could act on less. */
+/** Prints one line for an expected error, and the stack for a bug. */
 function report(error: unknown): number {
   if (error instanceof UsageError) {
     printError(error.message)
@@ -98,9 +98,9 @@ function report(error: unknown): number {
   return FAULT
 }
 
-// Whoever writes learns from the write's own completion (see print); without this the event would end the process.
+// Writers get errors from their callbacks (see print). An unhandled event would end the process.
 process.stdout.on('error', () => {})
 process.stderr.on('error', () => {})
 process.exitCode = await main(process.argv.slice(2)).catch(report)
-// All is done and written. What still holds the event loop now was forgotten, and must not keep the process.
+// All output is written. A leaked handle must not keep the process alive.
 setTimeout(() => process.exit(), LINGER_MS).unref()

@@ -1,4 +1,7 @@
-/** The commands for keys and what they hold. */
+/**
+ * All commands with their operands, settings and help. A command's code is imported only when it runs, which keeps
+ * startup fast.
+ */
 
 import type { Invocation, SettingKey } from '../config.js'
 import { cleanText, label, path } from '../config-parsers.js'
@@ -168,8 +171,6 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
 ]
 
-/** The commands for addresses that are remembered by name. */
-
 const NAME: Operand = { name: 'NAME', check: label }
 
 const CLUSTER_COMMANDS: readonly Command[] = [
@@ -217,21 +218,19 @@ const CLUSTER_COMMANDS: readonly Command[] = [
   },
 ]
 
-/** What rotunda can be told to do. The code of a command is loaded when it is run, so that none pays for the others. */
-
 /** The exit code: 0 done (or stopped as asked), 1 a fault. Usage errors are thrown and become 2. */
 type Run = (invocation: Invocation) => Promise<number>
 
 interface Operand {
   readonly name: string
-  /** Refuses what cannot be meant; what it gives back is not looked at. */
+  /** Throws UsageError for invalid text. The return value is ignored. */
   readonly check?: (text: string) => unknown
   readonly optional?: true
 }
 
 export interface Command {
   readonly name: string
-  /** What people call it who come from elsewhere: it is not taken, and leads them here. */
+  /** What other tools call it. These do not run the command; the error suggests it. */
   readonly synonyms?: readonly string[]
   readonly summary: string
   readonly operands: readonly Operand[]
@@ -240,16 +239,16 @@ export interface Command {
   readonly flagsOnly?: readonly SettingKey[]
   /** Lines shown below the flags in its help. */
   readonly notes: readonly string[]
-  /** One to three that can be typed as they are. */
+  /** One to three runnable examples. */
   readonly examples: readonly string[]
-  /** Its standard output is a log, and that takes the warnings too. */
+  /** Its standard output is a log, which also gets the warnings. */
   readonly logs?: true
   readonly load: () => Promise<Run>
 }
 
 const MEMBER: Operand = { name: 'MEMBER', check: cleanText }
 const DIRECTORY: Operand = { name: 'DIR', check: path }
-/** What is said of one node and, to `dev`, of all. */
+/** Node settings that `dev` passes on to all its nodes. */
 export const SHARED_NODE_SETTINGS = [
   'engine',
   'mysqlUrl',
@@ -265,7 +264,7 @@ export const SHARED_NODE_SETTINGS = [
   'keepAlive',
 ] as const
 
-/** What makes one node what it is, wherever it runs. */
+/** The settings of a node, standalone or embedded. */
 export const NODE_SETTINGS = [
   'name',
   'data',
@@ -547,7 +546,7 @@ const TABLE: readonly Command[] = [
   },
 ]
 
-/** Whoever asks a node by --url may have to be told whose certificates to trust, and to show who asks. */
+/** Every command with --url also takes --cluster and the flags for TLS and the token. */
 export const COMMANDS: readonly Command[] = TABLE.map((command) => {
   const { settings } = command
   const at = settings.includes('ca') ? 0 : settings.indexOf('url') + 1

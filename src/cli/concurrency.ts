@@ -1,4 +1,4 @@
-/** Work under way, bounded by its number and by its bytes. One that is larger than all the room goes alone. */
+/** Bounds running tasks by count and bytes. A task above the byte limit runs alone. */
 export class ConcurrencyLimiter {
   readonly #maxCount: number
   readonly #maxBytes: number
@@ -11,7 +11,7 @@ export class ConcurrencyLimiter {
     this.#maxBytes = maxBytes
   }
 
-  /** Begins the work as soon as there is room for it; one caller waits at a time. It must not reject. */
+  /** Waits for capacity, then starts `work`, which must not reject. Only one caller may wait at a time. */
   async begin(bytes: number, work: () => Promise<void>): Promise<void> {
     while (this.#count > 0 && (this.#count >= this.#maxCount || this.#bytes + bytes > this.#maxBytes))
       await this.#change()
@@ -35,7 +35,7 @@ export class ConcurrencyLimiter {
   }
 }
 
-/** Does `work` for each item, so many at a time. The first error ends it, once what is under way has ended; nothing more is begun then. */
+/** After the first error it starts no more items, waits for the running ones, and throws it. */
 export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
   concurrency: number,

@@ -8,7 +8,7 @@ export class UsageError extends Error {
   override name = 'UsageError'
 }
 
-/** What the machine refuses is no bug of ours: a sentence for whoever runs it, with what to do. */
+/** Messages for operating-system errors, which are not bugs and need no stack trace. */
 const SYSTEM_ERRORS: Readonly<Record<string, (what: string) => string>> = {
   EACCES: (what) => `this user may not use ${what}: change its owner or mode`,
   EPERM: (what) => `this user may not use ${what}: change its owner or mode`,
@@ -29,18 +29,18 @@ interface SystemError {
   readonly path?: string | Buffer
 }
 
-/** The error of a write names no file. This gives it the name that the sentence should have. */
+/** Adds the path for the message, since write errors have none. */
 export function withPath(error: unknown, path: string): unknown {
   return error instanceof Error && 'syscall' in error ? Object.assign(error, { path }) : error
 }
 
-/** Undefined for whatever else was thrown. */
+/** Undefined unless it is a known system error. */
 export function systemErrorText(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined
-  // Errors of node:os wrap what the system said.
+  // Errors of node:os wrap the system error.
   const { code = '', syscall, path } = 'info' in error ? (error.info as SystemError) : (error as SystemError)
   if (syscall === undefined || !Object.hasOwn(SYSTEM_ERRORS, code)) return undefined
-  // A shell may stand in a directory that was removed.
+  // The working directory may have been removed.
   const unnamed = syscall === 'uv_cwd' ? 'the current directory' : `what it needs (${syscall})`
   return SYSTEM_ERRORS[code]!(path === undefined ? unnamed : String(path))
 }

@@ -1,4 +1,4 @@
-/** --help: made from the tables of commands and settings, like everything else that names them. */
+/** Generates --help and docs/config.md from the tables of commands and settings. */
 import { environmentVariable, type SettingKey, setting } from '../config.js'
 import { VERSION } from '../version.js'
 import { COMMANDS, type Command } from './command-table.js'
@@ -35,7 +35,7 @@ export function commandHelp(command: Command): string {
 
 const LONGEST_EXAMPLE = 78
 
-/** What does not fit into a line goes on in the next one, as shells take it. */
+/** Wraps a long example with shell line continuations. */
 function typed(example: string): string {
   if (example.length <= LONGEST_EXAMPLE) return `  ${example}`
   // A flag stays with its value.
@@ -67,13 +67,12 @@ function description(key: SettingKey): string {
   return assumed === undefined ? help : `${help} Default: ${assumed}.`
 }
 
-/** What holds without the setting, in words or as one would write it. */
 function defaultText(key: SettingKey): string | undefined {
   const { fallback, without } = setting(key)
   return fallback ?? without
 }
 
-/** docs/config.md. What nodes take stands first, then what the others take, with their names. */
+/** Renders docs/config.md: node settings first, then the others with the commands that take them. */
 export function configurationPage(): string {
   const takenBy = (commands: readonly Command[]) => [
     ...new Set(commands.flatMap(({ settings }) => settings).filter((key) => key !== 'config')),

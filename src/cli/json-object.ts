@@ -1,6 +1,6 @@
 /**
- * A JSON object (RFC 8259) that a person has written: what JSON.parse takes and no more, but each member has its place, one that is there twice is seen, and
- * what is wrong is said in words, with its place. JSON.parse tells neither on every version of Node.
+ * A parser for hand-written JSON objects (RFC 8259). It accepts what JSON.parse accepts, but also reports positions,
+ * duplicate members and readable errors, on every Node version.
  */
 
 export interface JsonMember {
@@ -27,7 +27,7 @@ export function parseJsonObject(text: string): readonly JsonMember[] {
   return members
 }
 
-/** Nothing that anybody configures lies deeper; it bounds the recursion. */
+/** Bounds the recursion. Real configurations are far shallower. */
 const DEEPEST = 32
 
 const SPACE = /[ \t\r\n]*/y
@@ -39,7 +39,7 @@ const SCALAR = new RegExp(
 )
 const STRING_START = new RegExp(STRING, 'y')
 
-/** What people write that JSON does not know, by its first character. */
+/** Hints for common syntax that is not JSON, by its first character. */
 const FOREIGN: ReadonlyMap<string, string> = new Map([
   ...[..."'`‘’‚“”„«»"].map(
     (quote) => [quote, 'texts are written in straight double quotes, "like this"'] as const,

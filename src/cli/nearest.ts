@@ -1,6 +1,6 @@
 /**
- * The known name that takes the fewest edits to reach, where swapped neighbours are one edit (the optimal string alignment distance), and so is a whole word too
- * many: --data-dir is nearest to --data.
+ * The known name with the smallest edit distance (optimal string alignment). Swapped neighbours count as one edit, and
+ * so does an extra word: --data-dir is nearest to --data.
  */
 export function nearest(word: string, known: readonly string[]): string {
   let best = known[0] ?? ''
@@ -23,7 +23,7 @@ function wordsTooMany(word: string, name: string): number {
   return hasAll ? given.length - wanted.length : Number.POSITIVE_INFINITY
 }
 
-/** `peerListen`, `--peer-listen` and `PEER_LISTEN` have the same two. */
+/** `peerListen`, `--peer-listen` and `PEER_LISTEN` give the same two words. */
 function wordsOf(name: string): string[] {
   return (
     name

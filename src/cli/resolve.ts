@@ -1,4 +1,7 @@
-/** From arguments, environment and configuration file to one frozen set of settings, or a UsageError. */
+/**
+ * Resolves a command's settings from flags, ROTUNDA_ variables, the configuration file and saved clusters. The result
+ * is frozen. Invalid input throws UsageError.
+ */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import {
@@ -74,7 +77,7 @@ function parsed(key: SettingKey, { origin, texts }: Given): unknown[] {
   return withOrigin(origin, () => texts.map(setting(key).parse))
 }
 
-/** What is wrong is told with what it is in. */
+/** Prefixes a usage error with the origin of the value. */
 function withOrigin<T>(origin: string, parse: () => T): T {
   try {
     return parse()
@@ -180,16 +183,14 @@ export function operandText(operands: Command['operands']): string {
   return operands.map(({ name, optional }) => (optional ? `[${name}]` : name)).join(' ')
 }
 
-/** What somebody has given for settings, before it is parsed. */
-
-/** What someone gave for a setting. */
+/** The unparsed input for a setting. */
 export interface Given {
-  /** Where it stands, in the words of an error line: "--data", "ROTUNDA_DATA", "data in rotunda.json (line 3, column 5)". */
+  /** For error messages: "--data", "ROTUNDA_DATA", "data in rotunda.json (line 3, column 5)". */
   readonly origin: string
   readonly texts: readonly string[]
 }
 
-/** Of `keys`: `peerListen`, or `peer-listen` as the flag is spelled. */
+/** Finds a setting by its key (`peerListen`) or flag (`peer-listen`). */
 export function keyNamed(place: string, name: string, keys: readonly SettingKey[]): SettingKey {
   const key = keys.find((each) => each === name || (setting(each).longName ?? setting(each).flag) === name)
   if (key !== undefined) return key
@@ -198,7 +199,7 @@ export function keyNamed(place: string, name: string, keys: readonly SettingKey[
   )
 }
 
-/** A value of JSON in the words that a flag would have had. */
+/** Converts a JSON value to the text that a flag would have. */
 export function givenValue(where: string, key: SettingKey, value: unknown): readonly string[] {
   const { repeats, shape } = setting(key)
   const values = repeats && Array.isArray(value) ? value : [value]
@@ -211,11 +212,9 @@ export function givenValue(where: string, key: SettingKey, value: unknown): read
   })
 }
 
-/** Settings from the environment: ROTUNDA_ and the flag's name. */
-
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** An empty variable counts as none, as is the custom. */
+/** An empty variable counts as unset. */
 function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<SettingKey, Given> {
   const found = new Map<SettingKey, Given>()
   for (const key of keys) {
@@ -226,7 +225,7 @@ function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<Set
   return found
 }
 
-/** A sentence for each variable that somebody meant for us, and that nothing reads. */
+/** A warning for each ROTUNDA_ variable that matches no setting. */
 function unknownVariables(env: Environment): string[] {
   const known = [TOKEN_VARIABLE, ...settingKeys.map((key) => environmentVariable(setting(key)))]
   // Names of variables have no case on Windows.
@@ -237,8 +236,8 @@ function unknownVariables(env: Environment): string[] {
 }
 
 /**
- * Kubernetes tells every container of the services around it: those called `rotunda` or `rotunda-…` as ROTUNDA_SERVICE_HOST, ROTUNDA_PORT=tcp://…,
- * ROTUNDA_PORT_7400_TCP_ADDR and so on (kubernetes.io, "Accessing the Service", environment variables).
+ * For services called `rotunda` or `rotunda-…`, Kubernetes injects ROTUNDA_SERVICE_HOST, ROTUNDA_PORT=tcp://…,
+ * ROTUNDA_PORT_7400_TCP_ADDR and so on (kubernetes.io, "Accessing the Service").
  */
 function isOfKubernetes(name: string, text: string): boolean {
   const isAddress = /^ROTUNDA_(\w+_)?PORT$/.test(name) && /^(tcp|udp|sctp):\/\//.test(text)
@@ -248,15 +247,13 @@ function isOfKubernetes(name: string, text: string): boolean {
 const OF_A_SERVICE =
   /^ROTUNDA_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/
 
-/** The configuration file: one JSON object whose keys are the settings' names. It may serve several commands at once. */
-
-/** No configuration is larger; it bounds what a wrong path can make us read into memory twice. */
+/** Bounds the memory that a wrong path can cost. Real configurations are smaller. */
 const MAX_FILE_BYTES = 1024 * 1024
 
 /** Every setting except the file itself. */
 const fileKeys = settingKeys.filter((key) => key !== 'config')
 
-/** What is given for each key in the file. `warn` is told what works, and is hardly meant. */
+/** Reads the file: one JSON object keyed by setting, which several commands may share. `warn` gets likely mistakes. */
 export function configurationFile(
   path: string,
   origin: string,
@@ -303,13 +300,12 @@ function parseConfigText(path: string, text: string): readonly JsonMember[] {
   }
 }
 
-/** Which cluster is asked, by whatever names it first: a flag, the environment, the file, or "rotunda cluster use". */
-
 type Layer = ReadonlyMap<SettingKey, Given>
 
 /**
- * The layers, the highest first, with one more for what is remembered of the cluster that is asked. It goes below the layer that names it. Where a URL is given higher up it is
- * left out as a whole: what opens one cluster is not shown to another.
+ * Inserts the settings of the selected saved cluster below the layer that names it, or last for "rotunda cluster use".
+ * Layers are in order of precedence. If a higher layer gives a URL, nothing is inserted: one cluster's credentials
+ * must not go to another.
  */
 function withCluster(layers: readonly Layer[], load: () => Clusters): readonly Layer[] {
   const place = layers.findIndex((layer) => layer.has('url') || layer.has('cluster'))

@@ -1,4 +1,7 @@
-/** The clusters that this user has given names: `clusters.json` in the configuration directory. It holds no secret, only where one is. */
+/**
+ * The user's named clusters, in `clusters.json` in the configuration directory. The file holds paths of secrets, never
+ * the secrets.
+ */
 import { randomBytes } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -7,7 +10,7 @@ import { configurationDirectory } from '../io/secret.js'
 import { readTextFile, TextFileError } from '../io/text-file.js'
 import { UsageError } from './errors.js'
 
-/** What is kept of a cluster, as the flags of the same names take it. */
+/** Stored as the flags of the same names take them. */
 export const SAVED_SETTINGS = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const
 
 export type SavedCluster = { readonly url: string } & {
@@ -15,7 +18,7 @@ export type SavedCluster = { readonly url: string } & {
 }
 
 export interface Clusters {
-  /** Who is asked where nobody is named; null: the usual address. */
+  /** The default cluster. Null means the default of --url. */
   readonly inUse: string | null
   readonly clusters: Readonly<Record<string, SavedCluster>>
 }
@@ -23,13 +26,13 @@ export interface Clusters {
 const MAX_FILE_BYTES = 1024 * 1024
 const NONE: Clusters = { inUse: null, clusters: {} }
 
-/** Undefined where this user has no place for it. */
+/** Undefined if the user has no configuration directory. */
 export function clustersPath(env: NodeJS.ProcessEnv = process.env): string | undefined {
   const directory = configurationDirectory(env)
   return directory === undefined ? undefined : join(directory, 'clusters.json')
 }
 
-/** Throws UsageError for a file that is damaged: one that is silently left out would have another cluster asked. */
+/** Throws UsageError for a damaged file. Ignoring it would send commands to the wrong cluster. */
 export function load(path = clustersPath(), readBytes?: (path: string) => Uint8Array): Clusters {
   if (path === undefined) return NONE
   let text: string
@@ -64,7 +67,7 @@ function parsed(text: string): Clusters | undefined {
   }
 }
 
-/** For this user alone, and all at once. */
+/** Writes atomically, readable only by this user. */
 export function save(clusters: Clusters, path = clustersPath()): void {
   if (path === undefined)
     throw new UsageError('this user has no configuration directory: name one in XDG_CONFIG_HOME')

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 /** Signals that ask this process to stop: SIGTERM, Ctrl-C, and a terminal that was closed. */
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
 
-/** One Ctrl-C under npm arrives twice, from the terminal and from npm. Nobody presses it twice as fast. */
+/** Under npm one Ctrl-C arrives twice, from the terminal and from npm. A real second press comes later than this. */
 const SAME_PRESS_MS = 300
 
 /** Calls `stop` at the first signal, `atOnce` at every later one. */
@@ -31,8 +31,8 @@ export function onParentGone(stop: () => void): void {
 const LOOK_EVERY_MS = 500
 
 /**
- * Calls `stop` when npm is gone, if a script of npm's has started this process. npm passes a signal on to the shell between the two, which dies of it alone. A shell that
- * ends while npm goes on has left us behind on purpose: `"pretest": "rotunda dev & …"`.
+ * In an npm script, calls `stop` when npm exits. npm signals only the intermediate shell, which dies without passing
+ * it on. If the shell ends while npm runs, this process was backgrounded on purpose: `"pretest": "rotunda dev & …"`.
  */
 export function onNpmGone(stop: () => void): void {
   if (process.env.npm_lifecycle_event === undefined || process.platform === 'win32') return

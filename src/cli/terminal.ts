@@ -1,14 +1,13 @@
-/** What commands write. Errors go to standard error as one line; results to standard output. */
+/** Command output. Results go to standard output, and one-line errors to standard error. */
 import { fstatSync, writeFileSync } from 'node:fs'
 import { plainJson } from '../io/plain-json.js'
 import { systemErrorText, withPath } from './errors.js'
 
-/** Whether a person, not a program, reads the results. */
 export function isInteractive(): boolean {
   return process.stdout.isTTY === true
 }
 
-/** Resolves when the bytes have been handed on. A reader that wants no more (| head) ends the command, and is no fault. */
+/** Resolves once written. A closed pipe (| head) ends the command with exit code 0. */
 export async function print(content: string | Uint8Array): Promise<void> {
   try {
     // For a file, process.stdout reports success when the disk took only a part.
@@ -36,15 +35,14 @@ export function jsonText(content: unknown): string {
   return plainJson(JSON.stringify(content, undefined, 2))
 }
 
-/** Empties a terminal and begins at its top. */
+/** Clears the terminal and moves the cursor to the top. */
 export const CLEAR = '\u001b[2J\u001b[3J\u001b[H'
 
-/** One line for a person on standard error. */
 export function printError(line: string): void {
   process.stderr.write(`rotunda: ${oneLine(line)}\n`)
 }
 
-/** A text as one line without control characters, nor those that turn a line around: what others sent may be in it. */
+/** Makes untrusted text safe to print: one line, without control or bidi characters. */
 export function oneLine(text: string): string {
   return text.replace(/\s*\n\s*/g, ' ').replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')
 }
@@ -65,7 +63,7 @@ export function table(head: readonly string[], rows: readonly (readonly (string 
   return lines.join('\n')
 }
 
-/** What every terminal has: a wider line is cut in the midst of a word. */
+/** Fits every terminal. A wider line would wrap in the middle of a word. */
 const WIDTH = 80
 
 /** Words in lines of at most WIDTH characters (longer words excepted), each line indented. */
@@ -81,7 +79,7 @@ export function wrapped(text: string, indent: string): string {
   return [...lines, line].map((each) => indent + each).join('\n')
 }
 
-/** One line on standard error that a person sees change while a command works; nothing where nobody looks. */
+/** `LiveLine` redraws a status line on standard error at this interval, if that is a terminal. */
 const EVERY_MS = 100
 const BACK_AND_CLEAR = '\r\u001b[K'
 
@@ -89,7 +87,7 @@ export class LiveLine {
   readonly #text: () => string
   readonly #timer: NodeJS.Timeout | undefined
 
-  /** `text` is asked ten times a second. */
+  /** `text` is called for each redraw. */
   constructor(text: () => string) {
     this.#text = text
     if (process.stderr.isTTY !== true) return
@@ -104,7 +102,7 @@ export class LiveLine {
   }
 
   #show(): void {
-    // A line that is wider than the terminal would not go away.
+    // A wrapped line could not be erased.
     const columns = process.stderr.columns || 80
     process.stderr.write(`${BACK_AND_CLEAR}${this.#text().slice(0, columns - 1)}`)
   }

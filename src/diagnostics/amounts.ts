@@ -1,16 +1,15 @@
-/** Amounts as people read them. */
+/** Formats sizes, durations and counts. */
 
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB'] as const
 
-/** With three digits. */
+/** Three significant digits. */
 export function bytesText(bytes: number): string {
   let [value, unit] = [bytes, 0]
-  // What would be rounded to a thousand is one of the next unit.
+  // A value that would round to 1000 uses the next unit.
   for (; value >= 999.5 && unit < UNITS.length - 1; unit++) value /= 1_000
   return `${unit === 0 ? Math.round(value) : value.toPrecision(3)} ${UNITS[unit]}`
 }
 
-/** In a unit that is short to read. */
 export function duration(seconds: number): string {
   const whole = Math.max(1, Math.round(seconds))
   if (whole < 120) return `${whole} s`

@@ -1,9 +1,12 @@
-/** Work in the background that should go on by itself. What waits for a member that is away is told with that member. */
+/**
+ * Checks of hint replay, anti-entropy and tombstone GC. Stalls caused by a down member are not reported: the member
+ * is.
+ */
 import { bytesText, duration } from './amounts.js'
 import { allMembersHealthy, type Check, perMember } from './finding.js'
 
 const HINTS_STALLED_SECONDS = 5 * 60
-/** A large cluster's round of comparisons takes minutes, and hints go first for ten. */
+/** An anti-entropy round takes minutes in a large cluster, and may first wait ten minutes for hint replay. */
 const COMPARED_SECONDS = 30 * 60
 const GC_STALLED_SECONDS = 30 * 60
 

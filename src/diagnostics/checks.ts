@@ -1,4 +1,4 @@
-/** All that `rotunda doctor` and the page look at. Of findings that are equally urgent the first one's check goes first. */
+/** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table. */
 
 import { antiEntropy, hints, tombstoneGc } from './background.js'
 import {
@@ -34,7 +34,7 @@ import {
 } from './resources.js'
 import type { Survey } from './survey.js'
 
-/** By what they look at, in the words of the line that says that all is well. */
+/** Keyed by topic, as the "All is well" line prints it. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   members: [network, secrets, unableToServe, clusters, away, cutOff, pendingJoins, unknown],
   disks: [freeSpace, disk],
@@ -83,7 +83,7 @@ export function findingsOf(survey: Survey): readonly Finding[] {
   return URGENCIES.flatMap((urgency) => all.filter((finding) => finding.urgency === urgency))
 }
 
-/** Of a node that is no member yet: `waitsFor` is its own sentence. */
+/** `waitsFor` is the node's own explanation. */
 export function notJoinedFinding(waitsFor: string): Finding {
   return {
     urgency: 'now',

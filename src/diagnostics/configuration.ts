@@ -1,13 +1,13 @@
-/** What members should have in common, and what each should have alone: clocks, builds, addresses. */
+/** Checks that members agree on clocks, builds, encryption and secrets, and have unique names and addresses. */
 
 import { hostName } from '../core-names.js'
 import { type Check, perMember } from './finding.js'
 import { joinNames, processesByHost, sharedAddresses } from './members.js'
 
-/** Requests and repairs do not go by clocks; expiry, logs, `writtenAt` and certificates do. */
+/** Requests and repairs do not depend on wall clocks. Expiry, logs, `writtenAt` and certificates do. */
 const MAX_SKEW_MS = 1_000
 
-/** Against the clock in the middle, so that one that is wrong is named, and not those that are right. */
+/** Compares with the median clock, so that only the outliers are reported. */
 export const clocks: Check = ({ members }) => {
   const known = processesByHost(members).flatMap((host) => {
     const clocks = host.flatMap(({ report }) => report?.clock ?? [])
@@ -15,7 +15,7 @@ export const clocks: Check = ({ members }) => {
     return surest === undefined ? [] : [{ name: host[0].name, ...surest }]
   })
   const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
-  // Of two in the middle, the one that is nearer to the clock of the machine that asks.
+  // Of two medians, take the one closer to the local clock.
   const [middle] = sorted
     .slice((known.length - 1) >> 1, (known.length >> 1) + 1)
     .sort((one, other) => Math.abs(one.aheadMs) - Math.abs(other.aheadMs))
@@ -58,7 +58,10 @@ export const builds: Check = ({ members }) => {
   ]
 }
 
-/** Each pair speaks as both can, so after an upgrade one that was forgotten, or told otherwise, keeps its links in the clear. */
+/**
+ * Encryption is negotiated per link, so a member that was not upgraded or is configured differently keeps unencrypted
+ * links.
+ */
 export const links: Check = ({ members }) => {
   const clear = new Set(members.flatMap(({ report }) => report?.condition?.inTheClear ?? []))
   const names = members.filter(({ id }) => clear.has(id)).map(({ name }) => name)
@@ -82,7 +85,7 @@ export const addresses: Check = ({ members }) =>
     remedy: 'Start each with an address of its own: --advertise HOST:PORT',
   }))
 
-/** Parts of the cluster that did not reach each other let two machines in under one name. `away` tells of one that is not there. */
+/** Two sides of a network partition can admit two hosts under one name. If one of them is down, `away` reports it. */
 export const duplicateNames: Check = ({ members }) => {
   const there = members.filter(({ liveness }) => /^(self|up)$/.test(liveness))
   const twice = there.filter(({ name }, at) => there.findIndex((one) => one.name === name) < at)
@@ -94,7 +97,7 @@ export const duplicateNames: Check = ({ members }) => {
   }))
 }
 
-/** Their own sentence says what to do. */
+/** The node's own message contains the remedy. */
 export const clusters = perMember(({ name }, { knownElsewhere }) => {
   if (knownElsewhere === null) return false
   const [what, ...todo] = knownElsewhere.split('. ')
@@ -105,7 +108,7 @@ export const clusters = perMember(({ name }, { knownElsewhere }) => {
   }
 })
 
-/** Each refused member once. */
+/** Reports each refused member once. */
 export const secrets: Check = ({ members }) => {
   const refusals = members.flatMap(({ name, report }) =>
     (report?.refused ?? [])

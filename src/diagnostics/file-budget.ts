@@ -1,20 +1,19 @@
 /**
- * How the files that a process may have open are shared out: each connection is one, and so is each table of the database. Whoever takes the last one
- * leaves the database none for its log, and a write that fails there fences the storage.
+ * Divides the open-file limit among database tables, peers and clients. If descriptors ran out, the database could not
+ * open its log, and the failed write would fence storage.
  */
 import { limits } from '../limits.js'
 
 export interface FileBudget {
   /** Tables that the database may keep open. */
   readonly tables: number
-  /** Connections of clients. */
+  /** Client connections. */
   readonly clients: number
 }
 
-/** Two for each member, twice while two nodes call each other, and strangers that are yet to prove themselves. */
+/** Two connections per member, doubled while both sides dial, plus unauthenticated ones. */
 const MAX_PEERS = 4 * limits.members + limits.peerUnprovenConnections
 
-/** The least that each part can work with. */
 const MIN_TABLES = 32
 const MIN_PEERS = 16
 const MIN_CLIENTS = 16

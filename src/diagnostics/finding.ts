@@ -2,12 +2,15 @@ import type { ConditionJson } from '../cluster-json.js'
 import { processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 
-/** `now`: clients fail, or what is left has to bear it alone. `soon`: it will come to that. `later`: by day. */
+/**
+ * `now`: requests fail, or would after one more failure. `soon`: it will come to that. `later`: it can wait for
+ * working hours.
+ */
 export const URGENCIES = ['now', 'soon', 'later'] as const
 
 export interface Finding {
   readonly urgency: (typeof URGENCIES)[number]
-  /** By name. */
+  /** Names of the affected members. */
   readonly members: readonly string[]
   /** One line that names them. */
   readonly problem: string
@@ -24,7 +27,7 @@ type MemberCheck = (
   report: Report,
 ) => Omit<Finding, 'members'> | false | undefined
 
-/** A check of each member that says how it is, by itself. */
+/** Runs the check on each member that reported its condition. */
 export function perMember(check: MemberCheck): Check {
   return ({ members }) =>
     members.flatMap((member) => {
@@ -34,7 +37,7 @@ export function perMember(check: MemberCheck): Check {
     })
 }
 
-/** The same of what the processes of a member share: the most urgent that one of them finds. */
+/** For resources that a member's processes share: keeps only the most urgent finding of each host. */
 export function perHost(check: MemberCheck): Check {
   const each = perMember(check)
   return (survey) =>
@@ -44,7 +47,7 @@ export function perHost(check: MemberCheck): Check {
     })
 }
 
-/** Every member is there, for all who say something: nothing waits for anybody. */
+/** True if every member is up, complete, and reachable by all that reported. */
 export function allMembersHealthy({ members }: Survey): boolean {
   return members.every(({ liveness, incomplete, report }) => {
     return /^(self|up)$/.test(liveness) && !incomplete && !report?.misses.length

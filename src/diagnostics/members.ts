@@ -1,4 +1,7 @@
-/** A member that uses several cores is told as one process for each: n1, n1/2, n1/3. People mean all of them by n1. */
+/**
+ * Groups and names members. The API lists a multi-core member as one process per core (n1, n1/2, n1/3), but users mean
+ * all of them by n1.
+ */
 import { hostName, isCoreName } from '../core-names.js'
 
 interface Process {
@@ -7,7 +10,7 @@ interface Process {
   readonly status: string
 }
 
-/** Members by name, each with its processes, itself first. Processes that it has no more are left out. */
+/** One group per member, sorted by name, with the primary process first. Removed workers are left out. */
 export function processesByHost<P extends Process>(processes: readonly P[]): (readonly [P, ...P[]])[] {
   const further = processes.filter(({ name, status }) => isCoreName(name) && status !== 'removed')
   return processes
@@ -30,7 +33,7 @@ interface Addressed {
   readonly status: string
 }
 
-/** Addresses that several members tell clients: whoever goes to one may reach another member than the one that is meant. */
+/** Addresses that several members advertise. A client that uses one may reach the wrong member. */
 export function sharedAddresses(
   members: readonly Addressed[],
 ): readonly { readonly address: string; readonly names: readonly string[] }[] {

@@ -1,4 +1,4 @@
-/** Who is there: members that are away, that some do not reach, that have not come, or do not say how they are. */
+/** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
 import type { MemberJson } from '../cluster-json.js'
 import { hostName, isCoreName } from '../core-names.js'
@@ -8,7 +8,7 @@ import { joinNames } from './members.js'
 import type { Survey, SurveyedMember } from './survey.js'
 import { supportsMemberProxy } from './survey.js'
 
-/** It serves no requests for want of others. What its own storage lacks is told by other checks. */
+/** A member cannot serve because others are missing. Other checks report its storage problems. */
 export const unableToServe: Check = (survey) =>
   survey.members.flatMap(({ name, report }) => {
     const { reasons = [], storage } = report?.condition ?? {}
@@ -25,7 +25,7 @@ export const unableToServe: Check = (survey) =>
     }
   })
 
-/** Members, not their further processes, that no answering member reaches. */
+/** Members that no answering member reaches. Worker processes do not count. */
 export function missingMembers(survey: Survey): readonly SurveyedMember[] {
   return survey.members.filter(
     (member) => member.address !== '' && !isCoreName(member.name) && !isReached(survey, member),
@@ -40,7 +40,7 @@ function mayBeSplit(survey: Survey): boolean {
   return missing > 1 || (missing === 1 && 2 * reached <= hosts.length)
 }
 
-/** It runs, and another check says why members do not talk to it. */
+/** The member runs with another secret, which `secrets` reports. */
 function isRefused({ members }: Survey, { id }: MemberJson): boolean {
   return members.some(({ report }) =>
     report?.refused.some((one) => one.id === id && one.why === 'other-secret'),
@@ -102,7 +102,7 @@ export const away: Check = (survey) => {
     })
 }
 
-/** A process of a member whose first process is away, too: that is told of the member. */
+/** True for a worker whose primary process is down too. Only the primary is reported. */
 function isHostDown(survey: Survey, { name }: MemberJson): boolean {
   const host = hostName(name)
   const first = survey.members.filter((member) => member.name === host)
@@ -117,7 +117,7 @@ function startedBy(core: string): string {
 /** Others may notice a little later that a member has gone. */
 const NOTICED_SECONDS = 5
 
-/** Each pair once. */
+/** Reports each pair once. */
 export const cutOff: Check = (survey) => {
   const pairs = new Map<string, Finding>()
   for (const { name, report } of survey.members)
@@ -150,13 +150,13 @@ export const pendingJoins: Check = ({ members }) =>
       }
     })
 
-/** Not known is not well. */
+/** A member whose condition is unknown does not count as healthy. */
 export const unknown: Check = (survey) => {
   const asked = survey.members.find(({ liveness }) => liveness === 'self')
   return asked?.report?.condition === undefined ? [entryNodeTooOld(survey)] : missingReports(survey)
 }
 
-/** A build that does not say how it is does not pass on what others say either. */
+/** A build that does not report its condition cannot proxy to other members either. */
 function entryNodeTooOld({ asked, members }: Survey): Finding {
   const other = members.find(({ liveness }) => liveness === 'up')
   const instead = other === undefined ? '' : `; until then ask another one: --url ${urlOf(other)}`
@@ -197,7 +197,7 @@ export function urlOf({ tls, address }: MemberJson): string {
   return `${tls === true ? 'https' : 'http'}://${address}`
 }
 
-/** By the asked node, or by another one that says so. */
+/** True if the asked node or any reporting member reaches it. */
 function isReached({ members }: Survey, { id, liveness }: MemberJson): boolean {
   if (liveness === 'self' || liveness === 'up') return true
   return members.some(({ id: other, report }) => {
@@ -205,7 +205,7 @@ function isReached({ members }: Survey, { id, liveness }: MemberJson): boolean {
   })
 }
 
-/** Since anybody heard it. */
+/** Seconds since any member last heard from it. */
 function silence({ members }: Survey, { id }: MemberJson): number | undefined {
   const seconds = members.flatMap(({ report }) => {
     const missed = report?.misses.find((each) => each.id === id)

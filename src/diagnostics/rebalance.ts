@@ -1,20 +1,20 @@
-/** How many bytes of moving partitions have arrived at their new owners, and how fast they come. */
+/** Measures the progress of a rebalance, and formats it for `rotunda status` and progress bars. */
 import type { MoveJson } from '../cluster-json.js'
 import { bytesText, count, duration } from './amounts.js'
 
-/** The pace is taken over so long, and not before there have been looks for so long. */
+/** The rate is averaged over this window, once the samples span `MIN_WINDOW_MS`. */
 const WINDOW_MS = 10_000
 const MIN_WINDOW_MS = 1_000
 
 export interface TransferProgress {
   readonly bytes: number
   readonly of: number
-  /** Lately; 0: nothing arrives, or nobody knows yet. */
+  /** The recent rate; 0 if stalled or not known yet. */
   readonly perSecond: number
   readonly leftSeconds: number | undefined
 }
 
-/** What a member says of a move. Earlier builds say nothing of bytes. */
+/** One member's byte counts. Earlier builds do not send them. */
 export type MovedBytes = Pick<MoveJson, 'bytesMoving' | 'bytesArrived'> | null | undefined
 
 /** Undefined: no member can tell. A joining node does not know the size of its share, so another member's estimate is used. */
@@ -26,7 +26,7 @@ export function bytesToArrive(own: MovedBytes, others: readonly MovedBytes[]): n
 }
 
 export class TransferMeter {
-  /** As it was reckoned when it was looked at first, or later when more came to it. */
+  /** The highest estimate so far. */
   #total = 0
   #looks: { readonly atMs: number; readonly awaited: number }[] = []
 
@@ -37,7 +37,7 @@ export class TransferMeter {
     while (nowMs - this.#looks[0]!.atMs > WINDOW_MS) this.#looks.shift()
   }
 
-  /** Undefined: nobody can tell. */
+  /** Undefined before the first sample. */
   get arrived(): TransferProgress | undefined {
     const [first, last] = [this.#looks[0], this.#looks.at(-1)]
     if (first === undefined || last === undefined) return undefined
@@ -49,10 +49,10 @@ export class TransferMeter {
   }
 }
 
-/** Members named in one line; of more it is said how many. */
+/** Blocking members that are listed by name. The rest are counted. */
 const NAMED = 3
 
-/** What has still to arrive, where all members were asked; else how much it is as a whole. */
+/** The remaining bytes if all members were asked, otherwise the total. */
 function size({ bytesMoving }: MoveJson, arrived: TransferProgress | undefined): string {
   const bytes = arrived === undefined ? bytesMoving : arrived.of - arrived.bytes
   return bytes == null ? '' : `, about ${bytesText(bytes)}`
@@ -66,14 +66,14 @@ function rateText({ perSecond, leftSeconds }: MoveJson, arrived: TransferProgres
   return `; ${perSecond.toFixed(1)} a second, some ${duration(leftSeconds)} left`
 }
 
-/** How far the present change is, and what to do where it stands still. */
+/** Describes the progress, and what to do if it is blocked. */
 export function moveLines(move: MoveJson, arrived?: TransferProgress): string[] {
   const { partitions, left } = move
   const head = `${left} of ${count(partitions, 'partition')} still on the way to other owners`
   return [`${head}${size(move, arrived)}${rateText(move, arrived)}`, ...blockerLines(move)]
 }
 
-/** One line for each member that is away and has something to do first. */
+/** One line for each down member that blocks the rebalance. */
 function blockerLines({ waitsFor }: MoveJson): string[] {
   const away = waitsFor.filter(({ isThere }) => !isThere)
   const lines = away.slice(0, NAMED).map(({ name, task, partitions }) => {
@@ -84,9 +84,7 @@ function blockerLines({ waitsFor }: MoveJson): string[] {
   return away.length > NAMED ? [...lines, `… and for ${away.length - NAMED} more`] : lines
 }
 
-/** How far partitions are on their way to other owners, for a bar and in one line beside it. */
-
-/** In bytes where they are known; never all of it, for the end is when nothing moves any more. */
+/** Uses bytes if they are known. Stays below 1, because the rebalance ends only when no partition moves. */
 export function shareMoved({ partitions, left }: MoveJson, arrived: TransferProgress | undefined): number {
   const ofPartitions = partitions === 0 ? 0 : (partitions - left) / partitions
   const ofBytes = arrived === undefined || arrived.of === 0 ? 0 : arrived.bytes / arrived.of

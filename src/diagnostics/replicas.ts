@@ -1,11 +1,11 @@
-/** What the replicas of a key hold, for people: `GET /v1/explain/BUCKET/KEY` in letters and words. */
+/** Formats the response of `GET /v1/explain/BUCKET/KEY`: what each replica of a key holds. */
 import { bytesText } from './amounts.js'
 
 export interface Version {
   readonly dot: { readonly actor: string; readonly counter: number }
   readonly writtenAt: string
   readonly expiresAt?: string
-  /** Of a deletion there is neither this nor a size. */
+  /** Tombstones have no content type and no size. */
   readonly contentType?: string
   readonly valueBytes?: number
 }
@@ -76,7 +76,7 @@ export function versionText(version: Version): string {
   return `${bytesText(valueBytes)}, ${contentType ?? ''}, ${lifeText(version)}`
 }
 
-/** Whether they agree, in a sentence. */
+/** A sentence on whether the replicas agree. */
 export function verdict(replicas: readonly Replica[], held: readonly (readonly string[])[]): string {
   const told = held.filter((_, index) => ['ok', 'missing'].includes(replicas[index]!.answer))
   const isAlike = new Set(told.map((letters) => letters.join())).size <= 1

@@ -1,4 +1,4 @@
-/** What the machines let their nodes have. */
+/** Checks of each host: open files, network exposure, memory, CPU, disk and certificates. */
 
 import type { ConditionJson } from '../cluster-json.js'
 import { limits } from '../limits.js'
@@ -7,11 +7,11 @@ import { fileBudget } from './file-budget.js'
 import { type Check, type Finding, perHost } from './finding.js'
 import { joinNames, processesByHost } from './members.js'
 
-/** Of its limit: beyond it the system may end the process at any moment. */
+/** Above this share of its limit, the process may be killed at any moment. */
 const MEMORY_FULL = 0.9
-/** Beyond it requests wait for one another. */
+/** Above this load, requests queue up. */
 const BUSY_PERCENT = 85
-/** A little is moved out of every process that was idle. */
+/** A little swap is normal for a process that was idle. */
 const SWAPPED_BYTES = 64 * 1024 * 1024
 
 export const openFiles = perHost(({ name }, { means }) => {
@@ -98,11 +98,9 @@ export const processor: Check = ({ members }) =>
         ]
   })
 
-/** What members store on, and whether they still can. */
-
 const DAY_SECONDS = 24 * 3_600
 
-/** A forecast reaches no further than a day: it comes from what was seen in an hour. */
+/** The forecast covers at most a day, because it is based on one hour of samples. */
 export const freeSpace = perHost(({ name }, { storage }) => {
   const { freeBytes, floorBytes } = storage
   if (freeBytes === null) return false
@@ -139,11 +137,11 @@ function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storag
   return ((freeBytes - floorBytes) * shrinking.seconds) / shrinking.bytes
 }
 
-/** The first that holds: each is seen in the next ones too. */
+/** Reports only the first condition that holds, since each also shows up in the later ones. */
 export const disk = perHost(({ name, incomplete }, { storage }) => {
   const { state, stalledSeconds, tablesDamaged, rowsDamaged, fences } = storage
   if (state !== 'open')
-    // A disk without room fences the storage as well.
+    // A full disk also fences storage; `freeSpace` reports that.
     return (
       !isFull(storage) && {
         urgency: 'now',
@@ -182,10 +180,10 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
 })
 
 const DAY_MS = 24 * 3_600_000
-/** Whoever renews by machine does it before: something has stopped working. */
+/** Automatic renewal happens earlier than this, so it must have failed. */
 const SOON_MS = 14 * DAY_MS
 
-/** By the member's own clock, which decides nothing: clients go by theirs. */
+/** Judged by the member's clock, although clients use their own. */
 export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) => {
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs

@@ -1,11 +1,11 @@
 /**
- * What the checks are made on: how the asked node sees the cluster, and what every member that answers says of itself, through that node. Who asks, and how, is the caller's: the command asks
- * with Node's own HTTP, the page with the browser's.
+ * The input of the checks: one node's view of the cluster, and each member's report on itself, fetched through that
+ * node. The caller supplies the transport: Node's HTTP for the command, the browser's for the dashboard.
  */
 import type { ClusterJson, ConditionJson, GcBlocker, MemberJson, RefusedNode } from '../cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 
-/** What a member says. */
+/** A member's report on itself. */
 export interface Report {
   /** Members that it does not reach. */
   readonly misses: readonly MemberJson[]
@@ -14,36 +14,36 @@ export interface Report {
   readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
   readonly refused: readonly Pick<RefusedNode, 'id' | 'why' | 'reason'>[]
   readonly condition: ConditionJson | undefined
-  /** Its wall clock less the one here, and by how much that may be wrong: it was read at some moment between question and answer. */
+  /** The offset of its wall clock from ours. The uncertainty is half the round trip. */
   readonly clock: { readonly aheadMs: number; readonly uncertainMs: number } | undefined
 }
 
-/** A member, as the asked node shows it, and what it says itself; undefined: it did not answer in time, or is not up. */
+/** A member as the asked node sees it. `report` is undefined if it is down or timed out. */
 export interface SurveyedMember extends MemberJson {
   readonly report: Report | undefined
 }
 
 export interface Survey {
-  /** Who was asked. */
+  /** The name of the asked node. */
   readonly asked: string
-  /** Those that belong to the cluster now, by name. */
+  /** Current members, sorted by name. */
   readonly members: readonly SurveyedMember[]
 }
 
-/** What a member answered, and when, by the wall clock here. */
+/** A member's response, timed by the local wall clock. */
 export interface View {
   readonly cluster: ClusterJson
   readonly askedMs: number
   readonly answeredMs: number
 }
 
-/** Asks for GET /v1/cluster, of the member with this id or of whoever is asked. Undefined: it did not answer in time. */
+/** Fetches GET /v1/cluster from the member with this id, or from the asked node. Undefined on timeout. */
 type Ask = (member: string | undefined) => Promise<View | undefined>
 
 /** A large cluster is not asked all at once: all answers come through one node. */
 const AT_ONCE = 16
 
-/** A sentence where the node is no member yet, and says for what it waits. `own`: what the asked node has said. */
+/** `own` is the asked node's response. If that node has not joined yet, returns its explanation. */
 export async function surveyMembers(own: View, ask: Ask): Promise<Survey | string> {
   const { cluster } = own
   if (cluster.waitsFor != null) return cluster.waitsFor
@@ -75,7 +75,6 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
   }
 }
 
-/** Does its build take requests that another node passes on to it? */
 export function supportsMemberProxy({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
   return (speaks?.wire[1] ?? 1) >= WIRE_OF_MEMBER_PROXY
 }

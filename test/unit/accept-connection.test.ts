@@ -14,7 +14,7 @@ test('a server counts a connection that it is given, and waits for its end', asy
   const [front, server] = [await listening(t), await listening(t)]
   server.maxConnections = 1
   front.on('connection', (socket: Socket) => {
-    // As it comes from another process.
+    // A socket from another process has no server.
     Object.assign(socket, { server: null, _server: null })
     takeConnection(server, socket.resume())
   })

@@ -1,4 +1,4 @@
-/** Files of a backup: what was written comes back, and whatever is changed in them is found, named, and costs no more than it has to. */
+/** Backup files round-trip. Any corruption is detected, reported, and loses as few rows as possible. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ function directoryOf(t: ExecutionContext): string {
   return directory
 }
 
-/** `blocks` of two rows each or so: large objects do not share one. */
+/** Large objects fill a block with about two rows. */
 async function written(directory: string, rows: readonly CopiedRow[]) {
   const writer = await RangeFileWriter.create(directory, HEAD)
   await writer.add(rows)

@@ -8,9 +8,9 @@ const member = {
   ...{ id: 'a', name: 'n1', address: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500', zone: '', weight: 1 },
   ...{ status: 'member', liveness: 'self', incomplete: false, speaks: { wire: [1, 2], storage: [1, 1] } },
 }
-/** Of a build that does not say yet what it speaks. */
+/** An earlier build that does not report its versions. */
 const { speaks: _, ...older } = { ...member, id: 'b', name: 'n2', liveness: 'up', address: '127.0.0.1:7401' }
-/** It stays in the table, and counts as none. */
+/** A removed member is listed but not counted. */
 const gone = { ...older, id: 'c', name: 'n3', status: 'removed', liveness: 'down' }
 const pages: Record<string, object> = {
   '/v1/cluster': {

@@ -1,4 +1,4 @@
-/** What the commands say where --url names no node, or a node at a wrong path, or where the node does not know whom they speak of. */
+/** Error messages for a --url that is not a node or has a wrong path, and for unknown members. */
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
 import { unreachable } from '../../src/cli/remote/http.js'

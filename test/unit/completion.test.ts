@@ -1,4 +1,4 @@
-/** What shells complete, asked of a real bash where there is one. */
+/** Shell completion, tested with a real bash if there is one. */
 import { spawnSync } from 'node:child_process'
 import test from 'ava'
 import { completion } from '../../src/cli/commands/completion.js'

@@ -27,7 +27,7 @@ import { limits } from '../../src/limits.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
 
-/** As if this were the environment, and these the files. */
+/** Resolves a command line with a fake environment and fake files. */
 function resolved(line: string, env: Record<string, string> = {}, files: Record<string, unknown> = {}) {
   const words = line.split(' ').filter((word) => word !== '')
   const isTwo = command(words.slice(0, 2).join(' ')) !== undefined
@@ -616,7 +616,7 @@ test('help names every command, and every flag of a command with its default', (
   t.regex(commandHelp(command('start')), /--listen HOST:PORT +Serve clients[^-]*127\.0\.0\.1:7400/)
 })
 
-/** As a shell takes them: single quotes keep spaces together, and what goes elsewhere is no argument. */
+/** Splits words like a shell: honours single quotes, and drops redirections. */
 function wordsTyped(line: string): string[] {
   const own = /\brotunda .*?(?=$| [>|] |\))/.exec(line)![0]
   return [...own.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain!).slice(1)

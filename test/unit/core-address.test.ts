@@ -11,7 +11,7 @@ import {
   requestedCore,
 } from '../../src/core-address.js'
 
-/** What a client says first. */
+/** Captures a TLS ClientHello. */
 async function hello(protocols: readonly string[]): Promise<Buffer> {
   return new Promise((resolve) => {
     const socket = new Duplex({ read() {}, write: (bytes: Buffer) => resolve(bytes) })

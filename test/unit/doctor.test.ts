@@ -1,4 +1,4 @@
-/** What `rotunda doctor` finds, check by check, at its borders. */
+/** Each check of `rotunda doctor`, at its thresholds. */
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { exposure } from '../../src/cli/startup/node-config.js'
@@ -74,7 +74,6 @@ function well(
   return { ...member(name), report: report(more, condition) }
 }
 
-/** The first one was asked. */
 function survey(asked: SurveyedMember, ...others: readonly SurveyedMember[]): Survey {
   return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others] }
 }
@@ -219,7 +218,7 @@ test('disk: the worst that is seen, alone', (t) => {
   t.regex(disk(stored({ ...bad, state: 'open', stalledSeconds: 0 }))[0]!.problem, /damaged table/)
   t.regex(disk(stored({ rowsDamaged: 2 }))[0]!.problem, /damaged rows 2, reopened storage 0$/)
   t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
-  // Told as what it is: no room.
+  // The free-space check reports this instead.
   t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
 })
 

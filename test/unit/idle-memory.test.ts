@@ -1,9 +1,9 @@
-/** A process that has little to do gives memory back, once for each time that it has worked. */
+/** An idle process releases memory once after each busy period. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { collector, IdleMemory } from '../../src/cli/startup/idle-memory.js'
 
-/** Looks ten seconds apart; the process has worked for so many milliseconds before each. */
+/** Polls ten seconds apart. `workedMs` is the CPU time used before each poll. */
 function looks(...workedMs: number[]): string[] {
   let usedMs = 0
   const acts: string[] = []

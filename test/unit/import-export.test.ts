@@ -1,4 +1,4 @@
-/** Lines and files of an import and an export: what people save is read as they mean it, and nothing leaves its place. */
+/** Import reads files as people save them, and export never writes outside its directory. */
 import {
   mkdirSync,
   mkdtempSync,

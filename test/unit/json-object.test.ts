@@ -2,7 +2,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { JsonSyntaxError, parseJsonObject } from '../../src/cli/json-object.js'
 
-/** What JSON.parse makes of it; undefined where it refuses, or where it is no object. */
+/** The result of JSON.parse; undefined if it throws or gives no object. */
 function byNode(text: string): unknown {
   try {
     const value: unknown = JSON.parse(text)

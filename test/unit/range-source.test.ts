@@ -1,4 +1,4 @@
-/** A backup as the coordinator of its reads: what counts, who has to be there, and what happens when owners change, differ, lack rows or are away. */
+/** A backup's quorum reads, when owners change, differ, lack rows or are down. */
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
@@ -28,7 +28,7 @@ interface FakeNode {
   rows: readonly CopiedRow[]
   kept: readonly CopiedRow[]
   incomplete: boolean
-  /** The ring that its pages name; by default the one in force. */
+  /** The ring that its pages name. Default: the current one. */
   ring: string | undefined
   away: boolean
   readonly asked: string[]
@@ -36,15 +36,15 @@ interface FakeNode {
 
 interface Build {
   readonly q?: number
-  /** A request may name the member that is meant, and whoever it reaches passes it on; else the name is refused, as in the first released build. */
+  /** Nodes proxy requests with `?member=`. Otherwise they refuse it, like the first release. */
   readonly isNamed?: boolean
-  /** What members tell clients, by the port at which they listen. */
+  /** The address that a member advertises. */
   readonly addressOf?: (port: number, index: number) => string
   /** The command is given the address of a balancer. */
   readonly isBalanced?: boolean
 }
 
-/** Three owners of everything. What the test changes, they answer from then on. */
+/** Three fake nodes that own everything. Tests change their responses by mutating them. */
 async function cluster(t: ExecutionContext, build: Build = {}) {
   const { q = 256, isNamed = false, isBalanced = false, addressOf = (port) => `127.0.0.1:${port}` } = build
   const speaks = isNamed ? { speaks: { wire: [1, 3] } } : {}

@@ -1,4 +1,4 @@
-/** What somebody is shown who waits for partitions to move. */
+/** The progress shown while waiting for a rebalance. */
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
@@ -83,7 +83,7 @@ test('--wait adds up what has arrived at the members that can be asked', async (
       members: [
         member('n1', 'self', 'localhost:1'),
         member('n2', 'up', n2),
-        // Nobody is there, and nobody is asked.
+        // n3 does not answer, and n4 is not asked because it is down.
         member('n3', 'up', '127.0.0.1:1'),
         member('n4', 'down', n2),
       ],

@@ -1,9 +1,9 @@
-/** What commands print of texts that others wrote: no terminal does what they say, and no line ends before its end. */
+/** Untrusted text must not control the terminal or break a line. */
 import test from 'ava'
 import { shownKey } from '../../src/cli/remote/keys.js'
 import { jsonText, oneLine, table } from '../../src/cli/terminal.js'
 
-/** Colours, an empty screen by the C1 character for the same, a line turned around, line ends of all kinds, and a character that deletes. */
+/** Colours, a C1 clear-screen, a bidi override, all kinds of line ends, and DEL. */
 const HOSTILE = 'a\u001b[31m\u009b2J\u202eb\r\nc\u2028d\u0085e\u007f'
 const ODD = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u
 

@@ -1,4 +1,4 @@
-/** API tokens as members know them: merged in any order, and never brought back. */
+/** Token sets merge in any order, and revoked tokens never return. */
 import test from 'ava'
 import fc from 'fast-check'
 import { scopesInWords } from '../../src/cli/commands/token.js'

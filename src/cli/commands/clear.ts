@@ -5,7 +5,7 @@ import { Fault, UsageError } from '../errors.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../terminal.js'
 
-/** For one step: a cluster that is busy, or misses a node for a moment, is waited for. */
+/** Per step. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 

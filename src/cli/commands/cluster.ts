@@ -1,4 +1,4 @@
-/** `rotunda cluster add`, `list`, `use` and `remove`: addresses by name, so that nobody types them. */
+/** `rotunda cluster add`, `list`, `use` and `remove`: saves cluster addresses by name. */
 import { resolve } from 'node:path'
 import type { Invocation } from '../../config.js'
 import { UsageError } from '../errors.js'
@@ -16,7 +16,7 @@ export async function addCluster({ operands, settings, given }: Invocation): Pro
   const paths = { ca, cert, key, tokenFile }
   const own: SavedCluster = {
     url: url.href.replace(/\/$/, ''),
-    // They are meant from here, and asked for from anywhere.
+    // Save absolute paths, since later commands run in other directories.
     ...Object.fromEntries(
       Object.entries(paths).flatMap(([each, path]) => (path === undefined ? [] : [[each, resolve(path)]])),
     ),

@@ -1,4 +1,4 @@
-/** `rotunda completion SHELL`: a script by which a shell completes commands and flags. Made from the tables of both. */
+/** `rotunda completion SHELL`: generates a completion script from the tables of commands and settings. */
 import { type Invocation, setting } from '../../config.js'
 import { COMMANDS, type Command } from '../command-table.js'
 import { UsageError } from '../errors.js'
@@ -21,7 +21,7 @@ function flagsOf({ settings }: Command): string[] {
 
 const FIRST_WORDS = [...new Set(COMMANDS.map(({ name }) => name.split(' ')[0]!))]
 
-/** Those that may follow a command's first one. */
+/** The subcommands of a command. */
 function secondWords(first: string): string[] {
   return COMMANDS.filter(({ name }) => name.startsWith(`${first} `)).map(({ name }) => name.split(' ')[1]!)
 }

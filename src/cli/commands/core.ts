@@ -1,4 +1,7 @@
-/** A further process of a member that uses several cores (core-processes.ts): a node like any other, told by its first process what to do. */
+/**
+ * The entry point of a worker process of a multi-core member (core-processes.ts). It is an ordinary node that the
+ * primary process controls.
+ */
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { adoptSocket, type HandoffMessage } from '../../io/socket-handoff.js'
@@ -13,7 +16,8 @@ const POLL_MS = 100
 
 export async function core(): Promise<number> {
   if (process.send === undefined) throw new UsageError('core is for processes of rotunda start --cores alone')
-  // The first process says when to stop. It hears the same signal from whoever sends one to all, as systemd does, and goes on serving with the others for a while (--drain).
+  // Ignore signals; the primary says when to stop. systemd signals all processes at once, but they must keep serving
+  // during --drain.
   onStopSignals(
     () => {},
     () => {},
@@ -54,7 +58,7 @@ export async function core(): Promise<number> {
   return 0
 }
 
-/** To the first process. One that has gone hears nothing, and this one ends soon. */
+/** Sends to the primary. If that is gone, the message is dropped and this process ends soon. */
 function tell(word: CoreMessage): void {
   if (process.connected) process.send!(word, undefined, undefined, () => {})
 }

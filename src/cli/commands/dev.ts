@@ -1,3 +1,4 @@
+/** `rotunda dev`: plans, starts and supervises a cluster on this host, one process per node. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -17,10 +18,10 @@ import { prepareDataDirectory, temporaryDirectory } from '../startup/data-direct
 import { cannotListen, isPortFree, listenError } from '../startup/listen.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
-/** A reader who stands still gets so long for the last lines. */
+/** How long to wait at exit for a stalled reader of the output. */
 const LOG_FLUSH_MS = 1_000
 
-/** `rotunda dev`: a whole cluster on this machine, one process a node, until it is told to stop. */
+/** Runs until it is told to stop. */
 export async function dev(invocation: Invocation): Promise<number> {
   const { data, nodes, port } = invocation.settings
   if (port + nodes - 1 > 65_535) throw new UsageError(`--port ${port} leaves no room for ${nodes} nodes`)
@@ -43,7 +44,7 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   const supervisor = new Supervisor({
     plans,
     flags: (plan) => nodeFlags(plan, plans, secretFile, invocation),
-    // The URL may hold a password, and all users of a machine can read a process's flags.
+    // The URL may hold a password, and all users of a host can read a process's flags.
     env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
     level: settings.logLevel ?? 'warn',
     say,
@@ -77,12 +78,12 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   return 0
 }
 
-/** The order to stop, from a signal or from a node that could not start. */
+/** Comes from a signal, or from a node that could not start. */
 class StopRequest {
   readonly #controller = new AbortController()
   readonly signal = this.#controller.signal
   #resolve: (fault: Fault | undefined) => void = () => {}
-  /** Resolves with the fault that made stopping necessary, or undefined where someone asked for it. */
+  /** Resolves with the fault that caused the stop, or undefined if the user asked for it. */
   readonly given = new Promise<Fault | undefined>((resolve) => {
     this.#resolve = resolve
   })
@@ -93,7 +94,7 @@ class StopRequest {
   }
 }
 
-/** All get the same list: they begin a cluster together where there is none, and one that lost its directory finds the others. */
+/** All nodes get the same seeds, so they found a cluster together, and one that lost its directory finds the others. */
 function nodeFlags(
   plan: NodePlan,
   plans: readonly NodePlan[],
@@ -115,7 +116,7 @@ function nodeFlags(
     ['join', seeds.join()],
     // A write that came before all have joined would keep the others out.
     ...(isNew ? [['await-members', String(plans.length)] as [string, string]] : []),
-    // They talk over loopback, where nobody else can listen.
+    // Loopback traffic needs no encryption.
     ...(given.has('peerLinks') ? [] : [['peer-links', 'clear'] as [string, string]]),
     ...passedOn.map((key): [string, string] => [setting(key).flag, String(settings[key])]),
   ]
@@ -148,17 +149,15 @@ function printReady(plans: readonly NodePlan[], supervisor: Supervisor): void {
   say(`  curl ${last.url}/v1/kv/demo/greeting`)
 }
 
-/** Where the nodes of a development cluster live: names, ports, directories. The same directory gives the same plan again. */
-
 /** Where the nodes talk to each other. */
 const HOST = '127.0.0.1'
-/** How far above a node's port for clients its port for the other nodes is, if that one is free. */
+/** A node's peer port is this far above its client port, if free. */
 const PEER_PORT_DISTANCE = 100
 
 interface NodePlan {
   readonly name: string
   readonly port: number
-  /** Where clients on this machine reach it. */
+  /** The URL for clients on this host. */
   readonly url: string
   readonly peerPort: number
   readonly directory: string
@@ -174,7 +173,10 @@ interface PlanOptions {
   readonly host: string
 }
 
-/** Throws Fault where a port for clients is taken: those are promised. Ports between nodes are chosen anew where taken. */
+/**
+ * Assigns names, ports and directories; the same root gives the same plan again. A taken client port is a Fault, since
+ * users rely on it. A taken peer port is replaced.
+ */
 export async function planNodes({ root, nodes, firstPort, host }: PlanOptions): Promise<NodePlan[]> {
   const remembered = readPeerPorts(root)
   const taken = new Set(Array.from({ length: nodes }, (_, index) => firstPort + index))
@@ -197,13 +199,13 @@ export async function planNodes({ root, nodes, firstPort, host }: PlanOptions): 
   return plans
 }
 
-/** The address itself, and loopback for "all addresses". */
+/** Maps a wildcard address to loopback. */
 function connectableHost(host: string): string {
   if (!isWildcard(host)) return host
   return host === '0.0.0.0' ? HOST : '::1'
 }
 
-/** The wished port or the next free one above it. */
+/** The preferred port or the next free one above it. */
 async function choosePeerPort(preferred: number, taken: ReadonlySet<number>): Promise<number> {
   for (let port = preferred; port <= 65_535; port++) {
     if (!taken.has(port) && (await isPortFree(HOST, port))) return port
@@ -211,7 +213,7 @@ async function choosePeerPort(preferred: number, taken: ReadonlySet<number>): Pr
   throw new Fault(`no port above ${preferred} of ${HOST} is free for the nodes among themselves`)
 }
 
-/** Nodes of an earlier run with more of them: members still, and down now. */
+/** Nodes of an earlier, larger run. They are still members, and count as down. */
 export function leftOut(root: string, nodes: number): string[] {
   const names: string[] = []
   for (let index = nodes; exists(join(root, `n${index + 1}`)); index++) names.push(`n${index + 1}`)
@@ -222,7 +224,7 @@ function exists(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined
 }
 
-/** A cluster whose nodes all came back at other addresses at once could not find itself again. */
+/** Saves the peer ports. If all of them changed at once, the nodes could not find each other. */
 const PORTS_FILE = 'dev.json'
 
 function readPeerPorts(root: string): readonly number[] {
@@ -243,15 +245,13 @@ function writePeerPorts(root: string, plans: readonly NodePlan[]): void {
   writeFileSync(join(root, PORTS_FILE), `${JSON.stringify(content)}\n`, { mode: 0o600 })
 }
 
-/** When a development cluster serves: each node is ready and sees all the others up. */
-
-/** Short against the time a node takes to start, long against the cost of asking. */
+/** Short compared with a node's startup, long compared with a request. */
 const ASK_EVERY_MS = 40
 
-/** A start that takes longer than this wants a word about what it waits for. */
+/** How often a slow start reports what it waits for. */
 const REPORT_EVERY_MS = 10_000
 
-/** Resolves once every one of these nodes is ready and sees all of them up, or when aborted. Rejects never. */
+/** Resolves once every node is ready and sees all others up, or on abort. Never rejects. */
 async function untilReady(
   plans: readonly NodePlan[],
   signal: AbortSignal,
@@ -295,14 +295,13 @@ async function whyNotReady(
 }
 
 /**
- * Keeps the nodes of a development cluster running. A node that ends while the cluster first comes up ends the attempt: its
- * own line says why. Later, a node that dies is started again after a moment, long enough to see that the others go on; one
- * that dies again and again at once is left alone.
+ * The supervisor keeps the nodes running. If one exits during the first startup, the command fails, and the node's
+ * output says why. Later a dead node is restarted after a delay, unless it keeps crashing right after its start.
  */
 
-/** Time to try a write or two without the node. */
+/** Gives the user time to try a write or two without the node. */
 const RESTART_DELAY_MS = 5_000
-/** A node that lived at least this long did not die of its own start. */
+/** An exit after this much uptime is not a failed start. */
 const STABLE_UPTIME_MS = 10_000
 const MAX_QUICK_EXITS = 3
 
@@ -311,7 +310,7 @@ interface SupervisorOptions {
   readonly flags: (plan: NodePlan) => readonly string[]
   /** Settings that must not show in the process list. */
   readonly env: NodeJS.ProcessEnv
-  /** The least level of the nodes' log lines that is shown. */
+  /** The lowest log level to show. */
   readonly level: string
   readonly say: (line: string) => void
 }
@@ -322,7 +321,7 @@ class Supervisor {
   readonly #options: SupervisorOptions
   readonly #nodes = new Map<string, NodeProcess>()
   readonly #quickDeaths = new Map<string, number>()
-  /** Names of nodes that are not up to serve, as far as they have said. */
+  /** Names of nodes that have exited or not yet logged `ready`. */
   readonly #away = new Set<string>()
   readonly #restartTimers = new Set<NodeJS.Timeout>()
   #phase: 'starting' | 'running' | 'stopping' = 'starting'
@@ -333,7 +332,7 @@ class Supervisor {
     this.#options = options
   }
 
-  /** Starts all nodes; `running()` tells when they are up. */
+  /** Starts all nodes. Call `running()` once they are up. */
   start(): void {
     for (const plan of this.#options.plans) this.#launch(plan)
   }
@@ -376,7 +375,7 @@ class Supervisor {
       this.#away.delete(plan.name)
       if (this.#phase === 'running') this.#cameBack(plan)
     }
-    // Nodes look in vain for one that we know to be away. Telling that too would only worry.
+    // Failed dials are expected while a node is down, so hide them.
     const knownAnyway = event === 'dial-failed' && this.#away.size > 0
     if (!knownAnyway && LEVELS.indexOf(level) >= LEVELS.indexOf(this.#options.level)) {
       this.#options.say(readableLine(text).trimEnd())
@@ -414,11 +413,9 @@ class Supervisor {
   }
 }
 
-/** One node of a development cluster as a process of its own, and what it says. */
-
 const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
 
-/** A node ends its requests in flight within 10 s; past this it hangs. */
+/** A node finishes its requests within 10 s. After this it counts as hung. */
 const TIMEOUT_MS = 15_000
 
 interface LogLine {
@@ -430,9 +427,9 @@ interface LogLine {
 
 interface ProcessListener {
   logged(line: LogLine): void
-  /** A line that is not of the log: a crash, a fault. */
+  /** Output that is not a log line, such as a crash message. */
   said(line: string): void
-  /** The process is gone, in words: "was killed by SIGKILL", "ended with exit code 1". Everything it said was told before. */
+  /** Called after all output. `how` is like "was killed by SIGKILL" or "ended with exit code 1". */
   ended(how: string, code: number | null): void
 }
 
@@ -473,7 +470,7 @@ class NodeProcess {
     return this.#child.pid
   }
 
-  /** Lets it end its requests in flight. True when it did so in time, false when it had to be killed. */
+  /** Stops it gracefully. Returns false if it had to be killed. */
   async stop(): Promise<boolean> {
     this.#child.stdin?.end()
     let timer: NodeJS.Timeout | undefined
@@ -492,7 +489,7 @@ class NodeProcess {
   }
 }
 
-/** Settings meant for us must not reach the nodes behind our back: they get theirs as flags. */
+/** Removes ROTUNDA_ variables: they are meant for `dev`, and the nodes get flags. */
 function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !/^rotunda_/i.test(name)))
 }

@@ -5,7 +5,7 @@ import { joinNames, processesByHost } from '../../diagnostics/members.js'
 import { surveyCluster } from '../remote/member-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
-/** `rotunda doctor`: what is wrong with the cluster or soon will be, and what to do. Exit code 0 where nothing needs anybody. */
+/** `rotunda doctor`: reports current and upcoming problems with their remedies. Exit code 0 if there are none. */
 export async function doctor({ settings }: Invocation): Promise<number> {
   const survey = await surveyCluster(settings.url, settings.timeout)
   const findings = typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(survey)
@@ -18,7 +18,7 @@ export async function doctor({ settings }: Invocation): Promise<number> {
 
 const WIDEST = Math.max(...URGENCIES.map(({ length }) => length)) + 2
 
-/** What members say may stand in it. */
+/** Sanitises the text, which may come from members. */
 function lines({ urgency, problem, remedy }: Finding): string {
   return `${urgency.padEnd(WIDEST)}${oneLine(problem)}\n${' '.repeat(WIDEST)}${oneLine(remedy)}`
 }

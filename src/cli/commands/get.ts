@@ -33,7 +33,7 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
   return 0
 }
 
-/** A node says so in its own form, and what it says of a key varies by Accept; anything else that answers 404 is no node, or none at this path. */
+/** A node's 404 for a key has its JSON error and varies by Accept. Any other 404 means a wrong server or path. */
 function isMissing({ headers, body }: HttpResponse): boolean {
   const isOurs =
     headers['content-type']?.startsWith('application/json') === true && body.includes('"NOT_FOUND"')
@@ -46,7 +46,7 @@ function showContext({ headers }: HttpResponse): void {
   else printError('this answer has no context: nothing was ever known of the key')
 }
 
-/** On a terminal the prompt should not follow the value on its last line, and a person is told when the value expires. */
+/** On a terminal, also ends the line and shows the expiry. */
 async function printValue(answer: HttpResponse): Promise<void> {
   const { body } = answer
   await print(body)

@@ -8,7 +8,7 @@ import { ask, codeOf, type HttpRequest, type HttpResponse, json } from '../remot
 import { base64, bucketPath, checked64 } from '../remote/keys.js'
 import { isInteractive, print, printError } from '../terminal.js'
 
-/** A key as nodes tell it: text, or the bytes of one that is none. */
+/** A key in a response: text, or base64url if it is binary. */
 type Key = string | { readonly key64: string }
 
 type BucketName = string | { readonly bucket64: string }
@@ -74,7 +74,7 @@ async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promi
   else if (isEmpty && isInteractive()) printError(listing.whenEmpty)
 }
 
-/** Each with an item at least. */
+/** Yields only non-empty pages. */
 async function* pages<Item>(
   listing: Listing<Item>,
   { url, limit, timeout }: Settings,
@@ -107,7 +107,7 @@ async function* pages<Item>(
 const TRIES = 6
 const INITIAL_BACKOFF_MS = 100
 
-/** One page among thousands that comes at a bad moment does not end them all. */
+/** A transient error on one page must not abort a long listing. */
 async function askWithRetries(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
   for (let attempt = 1; ; attempt++) {
     const answer = await ask(url, httpRequest)
@@ -120,11 +120,11 @@ function bytesOf(key: Key): string {
   return typeof key === 'string' ? base64(key) : key.key64
 }
 
-/** What breaks a line, turns one around on a terminal, or is not seen at its ends. */
+/** Control characters, line breaks, bidi controls, and leading or trailing whitespace. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u
 const MARKED = '--key64 '
 
-/** The key as it is typed after `rotunda get BUCKET`: text as it is, and what is none, or cannot stand in a line, as --key64 and its bytes. */
+/** The key as typed after `rotunda get BUCKET`. Binary and unprintable keys use --key64. */
 function lineOf(key: Key): string {
   if (typeof key === 'string' && !UNPRINTABLE.test(key) && !key.startsWith(MARKED)) return key
   const bytes = bytesOf(key)

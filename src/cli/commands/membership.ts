@@ -1,4 +1,4 @@
-/** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record what is to become of a member. */
+/** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson } from '../../cluster-json.js'
@@ -12,7 +12,7 @@ import { ask, type HttpResponse, json } from '../remote/http.js'
 import { look, untilMoved } from '../remote/rebalance-progress.js'
 import { printJson, printLine } from '../terminal.js'
 
-/** What a node answers to every kind of change. */
+/** The response to every kind of change. */
 export interface Changed {
   readonly recorded: true
   readonly moving: number
@@ -32,7 +32,7 @@ async function change(kind: string, invocation: Invocation, further: object): Pr
   return record(kind, invocation, { member, ...further }, () => `${member} ${DONE[kind]}.`)
 }
 
-/** Asks the node that --url names to record a change; `told` puts into words what has become of it. */
+/** Asks the --url node to record a change. `told` describes the result. */
 export async function record(
   kind: string,
   { settings, operands }: Invocation,
@@ -166,7 +166,7 @@ function lastWork({ self, members, pendingHints }: ClusterJson, leaver: MemberJs
   return away.length === 0 ? work : `${work}, and cannot reach ${joinNames(away.map(({ name }) => name))}`
 }
 
-/** The address of a staying member that answers here, of the first few. */
+/** The address of a remaining member that is reachable from here. Tries only the first few. */
 async function otherMember({ members }: ClusterJson): Promise<URL | undefined> {
   const staying = members
     .filter(

@@ -46,7 +46,7 @@ async function valueBytes(argument: string | undefined, file: string | undefined
   return readAll(process.stdin, 'standard input')
 }
 
-/** Everything, but not more than any node would take. */
+/** Throws Fault if the input is larger than any node accepts. */
 async function readAll(source: AsyncIterable<Buffer>, name: string): Promise<Buffer> {
   const parts: Buffer[] = []
   let bytes = 0

@@ -43,7 +43,7 @@ function ranges(ascending: readonly number[]): string {
   return words.join(' ')
 }
 
-/** `rotunda ring split` and `ring copies`: ask a node to record what is to become of the whole cluster. */
+/** `rotunda ring split` and `ring copies`: change the number of partitions, or the replication factor. */
 
 export function split(invocation: Invocation): Promise<number> {
   const { partitions } = invocation.settings
@@ -55,7 +55,6 @@ export async function copies(invocation: Invocation): Promise<number> {
   return record('copies', invocation, { copies: wanted }, ({ n }) => `The replication factor N is ${n}.`)
 }
 
-/** An operand that counts something. */
 function wholeNumber(text: string, name: string): number {
   if (/^[1-9][0-9]{0,8}$/.test(text)) return Number(text)
   throw new UsageError(`${name} is a whole number from 1 on, not ${text}`)
@@ -90,7 +89,7 @@ interface Plan {
 
 type Query = Readonly<Record<string, string | undefined>>
 
-/** Of each kind of change: the parameters that its operands are. */
+/** For each kind of change, the query parameters that its operands fill. */
 const OPERANDS: Readonly<Record<string, readonly string[]>> = {
   join: ['member'],
   leave: ['member'],

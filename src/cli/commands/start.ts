@@ -9,9 +9,12 @@ import { withPorts } from '../startup/listen.js'
 import { exposure, type NodeConfig, nodeConfig, secretOf } from '../startup/node-config.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
-/** A reader of the log gets so long for its last lines. */
+/** How long to wait at exit for the log's reader. */
 const LOG_FLUSH_MS = 1_000
-/** What is written to the standard streams at the end is out by then, and process.exit, which would wait for what hangs, comes later (src/main.ts). */
+/**
+ * Long enough to flush the standard streams. Shorter than the delay of process.exit in src/main.ts, which would wait
+ * for hung I/O.
+ */
 const LINGER_MS = 400
 
 /** `rotunda start`: one node, until it is told to stop. */
@@ -33,13 +36,16 @@ export async function start(invocation: Invocation): Promise<number> {
 
 interface ServeOptions {
   readonly config: NodeConfig
-  /** Of its member, which share what the machine has, where this is a further one. Undefined: it is the first, and looks after the others. */
+  /**
+   * For a worker, the number of processes that share the host. Undefined for the primary, which supervises the
+   * workers.
+   */
   readonly processes: number | undefined
   readonly warnings: readonly string[]
   readonly stopRequested: Promise<'asked'>
-  /** Says how the process can end at once from now on. */
+  /** Registers the function that ends the process immediately. */
   setForceExit(end: () => never): void
-  /** It answers clients and other nodes; again where it begins anew. */
+  /** Called when the node accepts connections, and again if it restarts within this process. */
   onServing?(node: ComposedNode): void
 }
 
@@ -50,7 +56,7 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
   const wanted = await withPorts(given)
   if (wanted.tls !== undefined) await checkCertificate(wanted.tls)
   if (wanted.auditLog !== undefined) await checkAuditLog(wanted.auditLog)
-  // RocksDB makes its files with the mode that this leaves: for this user alone.
+  // RocksDB's files get their mode from the umask. Keep them private.
   process.umask(0o077)
   const warnings = prepareDataDirectory(wanted.dataDirectory)
   const config = isFirst ? withCores(wanted) : wanted
@@ -68,7 +74,7 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
     cores?.kill()
     return endProcess(1)
   })
-  // Whatever is thrown where nobody expected it leaves the node in a state that nobody knows. The disk is safe to stop on.
+  // An uncaught exception leaves the node in an unknown state. Exiting is safe for the data on disk.
   process.on('uncaughtException', (error) => {
     const reason = systemErrorText(error) ?? `a bug, whose stack is in the log: ${error}`
     fatalExit(log, 'uncaught', reason, { error })
@@ -90,19 +96,19 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
       cores,
       onServing: serving.onServing,
     })
-    // Its other processes have partitions to hand over, too.
+    // The workers have partitions to transfer too.
     if (end === 'left') await Promise.race([cores?.gone(), stopRequested])
     return end
   } finally {
     await cores?.stop()
     await log.written(LOG_FLUSH_MS)
     if (config.stopWithParent) process.stdin.destroy()
-    // Where a call to the disk never comes back, neither would the end of the event loop, nor process.exit.
+    // A hung disk call would block both the event loop's end and process.exit.
     setTimeout(() => endProcess(Number(process.exitCode)), LINGER_MS).unref()
   }
 }
 
-/** Where it cannot be used there is no log yet, and what was hardly meant may well be the reason. */
+/** Adds the warnings to a usage error: there is no log yet, and they may explain it. */
 function configOf(invocation: Invocation): NodeConfig {
   try {
     return nodeConfig(invocation)
@@ -112,7 +118,7 @@ function configOf(invocation: Invocation): NodeConfig {
   }
 }
 
-/** Resolves when somebody wants this process to stop. Asked a second time it ends at once. */
+/** A second stop signal calls `forceExit`. */
 function untilStopRequested(stopWithParent: boolean, forceExit: () => never): Promise<'asked'> {
   return new Promise((resolve) => {
     onStopSignals(() => resolve('asked'), forceExit)

@@ -27,7 +27,7 @@ export async function status({ settings }: Invocation): Promise<number> {
   return 0
 }
 
-/** A node that does not answer for a while is no reason to stop looking. */
+/** Keeps polling while the node is unreachable. */
 async function watch(settings: Settings): Promise<never> {
   for (;;) {
     const text = await statusNow(settings).catch((error: Error) => `rotunda: ${oneLine(error.message)}`)
@@ -51,7 +51,7 @@ async function statusNow({
   ])
   const cluster = json<ClusterJson>(answers[0], url, ['members', 'q'])
   if (asJson) return jsonText(cluster)
-  // Whoever has several must see which one this is.
+  // Users with several saved clusters need to see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
   const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
@@ -128,11 +128,11 @@ function statusText(
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
-    // A node of an earlier build says nothing of them.
+    // Earlier builds do not send this field.
     reapingStoppedBy?.length > 0 &&
       `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(({ name, reason }) => `${name} (${reason})`).join(', ')}`,
   ]
-  // Nodes of earlier builds say nothing of them.
+  // Earlier builds do not send this field.
   const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)
   const lines = [
     `${memberCount(members)} as ${asked?.name ?? 'this node'} sees them; ${settings}`,
@@ -163,7 +163,7 @@ function statusText(
   return lines.join('\n')
 }
 
-/** Those that were removed stay in the table, so that nobody looks for them, and are no members. */
+/** Removed members stay in the table, so that users see what became of them, but are not counted. */
 function memberCount(members: readonly MemberJson[]): string {
   const isMember = ({ name, status }: MemberJson) => status !== 'removed' && !isCoreName(name)
   return count(members.filter(isMember).length, 'member')
@@ -173,10 +173,10 @@ function inUse({ versions }: ClusterJson): string {
   return versions === undefined ? '' : `, wire ${versions.wire}, storage ${versions.storage}`
 }
 
-/** Because of whom the members do not use what others of them speak already. */
+/** Names the members that keep the cluster from using a newer wire or storage version. */
 function upgradeBlockers({ members, versions }: ClusterJson): string[] {
   if (versions === undefined) return []
-  // A machine that has not come yet has no address, and has said nothing.
+  // A replacement that has not joined yet has no address and no versions.
   const present = members.filter(({ status, address }) => status !== 'removed' && address !== '')
   const wait = (what: 'wire' | 'storage') => {
     const highest = (member: MemberJson) => member.speaks?.[what][1] ?? 1
@@ -189,7 +189,7 @@ function upgradeBlockers({ members, versions }: ClusterJson): string[] {
   return [...wait('wire'), ...wait('storage')]
 }
 
-/** Where one of its processes is on its way, so is the member. */
+/** A member is joining or leaving if any of its processes is. */
 function statusOf(cores: readonly [MemberJson, ...MemberJson[]]): string {
   return (cores.find(({ status }) => status !== 'member') ?? cores[0]).status
 }

@@ -27,7 +27,7 @@ interface MadeToken extends Token {
 const PATH = '/v1/tokens'
 const TOKEN_BYTES = 32
 
-/** The token is made here, and only its hash leaves this machine: what is overheard on the way is worth nothing. */
+/** The token is generated locally and only its hash is sent, so an eavesdropper learns nothing useful. */
 export async function createToken(invocation: Invocation): Promise<number> {
   const { scope: scopes, byCertificate, out, json: asJson } = invocation.settings
   if (scopes.length === 0)
@@ -79,7 +79,7 @@ async function register({ operands, settings, given }: Invocation, token: string
   const wanted = {
     ...{ name, scopes, hash: hashOf(token) },
     ...(ends !== undefined && { endsAt: ends }),
-    // Then nobody ever has the token.
+    // In this case the token itself is discarded.
     ...(byCertificate && { byCertificate }),
   }
   const body = Buffer.from(JSON.stringify(wanted))
@@ -94,14 +94,14 @@ async function register({ operands, settings, given }: Invocation, token: string
   return json<MadeToken>(answer, url, ['id', 'demanded'])
 }
 
-/** Its first line: the one that signs. */
+/** Returns the first key, which is the signing key. */
 function secretIn(file: string | undefined): string | undefined {
   const path = file ?? userSecretPath()
   try {
     return path === undefined ? undefined : readSecret(path).keys[0]
   } catch (error) {
     if (!(error instanceof SecretError)) throw error
-    // This user's own secret was not asked for by anybody.
+    // The user's default secret is optional.
     if (file === undefined) return undefined
     throw new UsageError(error.message)
   }
@@ -137,7 +137,7 @@ export async function revokeToken({ operands, settings }: Invocation): Promise<n
   return 0
 }
 
-/** Says what a token may do. `read,write:shop-` is easily misread: a prefix belongs to one scope only. */
+/** Scopes are shown in words, because `read,write:shop-` is easily misread: a prefix belongs to one scope only. */
 
 const VERBS = [
   ['admin', 'reads, writes and configures'],

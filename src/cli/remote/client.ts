@@ -1,4 +1,4 @@
-/** The client library, for the commands that ask for many keys: opened as all commands ask, with the same certificates and the same token. */
+/** Opens the client library for bulk commands, with the same certificates and token as the other commands. */
 import type { Client } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
@@ -6,11 +6,11 @@ import { Fault } from '../errors.js'
 import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 
-/** A client that has reached a node. Throws a Fault that says why there is none. */
+/** Throws Fault if no node can be reached. */
 export async function connectClient(url: URL, options: { readonly timeoutMs: number }): Promise<Client> {
   if (url.username !== '' || url.password !== '')
     throw new Fault('this command shows no user and password to a proxy; give it the address of a node')
-  // Who cannot be reached at all is told in the words of the other commands.
+  // Probe over HTTP first, so that connection errors read the same as in other commands.
   await ask(url, { method: 'GET', path: '/health/live' })
   try {
     return await connect(url.href, { ...options, ...tokenOption(), tls: tlsOptions() })
@@ -19,7 +19,7 @@ export async function connectClient(url: URL, options: { readonly timeoutMs: num
   }
 }
 
-/** What a call of the client ended with, for a person; whatever else was thrown is a bug, and stays as it is. */
+/** Turns a client error into a Fault. Other errors are bugs and stay unchanged. */
 export function faultOf(error: unknown): unknown {
   return error instanceof RotundaError ? new Fault(withAdvice(error.code, error.message)) : error
 }
@@ -31,7 +31,7 @@ interface Page {
   readonly cursor: string | null
 }
 
-/** All keys of a bucket in the order of their bytes, also those that are no text. */
+/** All keys of a bucket in byte order, including binary ones. */
 export async function* listKeys(client: Client, bucket: string, prefix?: string): AsyncGenerator<Uint8Array> {
   let cursor: string | undefined
   do {

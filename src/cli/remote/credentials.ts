@@ -1,4 +1,7 @@
-/** The API token that this command shows to nodes: one command is one process. No flag takes a token itself, since others on the machine see what a command is called with. */
+/**
+ * The command's API token, trusted CAs and client certificate. They are module state, since a process runs one
+ * command. No flag takes a token directly, because other users of the host can see arguments.
+ */
 
 import { X509Certificate } from 'node:crypto'
 import { type Stats, statSync } from 'node:fs'
@@ -12,7 +15,7 @@ const MAX_FILE_BYTES = 16 * 1024
 
 let token: string | undefined
 
-/** Of the file, if one was named, else of the environment. Throws UsageError, which never shows what was found. */
+/** Reads the token from the file, or else the environment. Throws UsageError, which never quotes it. */
 export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = process.env): void {
   const text = path === undefined ? env[TOKEN_VARIABLE] : textOf(path)
   const found = text?.trim()
@@ -54,9 +57,7 @@ export function credentials(): { readonly Authorization?: string } {
   return token === undefined ? {} : { Authorization: `Bearer ${token}` }
 }
 
-/** By TLS: whose certificates this command trusts, where --ca says it, and which one it shows. One command is one process. */
-
-/** All authorities of a system take a quarter of a megabyte. */
+/** A system's whole CA bundle is about 250 KB. */
 const MAX_PEM_BYTES = 4 * 1024 * 1024
 
 interface ClientCertificate {
@@ -67,11 +68,11 @@ interface ClientCertificate {
 let authorities: string | undefined
 let clientCertificate: ClientCertificate | undefined
 
-/** Throws UsageError where the file holds no certificate. */
+/** Trusts only the CAs in this file. Throws UsageError if it has no certificate. */
 export function useCa(path: string): void {
   try {
     const text = readTextFile(path, MAX_PEM_BYTES)
-    // What OpenSSL cannot read it leaves out without a word, and then nobody is trusted.
+    // OpenSSL silently skips what it cannot parse, and would then trust no server.
     new X509Certificate(text)
     authorities = text
   } catch (error) {
@@ -80,7 +81,7 @@ export function useCa(path: string): void {
   }
 }
 
-/** Throws UsageError where the two are no certificate with its key. */
+/** Throws UsageError unless the files hold a certificate and its key. */
 export function useClientCertificate(certPath: string | undefined, keyPath = certPath): void {
   if (certPath === undefined || keyPath === undefined)
     throw new UsageError('--key needs --cert FILE, the certificate to which the key belongs')
@@ -107,7 +108,6 @@ function readPemFile(flag: string, path: string): string {
   }
 }
 
-/** For the options of a request by TLS. */
 export function tlsOptions(): { readonly ca?: string } & Partial<ClientCertificate> {
   return { ...(authorities !== undefined && { ca: authorities }), ...clientCertificate }
 }

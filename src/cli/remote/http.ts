@@ -1,4 +1,7 @@
-/** One HTTP request to a node, for the commands that ask one; nothing is kept open, nothing is tried twice. */
+/**
+ * Sends one HTTP request to a node, without retries, and turns connection errors and error responses into one-line
+ * messages.
+ */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../errors.js'
 import { limits } from '../../limits.js'
@@ -13,11 +16,11 @@ export interface HttpRequest {
   readonly query?: Readonly<Record<string, string | undefined>>
   readonly headers?: Readonly<Record<string, string | undefined>>
   readonly body?: Uint8Array
-  /** The node's own deadline; some more is allowed for the way. Default: limits.defaultTimeoutMs. */
+  /** The node's deadline; a network margin is added. Default: limits.defaultTimeoutMs. */
   readonly timeoutMs?: number | undefined
-  /** The whole answer must be here by then, whatever the node's deadline is. */
+  /** A deadline for the whole response, which overrides `timeoutMs`. */
   readonly withinMs?: number
-  /** Keeps connections between questions; without it each has its own. */
+  /** Reuses connections. Without it each request opens its own. */
   readonly agent?: Agent
 }
 
@@ -27,7 +30,7 @@ export interface HttpResponse {
   readonly body: Buffer
 }
 
-/** The way there and back, and a node that is slow to notice its own deadline. */
+/** Covers the round trip, and a node that notices its deadline late. */
 const NETWORK_MARGIN_MS = 5_000
 /** All siblings of a key in base64, twice over. */
 const LONGEST_ANSWER_BYTES = 4 * limits.siblingBytes
@@ -57,7 +60,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
     const why = signal.aborted
       ? `${url.origin} did not answer within ${allowedMs} ms: is a node of Rotunda there, and up?`
       : unreachable(url, error)
-    // Anything else comes before the request is on its way.
+    // Other errors happen before the request is sent.
     const isOpen =
       httpRequest.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
     throw new Fault(isOpen ? `${why} What was asked may have been done all the same.` : why)
@@ -132,15 +135,13 @@ export function unreachable(url: URL, error: unknown): string {
   }
 }
 
-/** From a node's answer that is no success to the line that a person reads. */
-
 interface ErrorBody {
   readonly code: string
   readonly message: string
   readonly [number: string]: unknown
 }
 
-/** What a person can do next, where the node's own sentence does not say it. */
+/** Next steps for errors whose message names none. */
 const ADVICE: Partial<Record<ErrorCode, string>> = {
   UNAUTHENTICATED:
     'name a file with one by --token-file, or set ROTUNDA_TOKEN; "rotunda token create" makes the first with --secret-file',
@@ -153,7 +154,7 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
   TIMEOUT: 'read the key to see, or allow more with --timeout',
 }
 
-/** The same sentence for an error that the client library met. */
+/** Formats an error of the client library in the same way. */
 export function withAdvice(code: string, message: string): string {
   const next = adviceFor(code, message)
   return `${code}: ${message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
@@ -166,12 +167,12 @@ function adviceFor(code: string, message: string): string | undefined {
   return ADVICE[code as ErrorCode]
 }
 
-/** A token would not help. The other sentences about certificates say what does. */
+/** The advice about tokens does not apply. Other certificate errors include their own. */
 function certificateAdvice(message: string): string | undefined {
   return /none was shown/.test(message) ? 'show one with --cert FILE and --key FILE' : undefined
 }
 
-/** The error to throw for an answer outside of what the command expects. */
+/** The error to throw for an unexpected response. */
 export function refusal(answer: HttpResponse, url: URL): Error {
   const error = errorBody(answer)
   if (error === undefined) return noNode(answer, url)
@@ -188,19 +189,19 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   return answer.status === 400 ? new UsageError(line) : new Fault(line)
 }
 
-/** What nodes say of a key that is there, or that was written, always has a context; other servers say 200 and 204 too. */
+/** Other servers return 200 and 204 too, but a node always adds a context. */
 export function isFromNode({ headers }: HttpResponse): boolean {
   return headers['rotunda-context'] !== undefined
 }
 
-/** Something else answers there, or a node to other nodes. */
+/** The address belongs to another server, or is a node's peer port. */
 function noNode({ status }: HttpResponse, { origin }: URL): Fault {
   return new Fault(
     `${origin} does not answer like a node of Rotunda (HTTP ${status}): check --url; nodes serve clients where --listen says, at port 7400 by default`,
   )
 }
 
-/** Below a wrong path a command meets nothing, or what is taken for a key. */
+/** With a wrong base path, a request matches no route or is taken for a key. */
 function isOfNoPath({ code, message }: ErrorBody, { pathname }: URL): boolean {
   if (code === 'NOT_FOUND') return message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence
   return /\/v1(\/|$)/.test(pathname) && (code === 'BAD_KEY' || code === 'METHOD_NOT_ALLOWED')
@@ -214,7 +215,7 @@ function noPath({ origin, pathname }: URL): Fault {
   )
 }
 
-/** The code of an answer that is an error of a node. */
+/** The error code, if the response is a node's error. */
 export function codeOf(answer: HttpResponse): string | undefined {
   return answer.status < 400 ? undefined : errorBody(answer)?.code
 }
@@ -235,7 +236,7 @@ function parse(body: Buffer): unknown {
   }
 }
 
-/** What was asked for, or for a key of which only deletions are left, those. */
+/** 300 lists siblings, and 404 may list tombstones. */
 const STATUSES_WITH_JSON = [200, 300, 404]
 
 /** The JSON object of a successful answer, which has at least these members. */

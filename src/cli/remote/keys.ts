@@ -1,4 +1,4 @@
-/** Where a key is on a node, and how it is shown and typed. Keys are bytes: those that are no text are spelled in base64url, and --key64 says so. */
+/** URL paths and output that the key commands share. Keys are bytes; binary ones are written in base64url with --key64. */
 
 import type { Settings } from '../../config.js'
 import { timeText } from '../../diagnostics/replicas.js'
@@ -7,7 +7,7 @@ import { UsageError } from '../errors.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 import { type HttpResponse, isFromNode, refusal } from './http.js'
 
-/** The path of a key. `.` and `..`, which URL parsers on the way swallow, go in base64url. */
+/** Encodes `.` and `..` in base64url, because URL parsers would resolve them. */
 export function kvPath(bucket: string, key: string, isKey64 = false): string {
   if (isKey64) return `${bucketPath(bucket)}/${checked64(key, 'KEY')}`
   const swallowed = [bucket, key].some((part) => part === '.' || part === '..')
@@ -35,13 +35,13 @@ export function base64(text: string): string {
   return Buffer.from(text).toString('base64url')
 }
 
-/** A key as it can be shown in a line: with no control characters, whatever it holds. */
+/** Formats any key for one line, without control characters. */
 export function shownKey(bucket: string, key: string): string {
   const path = `${bucket}/${key}`
   return /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]+$/u.test(path) ? path : plainJson(JSON.stringify(path))
 }
 
-/** What put and delete print once the write is acknowledged: nothing for programs, unless they ask for the context. */
+/** Prints the result of put or delete. Scripts get no output unless they ask for the context. */
 export async function reportWrite(answer: HttpResponse, settings: Settings, sentence: string): Promise<void> {
   if (answer.status !== 204 || !isFromNode(answer)) throw refusal(answer, settings.url)
   const context = answer.headers['rotunda-context']

@@ -1,8 +1,10 @@
 /**
- * Where each member of a cluster is asked. Any node passes a request on to the member that it names, so the address that was given is enough, be it a balancer's. A member that answers at
- * the address that it tells clients is asked there: that spares another node the work, and still names it, for the address may be another one's tomorrow.
+ * Sends requests to specific members. Any node proxies a request with `?member=`, so --url is enough, even if it is a
+ * balancer. A member that answers at its advertised address is asked there, to save the hop. The request still names
+ * it, since the address may change hands.
  *
- * Members of earlier builds know no names in requests. They are asked where they have said who they are, and a command ends where several members tell the same address.
+ * Earlier builds do not support `?member=`. They are asked at an address where they have identified themselves, and
+ * the command fails if several members advertise the same one.
  */
 
 import type { Agent } from 'node:http'
@@ -17,36 +19,35 @@ export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | '
 
 export interface Route {
   readonly url: URL
-  /** Requests name the member that is meant. */
+  /** Requests carry `?member=`. */
   readonly isNamed: boolean
 }
 
-/** A member's own address is not waited for longer: it may lie behind something that swallows whatever comes. */
+/** Short, because a firewall may silently drop traffic to the advertised address. */
 const PROBE_TIMEOUT_MS = 2_000
-/** A balancer would send one of so many requests to another node. */
+/** A balancer would send at least one of this many probes to another node. */
 const PROBES = 4
 
 export class MemberRoutes {
   readonly #url: URL
   readonly #agentOf: ((url: URL) => Agent) | undefined
   #members: readonly KnownMember[] = []
-  /** By id and address: whether the member answers there. */
+  /** Probed direct routes, by member id and address. */
   readonly #own = new Map<string, Promise<Route | undefined>>()
-  /** Addresses that led to nobody when they were tried last. */
+  /** Addresses whose last request failed. */
   readonly #failed = new Set<string>()
 
-  /** `agentOf` keeps connections between requests, to nodes with TLS and without. */
+  /** `agentOf` supplies a keep-alive agent for the URL's protocol. */
   constructor(url: URL, agentOf?: (url: URL) => Agent) {
     this.#url = url
     this.#agentOf = agentOf
   }
 
-  /** Those who are members now. */
   setMembers(members: readonly KnownMember[]): void {
     this.#members = members
   }
 
-  /** In the order in which to try them; none: it cannot be asked. Throws a Fault where nobody could tell who answers. */
+  /** The routes to try, best first; empty if there is none. Throws Fault if the member's address is ambiguous. */
   async to(member: KnownMember): Promise<readonly Route[]> {
     const own = await this.#ownOf(member)
     if (!supportsMemberProxy(member)) return own === undefined ? [] : [own]
@@ -55,13 +56,13 @@ export class MemberRoutes {
     return this.#failed.has(own.url.href) ? [given, own] : [own, given]
   }
 
-  /** For a question whose answer says who gives it. */
+  /** A route that may be unverified, for requests whose response identifies the member. */
   async first(member: KnownMember): Promise<Route> {
     if (supportsMemberProxy(member)) return (await this.to(member))[0]!
     return { url: this.#addressOf(member) ?? this.#url, isNamed: false }
   }
 
-  /** One request, by this way. Undefined: it does not lead to the member now. */
+  /** Undefined if the route does not reach the member now. */
   async ask(
     { url, isNamed }: Route,
     member: KnownMember,
@@ -107,7 +108,7 @@ export class MemberRoutes {
     return undefined
   }
 
-  /** One that speaks no TLS is asked as the node that was given: what listens there may speak it for the member. */
+  /** A member without TLS is asked with the protocol of --url, since a proxy may terminate TLS for it. */
   #addressOf(member: KnownMember): URL | undefined {
     const { address, tls } = clientAddress(member.address)
     const isSecure = tls || member.tls === true
@@ -115,14 +116,17 @@ export class MemberRoutes {
   }
 }
 
-/** Has the member answered that was named? Builds that know no names refuse them; a proxy may keep back who answered, and then it was the right one. */
+/**
+ * Earlier builds refuse `?member=`. If a proxy strips the header that names the responder, it is taken to be the right
+ * one.
+ */
 export function isFromMember(answer: HttpResponse, member: string): boolean {
   if (codeOf(answer) === 'NOT_PASSED_ON') return false
   if (answer.status === 400 && answer.body.includes('Unknown parameter \\"member\\"')) return false
   return (answer.headers['rotunda-member'] ?? member) === member
 }
 
-/** Who says that it answers there; undefined: nobody does in time. */
+/** The id of the member that answers there, if one does in time. */
 async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<string | undefined> {
   const httpRequest = { method: 'GET', path: '/v1/cluster', query, withinMs: PROBE_TIMEOUT_MS } as const
   const answer = await ask(url, httpRequest).catch(ignoreFault)
@@ -138,9 +142,10 @@ function ignoreFault(error: unknown): undefined {
   if (!(error instanceof Fault)) throw error
 }
 
-/** Asks all members for `rotunda doctor`, through the node that --url names. */
-
-/** A sentence where the node is no member yet, and says for what it waits. Throws a Fault where nobody answers. */
+/**
+ * Asks all members through the --url node. If that has not joined yet, returns its explanation. Throws Fault if it is
+ * unreachable.
+ */
 export async function surveyCluster(url: URL, timeoutMs: number | undefined): Promise<Survey | string> {
   const own = (await view(url, undefined, timeoutMs))!
   return surveyMembers(own, (member) => view(url, member, timeoutMs))
@@ -168,7 +173,7 @@ async function view(
   return { cluster: json<ClusterJson>(answer, url, ['self', 'members']), askedMs, answeredMs }
 }
 
-/** It does not jump while an answer is under way. */
+/** Wall time that cannot jump during a request. */
 function wallMs(): number {
   return performance.timeOrigin + performance.now()
 }

@@ -1,4 +1,4 @@
-/** Tells people, as long as they wait, how far partitions are on their way to other owners. */
+/** Waits for a rebalance and shows its progress: a bar on a terminal, otherwise lines. */
 import type { ClusterJson, MoveJson } from '../../cluster-json.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
@@ -15,10 +15,10 @@ import { ask, type HttpResponse, json } from './http.js'
 import { isFromMember, type KnownMember, MemberRoutes } from './member-routes.js'
 
 const POLL_MS = 500
-/** Between two lines where no person looks on. */
+/** The interval of progress lines without a terminal. */
 const LINE_MS = 5_000
 
-/** Waits until no partition moves, as the member sees it that has recorded the change, and tells how far it is. */
+/** Waits until the member that recorded the change sees no moving partition. */
 export async function untilMoved(
   url: URL,
   recordedBy: string | undefined,
@@ -38,7 +38,10 @@ export async function untilMoved(
   }
 }
 
-/** Behind a balancer others may not have heard of the change yet. Where that member is gone, as one is that was told to leave, any will do: they have heard of it by then. */
+/**
+ * Asks the given member, since others behind a balancer may not know of the change yet. If it is gone, as after a
+ * leave, any node will do: they all know by then.
+ */
 export async function look(
   url: URL,
   member: string | undefined,
@@ -69,9 +72,7 @@ function lines(): ProgressReporter {
   }
 }
 
-/** The bar that a person sees who waits for partitions to move. */
-
-/** The bar's own scale: bytes are too many for one, and partitions often all arrive at the same time. */
+/** The bar's own scale. Bytes are too many, and partitions often all arrive at once. */
 const FULL = 1_000
 /** With the longest usual text it fits into 80 columns. */
 const CELLS = 16
@@ -81,7 +82,7 @@ async function progressBar(): Promise<ProgressReporter> {
   const { SingleBar } = await import('cli-progress')
   const stream = process.stdout
   const shown = new SingleBar({ format: '{bar} {text}', barsize: CELLS, hideCursor: true, stream })
-  // It hides the cursor and has long lines cut: a terminal must not be left so.
+  // The bar hides the cursor and turns off line wrapping, so restore the terminal on Ctrl-C.
   const interrupted = () => {
     shown.stop()
     process.exit(EXIT_INTERRUPTED)
@@ -108,17 +109,15 @@ async function progressBar(): Promise<ProgressReporter> {
   }
 }
 
-/**
- * How many bytes of moving partitions have arrived at their new owners. Only a new owner knows what it has, so all members are asked; how many there are in all is what the node
- * reckons that is asked for everything else.
- */
-
-/** Of larger clusters not all are asked: every look is a request to each of them. */
+/** Bounds the requests of each poll in a large cluster. */
 const MAX_MEMBERS_ASKED = 64
-/** A member that takes longer is left out of this look. */
+/** A slower member is left out of this poll. */
 const TIMEOUT_MS = 1_000
 
-/** Bytes that have still to arrive, about; undefined: nobody can tell. */
+/**
+ * Estimates the bytes still to arrive, if possible. The total comes from the --url node. Only a new owner knows what
+ * it has received, so all members are asked.
+ */
 export async function bytesAwaited(
   routes: MemberRoutes,
   { members, move }: ClusterJson,
@@ -133,7 +132,7 @@ async function moveAt(routes: MemberRoutes, member: KnownMember): Promise<MovedB
   return Promise.race([late, askMove(routes, member).catch(() => undefined)])
 }
 
-/** Of this member, whoever else its address may lead to. */
+/** Ignores a response from another member at that address. */
 async function askMove(routes: MemberRoutes, member: KnownMember): Promise<MovedBytes> {
   const route = await routes.first(member)
   const answer = await routes.ask(route, member, { method: 'GET', path: '/v1/cluster', withinMs: TIMEOUT_MS })

@@ -1,4 +1,4 @@
-/** One node put together from its parts: real ports below, the HTTP edge above. Nothing else knows all of them. */
+/** The composition root: wires a node to the real ports and to the client server. No other file knows all of them. */
 import { statSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { hostPortText } from '../../config-parsers.js'
@@ -30,24 +30,24 @@ export interface ComposedNode {
   readonly node: RotundaNode
   readonly api: Api
   readonly audit: AuditLog
-  /** A connection that reached the first process of this member. */
+  /** Accepts a socket handed off by the primary process. */
   take(socket: Socket, door: HandoffMessage['door']): void
 }
 
-/** The member that the node belongs to. */
+/** The processes of the node's member. */
 interface Sharing {
-  /** They share what the machine has and what the operator allows. */
+  /** The host's resources and the configured limits are divided by this. */
   readonly processes: number
-  /** The others, where this process looks after them. */
+  /** The workers, if this is the primary process. */
   readonly cores?: Pick<CoreProcesses, 'areThere' | 'socketHandoff' | 'metrics'> | undefined
 }
 
-/** Makes the node of its parts. A test cluster puts its faults between the two. */
+/** A hook where test clusters wrap the ports to inject faults. */
 export type MakeNode = (ports: NodePorts, options: NodeOptions, config: NodeConfig) => RotundaNode
 
 const ALONE: Sharing = { processes: 1 }
 
-/** The last lines of the audit log get so long: its disk may stand still. */
+/** Bounds the final flush, since the disk may be stalled. */
 const AUDIT_FLUSH_MS = 1_000
 
 export async function composeNode(
@@ -164,7 +164,7 @@ function networkOf(
   })
 }
 
-/** Its first line says how the node was told to start. The secret is told apart from an earlier one by the time of its file. */
+/** Opens the audit log and records the start options. The secret file's mtime shows whether the secret has changed. */
 function auditOf(config: NodeConfig, { path, keys }: Secret, log: Log): AuditLog {
   const { name: node, join, place, newCluster, requireAuth } = config
   const audit = new AuditLog({ path: config.auditLog, node, log })

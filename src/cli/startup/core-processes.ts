@@ -1,6 +1,7 @@
 /**
- * The further processes of a member that uses several cores: one for each that the cluster knows, as long as it knows it. One that dies is started again after a moment; one
- * whose partitions have gone to others ends by itself, and its directory is set aside. Connections that are for one of them come in here and are handed over.
+ * Plans and supervises the worker processes of a multi-core member: one for each that the membership lists. A crashed
+ * worker is restarted after a delay. One that has transferred its partitions exits, and its directory is set aside.
+ * The primary process accepts all connections and hands them off.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -22,35 +23,34 @@ import type { NodeConfig } from './node-config.js'
 const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
 const INITIAL_BACKOFF_MS = 500
 const MAX_BACKOFF_MS = 30_000
-/** One that lived at least this long did not die of its own start. */
+/** An exit after this much uptime is not a failed start. */
 const STABLE_UPTIME_MS = 60_000
 
-/** The first and only message to such a process. */
+/** The first message to a worker. */
 export interface CoreStartMessage {
   readonly config: NodeConfig
-  /** That share the machine. */
+  /** The number of processes that share the host. */
   readonly processes: number
 }
 
 /**
- * What such a process says: that it takes connections which are for it; that it can answer any client; its metrics, when it is asked; and before it ends, if it does not come back, that it
- * has left.
+ * From a worker. `serving`: it accepts connections addressed to it. `ready`: it can serve any client. `left`: it exits
+ * for good. Metrics are sent on request.
  */
 export type CoreMessage = 'serving' | 'ready' | 'left' | { readonly metrics: Families }
 
 type Families = CoreMetrics['families'] | undefined
 
-/** Asks for them. */
 export const METRICS_WANTED = 'metrics'
 
-/** One that was told to stop and goes on for longer hangs, or its disk does. */
+/** A worker that takes longer to stop is hung, or its disk is. */
 const STOP_MS = 15_000
 
-/** One that hangs must not hide the others. */
+/** A hung worker must not block the metrics of the others. */
 const METRICS_MS = 1_000
 
 interface CoreProcessesDeps {
-  /** Of the member. */
+  /** The primary's configuration. */
   readonly config: NodeConfig
   readonly log: Log
   readonly processes: number
@@ -64,7 +64,7 @@ interface Core {
   pauseMs: number
   timer: NodeJS.Timeout | undefined
   state: 'away' | Extract<CoreMessage, string>
-  /** It has been asked for its metrics. */
+  /** The pending request for its metrics. */
   metrics: Promise<Families> | undefined
   tellMetrics: (families: Families) => void
 }
@@ -81,7 +81,7 @@ export class CoreProcesses {
     this.#parts = parts
   }
 
-  /** `names`: of all further processes that the cluster knows. */
+  /** `names`: all workers that the membership lists. */
   want(names: readonly string[]): void {
     this.#wanted = names
     for (const name of names) if (!this.#cores.has(name)) this.#add(name)
@@ -91,7 +91,7 @@ export class CoreProcesses {
     return this.#cores.size > 0
   }
 
-  /** Connections of this kind go to the process that they name. Those of clients that ask for a value and name none go to all in turns. */
+  /** Routes a connection to the process that it names. Client requests for values that name none go round-robin. */
   socketHandoff(door: HandoffMessage['door']): SocketHandoff<Socket> {
     return (begun) => {
       if (this.#cores.size === 0) return undefined
@@ -104,7 +104,7 @@ export class CoreProcesses {
     }
   }
 
-  /** Of those that answer in time. */
+  /** Leaves out workers that time out. */
   async metrics(): Promise<readonly CoreMetrics[]> {
     const there = [...this.#cores.values()].filter(isServing)
     const all = there.map(async (core): Promise<CoreMetrics[]> => {
@@ -115,7 +115,7 @@ export class CoreProcesses {
     return (await Promise.all(all)).flat()
   }
 
-  /** From 1, which is this process. */
+  /** The next process number, round-robin. The primary is 1. */
   #next(): number {
     this.#turn = (this.#turn + 1) % (this.#cores.size + 1)
     return this.#turn + 1
@@ -175,7 +175,7 @@ export class CoreProcesses {
   #start(name: string, core: Core): void {
     if (this.#isStopping) return
     const { config, processes } = this.#parts
-    // Ctrl-C in the terminal is for the first process, which stops the others.
+    // Ctrl-C must reach only the primary, which stops the workers.
     const child = fork(LAUNCHER, ['core', name], {
       detached: process.platform !== 'win32',
       serialization: 'advanced',
@@ -220,7 +220,7 @@ function isReady({ state, handoff }: Core): boolean {
   return state === 'ready' && handoff?.hangs === false
 }
 
-/** Asked once, whoever waits: one that hangs is asked no more. */
+/** Callers share one pending request, so a hung worker is not asked again. */
 function metricsOf(core: Core): Promise<Families> {
   core.metrics ??= new Promise<Families>((resolve) => {
     core.tellMetrics = (families) => {
@@ -232,21 +232,22 @@ function metricsOf(core: Core): Promise<Families> {
   return core.metrics
 }
 
-/** How many processes a member is made of, and what each is started with. */
-
 const DIRECTORY = /^core-(\d+)$/
 
-/** As many as the member is to have, or has had here: they share what the machine has. */
+/** The number of processes that share the host: as configured, or more if more have data here. */
 export function processesOf({ cores, dataDirectory }: NodeConfig): number {
   return Math.max(cores ?? 1, ...coreNumbers(dataDirectory))
 }
 
-/** In the data directory: the number that a new node took by itself. It may be started again before it is a member, and only members remember theirs. */
+/**
+ * A file with the core count that a new node chose. The node may restart before it joins, and only members have theirs
+ * in the membership.
+ */
 const TAKEN = 'cores'
 
 /**
- * A new member takes all cores that there are. One whose peers are on loopback shares them with those, and one that was here before keeps what it was given; so does a new machine
- * in the place of a dead one.
+ * A new node uses all cores by default, unless its peers are on loopback and share them. An existing member keeps its
+ * count, and a replacement inherits it.
  */
 export function withCores(config: NodeConfig): NodeConfig {
   const { cores, place, peerListen, dataDirectory } = config
@@ -258,7 +259,7 @@ export function withCores(config: NodeConfig): NodeConfig {
   return taken > 0 ? { ...config, cores: taken } : config
 }
 
-/** 0: none, as in directories of earlier builds. */
+/** 0 if there is no record, as with earlier builds. */
 function takenIn(record: string): number {
   try {
     return Number.parseInt(readFileSync(record, 'utf8'), 10)
@@ -269,7 +270,7 @@ function takenIn(record: string): number {
 
 function coreNumbers(dataDirectory: string): number[] {
   try {
-    // One that has handed everything over leaves its directory without an engine's files.
+    // A worker that has left has no engine file in its directory.
     const inUse = readdirSync(dataDirectory).filter((name) => existsSync(join(dataDirectory, name, 'engine')))
     return inUse.flatMap((name) => Number(DIRECTORY.exec(name)?.[1] ?? []))
   } catch {
@@ -277,10 +278,7 @@ function coreNumbers(dataDirectory: string): number[] {
   }
 }
 
-/**
- * What process number 2, 3 … of a member is started with. It has a directory of its own within the member's, and is reached through the first process, by which it also joins. Nobody needs to
- * know where it listens itself.
- */
+/** A worker has its own subdirectory, and joins and is reached through the primary. Its own ports need not be known. */
 export function coreConfig(config: NodeConfig, number: number): NodeConfig {
   const { listen, peerAdvertise } = config
   const own = { host: isLoopback(listen.host) ? listen.host : '127.0.0.1', port: 0 }
@@ -296,7 +294,7 @@ export function coreConfig(config: NodeConfig, number: number): NodeConfig {
     newCluster: false,
     place: undefined,
     cores: undefined,
-    // The first process stops it when it has done so itself.
+    // The primary stops the workers after its own drain.
     drainMs: 0,
     stopWithParent: false,
   }

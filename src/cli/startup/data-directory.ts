@@ -1,4 +1,7 @@
-/** The directory that holds a node's data: made for this user alone, and never reached through a link. */
+/**
+ * A node's data directory. It is private to this user and never a symlink. It belongs to one engine, because another
+ * would find no rows and start empty beside them.
+ */
 import {
   accessSync,
   closeSync,
@@ -17,7 +20,7 @@ import { makeDirectory, syncDirectoryNow, whyNotMade } from '../../io/files.js'
 import type { EngineName } from '../../ports/engine.js'
 import { Fault } from '../errors.js'
 
-/** Makes the directory if it is not there, and gives sentences for the log about what is dangerous. Throws Fault. */
+/** Creates the directory if needed, and returns warnings about its permissions. Throws Fault. */
 export function prepareDataDirectory(path: string): string[] {
   try {
     makeDirectory(path)
@@ -36,7 +39,7 @@ export function prepareDataDirectory(path: string): string[] {
   }
 }
 
-/** A new directory for data that nobody wants to keep. Throws Fault. */
+/** Throws Fault. */
 export function temporaryDirectory(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'rotunda-dev-'))
@@ -46,14 +49,12 @@ export function temporaryDirectory(): string {
   }
 }
 
-/** A data directory belongs to one engine: another would find no rows there, and begin anew beside them. */
-
 const RECORD = 'engine'
 
-/** What there is once a node has stored anything. */
+/** These exist once a node has stored anything. */
 const DATA = ['rows', 'boots']
 
-/** Records whose directory it is, where nothing is in it. Throws Fault where it is another's. */
+/** Records the engine in an empty directory. Throws Fault if it belongs to another engine. */
 export function claimDirectory(directory: string, engine: Exclude<EngineName, 'memory'>): void {
   const owner = ownerOf(directory)
   if (owner === engine) return
@@ -68,7 +69,7 @@ export function hasData(directory: string): boolean {
   return DATA.some((name) => existsSync(join(directory, name)))
 }
 
-/** Builds that had RocksDB alone recorded nothing. */
+/** The directory's engine. Builds that only had RocksDB recorded none. */
 export function ownerOf(directory: string): string | undefined {
   if (!hasData(directory)) return undefined
   try {
@@ -79,7 +80,7 @@ export function ownerOf(directory: string): string | undefined {
   }
 }
 
-/** On the disk before the first row is. */
+/** Must be durable before the first row. */
 function record(directory: string, engine: EngineName): void {
   const file = openSync(join(directory, RECORD), 'w', 0o600)
   try {

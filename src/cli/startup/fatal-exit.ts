@@ -3,10 +3,10 @@ import { endProcess, endProcessWithin } from '../../kernel/index.js'
 import type { LogEvent } from '../../ports/log-events.js'
 import { printError } from '../terminal.js'
 
-/** Last words may wait for a terminal that was stopped, or for a disk. The process does not. */
+/** The final messages may block on a suspended terminal or a disk. The process exits anyway after this. */
 const EXIT_TIMEOUT_MS = 3_000
 
-/** Ends the process, which cannot go on, with exit code 1. Not by `process.exit`: that waits for what the storage is doing. */
+/** Exits with code 1. Avoids `process.exit`, which waits for storage calls. */
 export function fatalExit(
   log: ProcessLog,
   event: LogEvent,

@@ -1,16 +1,16 @@
 /**
- * Gives memory back to the system while the process has little to do. Neither V8 nor the C library looks for any then: V8 keeps the room that young objects took at the
- * busiest moment (32 MiB), the C library what each thread has freed (tens of MiB after rows were scanned). One full collection, which takes some 20 ms, is enough: V8 goes
- * on by itself after it.
+ * Returns memory to the system while the process is idle. Otherwise V8 keeps its peak young generation (32 MiB), and
+ * libc keeps what each thread has freed (tens of MiB after scans). One full collection of about 20 ms is enough; V8
+ * continues by itself.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { releaseMemory } from '../../kernel/index.js'
 
 const POLL_MS = 10_000
-/** Of a core, since the last look: below it nobody is kept waiting. */
+/** Below this share of a core since the last poll, a collection delays no requests. */
 const IDLE_SHARE = 0.05
-/** It has worked for so long since the last time, and may have left something to give back. */
+/** The CPU time since the last release after which another is worthwhile. */
 const WORKED_MS = 2_000
 
 interface IdleMemoryPorts {
@@ -23,7 +23,7 @@ interface IdleMemoryPorts {
 export class IdleMemory {
   readonly #ports: IdleMemoryPorts
   #lookedMs = 0
-  /** As of the last time that memory was given back. A start always leaves some. */
+  /** The CPU time at the last release. Startup always leaves memory to release. */
   #restedMs = Number.NEGATIVE_INFINITY
   #isCollected = false
 
@@ -31,7 +31,7 @@ export class IdleMemory {
     this.#ports = ports
   }
 
-  /** Every `POLL_MS`. Collects at the first look that finds nothing to do, and gives back at the next: V8 has let go by then. */
+  /** Call every `POLL_MS`. Collects at the first idle poll, and releases at the next, when V8 has freed its pages. */
   look(): void {
     const usedMs = this.#ports.usedMs()
     const isIdle = usedMs - this.#lookedMs < POLL_MS * IDLE_SHARE
@@ -44,13 +44,13 @@ export class IdleMemory {
     } else if (usedMs - this.#restedMs >= WORKED_MS) {
       this.#ports.collect()
       this.#isCollected = true
-      // What this took is no work.
+      // The collection itself does not count as work.
       this.#lookedMs = this.#ports.usedMs()
     }
   }
 }
 
-/** For a process that belongs to the node alone. */
+/** Only for a process that runs nothing but the node. */
 export function releaseMemoryWhenIdle(): void {
   const memory = new IdleMemory({ usedMs, collect: collector(), release: releaseMemory })
   setInterval(() => memory.look(), POLL_MS).unref()
@@ -61,7 +61,7 @@ function usedMs(): number {
   return (user + system) / 1_000
 }
 
-/** V8 shows its collector to contexts that are made while this flag is set, and to no others. */
+/** V8 exposes `gc` only to contexts created while this flag is set. */
 export function collector(): () => void {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void

@@ -1,4 +1,4 @@
-/** What a node needs around it: its secret, and the addresses at which it listens. */
+/** Chooses and checks the addresses that a node listens on, and explains failures. */
 
 import { createServer } from 'node:net'
 import { type HostPort, hostPortText } from '../../config-parsers.js'
@@ -6,9 +6,9 @@ import type { Api } from '../../server/api.js'
 import { Fault } from '../errors.js'
 import type { NodeConfig } from './node-config.js'
 
-/** Port 0 takes a free one. It must be known before others are told about it. */
+/** Replaces port 0 with a free port, which must be known before it is advertised. */
 export async function withPorts(config: NodeConfig): Promise<NodeConfig> {
-  // Others are told where the first process listens.
+  // Workers advertise the primary's ports.
   if (config.core !== undefined) return config
   const listen = await withPort('listen', config.listen)
   const peerListen = await withPort('peer-listen', config.peerListen)
@@ -38,7 +38,7 @@ export async function listen(api: Api, address: HostPort): Promise<void> {
   }
 }
 
-/** The node listens there itself, later; what it hears then is a word of the system's alone. */
+/** Checks the address early for a helpful message. The node's own listen would give only the raw system error. */
 export async function checkPeerListen(address: HostPort): Promise<void> {
   const why = await listenError(address.host, address.port)
   if (why !== undefined) throw cannotListen('peer-listen', address, why)
@@ -57,7 +57,7 @@ export function listenError(host: string, port: number): Promise<NodeJS.ErrnoExc
   )
 }
 
-/** What to do about an address that cannot be listened at. `flag` is the one that names it. */
+/** `flag` names the setting to change. */
 export function cannotListen(flag: string, address: HostPort, error: NodeJS.ErrnoException): Fault {
   return new Fault(whyNot(`--${flag}`, address, error))
 }
@@ -80,12 +80,11 @@ function whyNot(flag: string, address: HostPort, { code, message }: NodeJS.Errno
   }
 }
 
-/** A port of this host that nobody listens on now. */
 function freePort(host: string): Promise<number> {
   return listening(host, 0)
 }
 
-/** The port that could be had; it is let go again before this resolves. */
+/** Binds the port, closes it again, and returns its number. */
 function listening(host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer()

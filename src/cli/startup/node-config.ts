@@ -1,4 +1,4 @@
-/** From settings to what one node is started with: what is required, what follows from what, what is not safe. */
+/** Validates settings and derives a node's configuration, its secret and its security warnings. */
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
 import type { Invocation } from '../../config.js'
@@ -23,7 +23,7 @@ export interface NodeConfig {
   readonly listen: HostPort
   readonly peerListen: HostPort
   readonly peerLinks: 'encrypted' | 'clear'
-  /** What clients and other nodes are told. A port of 0 = the one that is listened on. */
+  /** The addresses given to clients and peers. Port 0 means the port listened on. */
   readonly advertise: HostPort
   readonly peerAdvertise: HostPort
   /** Further names by which clients may call it, without ports. */
@@ -43,14 +43,14 @@ export interface NodeConfig {
   readonly drainMs: number
   readonly join: readonly HostPort[]
   readonly newCluster: boolean
-  /** The place of a dead member that the node is to take. */
+  /** The dead member that this node replaces. */
   readonly place: ReplacedMember | undefined
   readonly zone: string
   readonly awaitMembers: number
   readonly weight: number
-  /** Its number where it is a further process of its member. */
+  /** The process number, in a worker. */
   readonly core?: number
-  /** Processes that it is to be made of; undefined: as many as it is. */
+  /** The wanted number of processes. Undefined keeps the current one. */
   readonly cores: number | undefined
   readonly secretFile: string | undefined
   readonly engine: EngineName
@@ -67,7 +67,7 @@ export interface NodeConfig {
   readonly freeSpaceFloorBytes: number
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error'
   readonly stopWithParent: boolean
-  /** Nobody on another machine reaches this node. */
+  /** Other hosts cannot reach this node. */
   readonly loopbackOnly: boolean
 }
 
@@ -157,7 +157,7 @@ function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['s
   return { url: mysqlUrl, passwordFile: absolute(mysqlPasswordFile), ca: absolute(mysqlCa) }
 }
 
-/** A machine that is no like of the dead one says so. */
+/** A replacement inherits the dead member's weight and zone unless they are given. */
 function placeOf(settings: Invocation['settings'], given: Invocation['given']): ReplacedMember | undefined {
   const { replace, join, newCluster } = settings
   if (replace === undefined) return undefined
@@ -174,7 +174,7 @@ function required(wanted: { name: string | undefined; data: string | undefined }
   return { name, data }
 }
 
-/** What others are told, as the operator says it; on another machine "all addresses" would be that machine's own. */
+/** Refuses a wildcard address, which on another host would mean that host. */
 function advertised(address: HostPort | undefined, flag: string): HostPort | undefined {
   if (address !== undefined && isWildcard(address.host))
     throw new UsageError(
@@ -190,7 +190,7 @@ function fittingHandshake(address: HostPort): HostPort {
   throw new UsageError(`--peer-advertise needs a host name of at most ${most} characters`)
 }
 
-/** Others cannot connect to "all addresses": the machine's only one will do, and among several somebody must choose. */
+/** Replaces a wildcard with the host's only external address. If there are several, the operator must choose. */
 function reachable(listen: HostPort, flag: string): HostPort {
   if (!isWildcard(listen.host)) return listen
   const addresses = Object.values(networkInterfaces())
@@ -202,7 +202,7 @@ function reachable(listen: HostPort, flag: string): HostPort {
   )
 }
 
-/** What others on the network can do to this node or its clients, in sentences: for its log, and for `rotunda status` and `doctor`. */
+/** Warnings about missing authentication or TLS, for the log, `rotunda status` and `doctor`. */
 export function exposure({
   listen,
   tls,

@@ -1,4 +1,4 @@
-/** The life of one node's process: put together, started, told to stop, or unable to go on. */
+/** The life cycle of a node in its process: compose, start, drain, stop or fail. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hostPort, hostPortText } from '../../config-parsers.js'
@@ -17,7 +17,7 @@ import { checkPeerListen, listen } from './listen.js'
 import type { NodeConfig } from './node-config.js'
 import { setAside } from './storage.js'
 
-/** A stop that takes longer than this hangs: requests in flight get half of it, the rest is fast. */
+/** A longer stop counts as hung. Requests in flight get half of this, and the rest is fast. */
 const STOP_TIMEOUT_MS = 20_000
 
 type End = 'asked' | StartFailure
@@ -27,9 +27,9 @@ interface Run {
   readonly secret: Secret
   readonly log: ProcessLog
   readonly stopRequested: Promise<'asked'>
-  /** That share the machine. */
+  /** The number of processes that share the host. */
   readonly processes: number
-  /** The others of this member, where it is this one that looks after them. */
+  /** The workers, if this is the primary process. */
   readonly cores: CoreProcesses | undefined
   readonly onServing: ((node: ComposedNode) => void) | undefined
 }
@@ -88,7 +88,7 @@ async function runOnce({
   if (end === 'asked') log.info('stopping')
   else if (end.kind === 'left') log.info('stopping', { reason: end.message })
   else log.error('stopping', { reason: end.message })
-  // No new requests, those in flight finish, then the node closes. Where its storage is stuck neither can.
+  // Refuse new requests, finish those in flight, then close the node. Stuck storage prevents the last two.
   const late = setTimeout(
     () => fatalExit(log, 'gave-up', 'stopping takes too long; giving up'),
     STOP_TIMEOUT_MS,
@@ -107,7 +107,7 @@ async function runOnce({
   return end
 }
 
-/** Told to stop, the node goes on for as long as it was configured to, and balancers hear that it will. */
+/** Keeps serving for --drain while the readiness check fails, so that balancers move away. */
 async function drain(api: Api, { drainMs }: NodeConfig, log: ProcessLog): Promise<'asked'> {
   if (drainMs === 0) return 'asked'
   api.drain()

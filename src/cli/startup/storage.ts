@@ -1,4 +1,4 @@
-/** What a node stores its rows with. Only the engine that is used is loaded. */
+/** Creates a node's storage ports, importing only the engine in use, and sets aside data that must no longer be used. */
 
 import { X509Certificate } from 'node:crypto'
 import { mkdirSync, readdirSync, renameSync } from 'node:fs'
@@ -20,11 +20,11 @@ interface StoragePorts {
   readonly engine: Engine
   readonly sideFile: SideFile
   readonly space: Space
-  /** Below it rows are refused. */
+  /** With less free space, rows are refused. */
   readonly floorBytes: number
 }
 
-/** Of the room of an engine in memory: what would be little for a disk may be all of it. */
+/** The memory engine's floor is a share of its capacity. The floor for disks could exceed all of it. */
 const MEMORY_FLOOR = 1 / 8
 
 /** `tables`: how many files an engine may keep open. Throws Fault where the directory is another engine's, or the engine's package is missing. */
@@ -35,7 +35,7 @@ export async function storagePorts(
   memory: ProcessMemory,
 ): Promise<StoragePorts> {
   const { engine, dataDirectory, freeSpaceFloorBytes: floorBytes } = config
-  // It leaves the directory alone, whatever lies there.
+  // The memory engine ignores the directory's contents.
   if (engine === 'memory') return inMemory(memory, cacheBytes)
   makeDirectory(dataDirectory)
   claimDirectory(dataDirectory, engine)
@@ -73,7 +73,7 @@ export async function storagePorts(
   }
 }
 
-/** The package of an engine is not there. */
+/** The engine's package is not installed. */
 function missing({ message }: Error): never {
   throw new Fault(message)
 }
@@ -100,12 +100,10 @@ async function onDisk(dataDirectory: string): Promise<{ sideFile: SideFile; spac
   }
 }
 
-/** How a node reaches its MySQL server: what the URL says, and the files with the password and the authorities. */
-
 const LONGEST_PASSWORD_BYTES = 1024
 const LONGEST_AUTHORITIES_BYTES = 4 * 1024 * 1024
 
-/** Throws UsageError. */
+/** Combines the URL, password file and CA file into connection options. Throws UsageError. */
 export function mysqlServer({ url, passwordFile, ca }: MysqlSettings): MysqlServer {
   const parts = parseMysqlUrl(url)!
   const password = passwordFile && textOf('--mysql-password-file', passwordFile, LONGEST_PASSWORD_BYTES)
@@ -136,12 +134,13 @@ function textOf(flag: string, path: string, mostBytes: number): string {
   }
 }
 
-/** A data directory that must not be used any more is never deleted: it may hold the last copy of something. */
-
-/** What a node keeps of itself; the secret stays where it is. */
+/** The files to set aside. The secret stays. */
 const NODE_FILES = ['rows', 'rows-damaged', 'boots', 'reserve', 'engine', 'cores']
 
-/** Moves the node's files into a directory beside them, named for the moment, and gives that directory's path. A table of a server's is renamed. */
+/**
+ * Moves the node's files into a timestamped subdirectory, and returns its path. A MySQL table is renamed. Nothing is
+ * deleted, since it may be the last copy of a write.
+ */
 export async function setAside(config: NodeConfig, wallMs: number): Promise<string> {
   if (config.engine === 'mysql') {
     const { setTableAside } = await import('../../io/engines/mysql-table.js')

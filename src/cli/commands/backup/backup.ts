@@ -1,4 +1,7 @@
-/** `rotunda backup DIR`: a copy of every key of a cluster under load, one file for each 256th of the hashes. Stopped, it goes on with what is missing when it is begun again. */
+/**
+ * `rotunda backup DIR`: copies every key of a live cluster, one file per 256th of the hash space. An interrupted
+ * backup resumes when run again.
+ */
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Invocation } from '../../../config.js'
@@ -11,7 +14,7 @@ import { keysOf, ProgressBar, size } from './progress-bar.js'
 import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile, writeRange } from './range-file.js'
 import { RangeSource } from './range-source.js'
 
-/** Ranges under way: enough that no node waits for the one that asks. */
+/** Ranges in flight: enough to keep the nodes busy. */
 const CONCURRENCY = 6
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
@@ -52,7 +55,7 @@ function summary(directory: string, { rows, bytes, content }: manifests.Manifest
   return `${keysOf(rows)}, ${size(bytes)}, in ${directory}; content ${content}`
 }
 
-/** The manifest of a backup that was begun here and not ended, or a new one. */
+/** Returns the manifest of an unfinished backup in this directory, or creates one. */
 async function prepareManifest(directory: string, members: Members): Promise<manifests.Manifest> {
   await mkdir(directory, { recursive: true, mode: 0o700 })
   const found = await manifests.load(directory)
@@ -62,7 +65,7 @@ async function prepareManifest(directory: string, members: Members): Promise<man
     throw new Fault(`${directory} is not empty, and holds no backup: name another directory`)
   const ring = await members.ring()
   const { n } = members.settings
-  // Before anything is read: what goes later than this, the backup may bring back.
+  // Record the GC histories before reading: the backup may resurrect keys that are collected after this point.
   const known = await Promise.all(
     members.all.map(async (member) => ({ member, history: await members.history(member) })),
   )
@@ -111,7 +114,7 @@ async function copyRanges(
       ends.set(range, end)
       bar.step()
       if (source.absent.size + begun.absent.length === absent.length) return
-      // Should this run be stopped, the next one still knows of it.
+      // Save it now, so that a resumed run knows too.
       absent = [...begun.absent, ...source.absent]
       await manifests.save(directory, { ...begun, absent })
     })
@@ -126,7 +129,7 @@ async function copyRanges(
   return manifest
 }
 
-/** A file that an earlier run has written, if it is whole and of this backup. */
+/** The file from an earlier run, if it is intact and belongs to this backup. */
 async function finishedRange(
   directory: string,
   { backup: name }: manifests.Manifest,

@@ -45,7 +45,7 @@ export async function backupDirectory(
   }
 }
 
-/** The directory itself and those of the member's further processes. */
+/** The directory itself and those of the member's worker processes. */
 function databasesIn(data: string): string[] {
   if (!existsSync(data)) throw new UsageError(`--data: ${data} does not exist`)
   const all = [data, ...subdirectories(data, (name) => CORE_DIRECTORY.test(name))]

@@ -1,4 +1,7 @@
-/** `manifest.json` of a backup: of which cluster it is, how far the members' histories of reaping had come when it was begun, and, once it is whole, what its files hold. */
+/**
+ * A backup's `manifest.json`: its cluster, the position of each member's tombstone GC history at the start, and, once
+ * complete, a summary of each file.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,7 +16,7 @@ const FORMAT = 1
 interface BackupMember {
   readonly id: string
   readonly name: string
-  /** Null: it keeps none, or could not be asked. */
+  /** Null if the member has no GC history or was unreachable. */
   readonly reapHistory: HistoryMark | null
   /** In a backup of a data directory: the member's last run that the directory knew of. */
   readonly run?: string
@@ -35,15 +38,15 @@ export interface Manifest {
   readonly n: number
   readonly q: number
   readonly ring: string
-  /** When it was begun, and when the last range was written (null: it is not whole); for people. */
+  /** Start and end times, for display. `ended` is null while the backup is incomplete. */
   readonly begun: string
   readonly ended: string | null
   readonly members: readonly BackupMember[]
-  /** Members that were away: what only they held, as owners or for others, is not in the backup. */
+  /** Unreachable members. Rows and hints that only they held are missing from the backup. */
   readonly absent: readonly string[]
   readonly rows: number
   readonly bytes: number
-  /** SHA-256 over those of all ranges: two backups of the same rows have the same. */
+  /** SHA-256 of all range hashes. Equal for two backups of the same rows. */
   readonly content: string
   readonly ranges: readonly RangeSummary[]
 }
@@ -56,7 +59,7 @@ export function begin(found: BegunManifest): Manifest {
   return { format: FORMAT, backup, ...found, begun: new Date().toISOString(), ended: null, ...nothing }
 }
 
-/** With all its ranges. */
+/** Completes the manifest. `ends` must have every range. */
 export function end(
   manifest: Manifest,
   ends: ReadonlyMap<number, RangeEnd>,
@@ -80,7 +83,7 @@ export function end(
   }
 }
 
-/** Undefined where there is none. Throws a Fault for one that is not what was written. */
+/** Undefined if there is no manifest. Throws Fault if it is damaged. */
 export async function load(directory: string): Promise<Manifest | undefined> {
   const path = join(directory, NAME)
   let text: string
@@ -102,7 +105,7 @@ export async function load(directory: string): Promise<Manifest | undefined> {
   return manifest
 }
 
-/** Synced, and all at once. */
+/** Atomic and durable. */
 export async function save(directory: string, manifest: Manifest): Promise<void> {
   const path = join(directory, NAME)
   const text = `${JSON.stringify({ ...manifest, checksum: checksum(manifest) }, undefined, 1)}\n`
@@ -122,7 +125,7 @@ export async function replaceFile(path: string, text: string): Promise<void> {
   await rename(partial, path)
 }
 
-/** Names in it are on the disk. Windows has no such thing. */
+/** Makes the directory's entries durable. Windows does not support this. */
 export async function syncDirectory(directory: string): Promise<void> {
   if (process.platform === 'win32') return
   const handle = await open(directory, 'r')

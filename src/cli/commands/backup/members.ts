@@ -1,4 +1,4 @@
-/** The members of a cluster as a backup or a restore asks them: each by name, with connections that are kept and patience for one that is busy. */
+/** Sends the requests of backup and restore to specific members, with keep-alive connections and retries. */
 
 import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
@@ -10,24 +10,24 @@ import { type KnownMember, MemberRoutes, type Route } from '../../remote/member-
 
 export type Member = KnownMember
 
-/** The table in force, as one node has it. */
+/** The current placement table, as one node has it. */
 export interface RingSnapshot {
   readonly q: number
   readonly digest: string
-  /** For each partition the ids of those who are read. */
+  /** For each partition, the ids of the owners to read from. */
   readonly owners: readonly (readonly string[])[]
 }
 
-/** How long one request may take a member, and all attempts together. */
+/** For one request, including all its retries. */
 const TIMEOUT_MS = 60_000
 const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
-/** A member that cannot be reached is tried so often, in every way; then it is away. */
+/** Failed attempts, across its routes, after which a member counts as down. */
 const REACHED_TRIES = 4
 /** Nodes behind one address may know different tables for a moment, and one of them may just have gone. */
 const RING_ATTEMPTS = 20
 const ROUNDS = 4
-/** Busy, or starting; or a balancer that has not noticed yet that a node is gone, and sends the next request elsewhere. */
+/** The node is busy or starting, or a balancer has not yet noticed that it is gone. */
 const RETRY_STATUSES = [502, 503, 504]
 
 export class Members {
@@ -36,7 +36,7 @@ export class Members {
   readonly #routes: MemberRoutes
   #cluster: ClusterJson
   #members: readonly Member[] = []
-  /** Ids of those whose patience was in vain: they are asked once, until they answer. */
+  /** Ids of members that used up their retries. They get one attempt per request until they answer again. */
   readonly #silent = new Set<string>()
 
   private constructor(url: URL, cluster: ClusterJson) {
@@ -73,12 +73,12 @@ export class Members {
     for (const agent of this.#agents) agent.destroy()
   }
 
-  /** For what is said of an answer. */
+  /** For error messages. */
   get url(): URL {
     return this.#url
   }
 
-  /** Who is a member now, and the table in force: as the node that was named has it, or else the first that answers. */
+  /** Refreshes the members and the placement table from the --url node, or else from the first member that answers. */
   async ring(): Promise<RingSnapshot> {
     const own = await Promise.all(this.#members.map((member) => this.#routes.to(member)))
     const urls = new Map([this.#url, ...own.flat().map(({ url }) => url)].map((url) => [url.href, url]))
@@ -116,7 +116,7 @@ export class Members {
     throw new Fault(`the table of owners at ${url.origin} keeps changing`)
   }
 
-  /** How far this member's history of reaping has come; undefined: it keeps none, or cannot be asked. */
+  /** The position of the member's tombstone GC history, if it has one and is reachable. */
   async history(member: Member): Promise<ClusterJson['reapHistory'] | undefined> {
     const answer = await this.ask(member, { method: 'GET', path: '/v1/cluster' })
     if (answer === undefined) return undefined
@@ -125,7 +125,7 @@ export class Members {
     return found.self === member.id && found.clusterId === this.clusterId ? found.reapHistory : undefined
   }
 
-  /** Tried again while it is busy or starting; undefined: it is away. Anything else than success is a Fault. */
+  /** Retries while the member is busy or starting. Undefined if it is down. Other errors are thrown. */
   async ask(member: Member, httpRequest: HttpRequest): Promise<HttpResponse | undefined> {
     const untilMs = performance.now() + TIMEOUT_MS
     let pauseMs = INITIAL_BACKOFF_MS
@@ -157,7 +157,7 @@ export class Members {
     return this.member(id) !== undefined
   }
 
-  /** A machine that has not come yet has nothing, and nobody could ask it. */
+  /** Skips replacements that have not joined yet: they have no data and no address. */
   #updateMembers({ members }: ClusterJson): void {
     this.#members = members.filter(({ status, address }) => status !== 'removed' && address !== '')
     this.#routes.setMembers(this.#members)

@@ -1,4 +1,4 @@
-/** How far a backup or a restore has come, on standard error, where a person looks at it. */
+/** The progress bar of backup and restore, shown if standard error is a terminal. */
 import { SingleBar } from 'cli-progress'
 
 export class ProgressBar {

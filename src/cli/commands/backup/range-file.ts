@@ -1,13 +1,16 @@
 /**
- * A file of a backup: the rows of one 256th of the hashes, those whose row keys begin with the same byte. It can be read without anything else.
+ * Format, writer and reader of a backup file. Each file is self-contained and holds the rows whose row keys start with
+ * the same byte: a 256th of the hash space.
  *
  *     magic (8 bytes)
  *     head    u32 length, u32 CRC-32C of what follows | u8 version, text backup, text cluster, u8 range
  *     blocks  u8 1, u32 number, u32 rows, u32 length, u32 CRC-32C of the rows, u32 CRC-32C of the fields before | rows (src/wire/backup-rows.ts)
  *     end     u8 2, u53 rows, u53 bytes of rows, 32 bytes SHA-256 of all rows, 32 bytes SHA-256 of the file up to here
  *
- * Integers are little endian. CRCs of blocks go on from the head's, so that a block of another file is none of this one. The hash of the rows says nothing of blocks: two
- * backups of the same rows have the same.
+ * Integers are little endian. Block CRCs are seeded with the head's, so a block from another file fails its check. The
+ * row hash ignores block boundaries, so it is equal for two backups of the same rows.
+ *
+ * A file is written under a temporary name, synced and then renamed. A file with its final name is complete.
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -28,7 +31,7 @@ export const PREFIX_BYTES = MAGIC.length + 8
 export const BLOCK_HEAD_BYTES = 21
 const END_BYTES = 1 + 8 + 8 + 32 + 32
 const TEXT_BYTES = 64
-/** The longest head; the most that a block may hold: one object of the largest kind goes alone. */
+/** Bounds for decoding. A block must be able to hold the largest object. */
 const MAX_HEAD_BYTES = 1024
 const MAX_BLOCK_BYTES = 64 * 1024 * 1024
 
@@ -60,7 +63,7 @@ export function rangeName(range: number): string {
   return `${range.toString(16).padStart(2, '0')}.rows`
 }
 
-/** The bytes, and the CRC from which those of blocks go on. */
+/** Returns the bytes, and the seed for the block CRCs. */
 export function encodeHead({ backup, cluster, range }: RangeHead): {
   readonly bytes: Buffer
   readonly seed: number
@@ -79,7 +82,7 @@ export function encodeHead({ backup, cluster, range }: RangeHead): {
   return { bytes: Buffer.concat([prefix.take(), head]), seed }
 }
 
-/** Of the first PREFIX_BYTES: how long the head is, and its CRC. Throws WireError, as the others do. */
+/** Reads the head's length and CRC from the first PREFIX_BYTES. All decoders throw WireError. */
 export function decodePrefix(bytes: Uint8Array): { readonly length: number; readonly seed: number } {
   const reader = new ByteReader(bytes)
   if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new WireError('it does not begin as one')
@@ -108,7 +111,7 @@ export function encodeBlockHead({ number, rows, length, checksum }: BlockHead, s
   return writer.take()
 }
 
-/** What follows: a block of these, or the end. Looks at the first byte, and for a block at all of its head. */
+/** The first byte tells a block from the end record. */
 export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'end' {
   const reader = new ByteReader(bytes)
   const kind = reader.u8()
@@ -124,7 +127,7 @@ function blockChecksum(rows: Uint8Array, seed: number): number {
   return crc32c(rows, seed)
 }
 
-/** All but the hash of the file, which goes over these bytes too. */
+/** Omits the file hash, which covers these bytes too. */
 export function encodeEnd({ rows, bytes, content }: Omit<RangeEnd, 'file'>): Buffer {
   const writer = new ByteWriter(END_BYTES)
   writer.u8(END)
@@ -143,10 +146,8 @@ export function decodeEnd(bytes: Uint8Array): RangeEnd {
   return { rows, bytes: length, content, file }
 }
 
-/** Writes a file of a backup: under a temporary name, synced, and only then under its own. What has its name is whole. */
-
 export const PARTIAL = '.partial'
-/** A block is sent to a node as it is, which looks at all of its rows in one turn. */
+/** A restore sends each block as one request, and the node checks all its rows in one turn. */
 const BLOCK_ROWS = 1024
 const BLOCK_BYTES = 512 * 1024
 
@@ -179,7 +180,7 @@ export class RangeFileWriter {
     return writer
   }
 
-  /** In order of their keys. */
+  /** Rows must come in key order. */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     for (const row of rows) {
       const bytes = rowBytes(row)
@@ -190,7 +191,7 @@ export class RangeFileWriter {
     }
   }
 
-  /** On the disk under its own name, once the directory is synced. */
+  /** The caller must sync the directory to make the rename durable. */
   async finish(): Promise<RangeEnd> {
     if (this.#waiting.length > 0) await this.#putBlock()
     const found = { rows: this.#rows, bytes: this.#bytes, content: this.#content.digest('hex') }
@@ -203,7 +204,7 @@ export class RangeFileWriter {
     return { ...found, file }
   }
 
-  /** Nothing of it stays. */
+  /** Deletes the partial file. */
   async abandon(): Promise<void> {
     await this.#handle.close().catch(() => {})
     await rm(this.#partial, { force: true })
@@ -254,11 +255,9 @@ export async function writeRange(
   }
 }
 
-/** Reads a file of a backup, block by block, and says of each whether it is what was written. */
-
 export interface Block {
   readonly count: number
-  /** As src/wire/backup-rows.ts has them. */
+  /** Encoded by src/wire/backup-rows.ts. */
   readonly rows: Buffer
 }
 
@@ -266,16 +265,16 @@ export interface Verdict {
   readonly head: RangeHead | undefined
   /** Undefined where the file is damaged. */
   readonly end: RangeEnd | undefined
-  /** What is wrong, in words; empty = nothing. */
+  /** Descriptions of the damage; empty if there is none. */
   readonly damage: readonly string[]
-  /** Rows in blocks that are whole. */
+  /** The number of rows in intact blocks. */
   readonly intact: number
 }
 
 const SHOWN_DAMAGE = 5
 const FILE_HASH_BYTES = 32
 
-/** Reads all of it. `each` gets every block that is whole, in order; it is waited for. */
+/** Verifies the whole file, and awaits `each` for every intact block in order. */
 export async function readRangeFile(
   path: string,
   each: (block: Block) => Promise<void> | void = () => {},
@@ -318,7 +317,7 @@ class Reading {
     this.#each = each
   }
 
-  /** Throws WireError where nothing after it can be found. */
+  /** Throws WireError if damage makes the rest of the file unreadable. */
   async run(): Promise<void> {
     const { length, seed } = decodePrefix(await this.#take(PREFIX_BYTES))
     this.head = decodeHead(await this.#take(length), seed)

@@ -1,12 +1,13 @@
 /**
- * Reads a range of hashes from a cluster under load, a chunk at a time, as a coordinator reads a key: what R complete owners of one table hold, joined, and more where more of them
- * answer. So every write that was acknowledged before is in it.
+ * Reads a hash range from a live cluster in chunks. Like a quorum read, it merges at least R complete owners, so it
+ * sees every write that was acknowledged earlier.
  *
- *     kept     from every member: what it keeps for owners that are away. First, for once it is handed over it is with the owners, who are read afterwards
- *     rows     from one owner, whole: they say how far the chunk reaches
- *     digests  from the others; who differs is asked for its rows, too
+ *     kept     hints, from every member. Read first: a hint replayed meanwhile is then found at its owner
+ *     rows     full rows from one owner, which set the end of the chunk
+ *     digests  from the other owners; one that differs is asked for its rows too
  *
- * All pages of a chunk must have been read under the ring that the owners were taken from; else the chunk is read again under the newer one.
+ * All pages of a chunk must be read under the ring that the owners came from. Otherwise the chunk is read again under
+ * the newer ring.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { digestOf, mergeObjects, mergeObjectsBound } from '../../../kernel/index.js'
@@ -21,7 +22,7 @@ const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 const HASH_BITS = 16
 
-/** Row keys from one, included, to another, excluded; an empty `to` is the end. */
+/** Row keys in [from, to). An empty `to` means no upper bound. */
 interface Range {
   readonly from: Uint8Array
   readonly to: Uint8Array
@@ -31,17 +32,17 @@ interface Chunk extends Range {
   readonly rows: readonly CopiedRow[]
 }
 
-/** All that one member shows of a range. */
+/** One member's rows of a range. */
 interface MemberRows {
   readonly rows: readonly CopiedRow[]
   readonly incomplete: boolean
 }
 
-/** The chunk cannot be read as things are now; in a while it may be. */
+/** The chunk is temporarily unreadable. */
 class RetryLater extends Error {}
 
 export class RangeSource {
-  /** Names of members that could not be asked for something. */
+  /** Names of members that were unreachable for at least one page. */
   readonly absent = new Set<string>()
   readonly #members: Members
   #ring: RingSnapshot
@@ -100,14 +101,14 @@ export class RangeSource {
     return { from, to, rows: further.length === 0 ? first.page.rows : joined(first.page.rows, further) }
   }
 
-  /** Another one begins each time: the rows themselves come from all of them in turn. */
+  /** Rotates the first owner, to spread the reads of full rows. */
   #ownersOf({ owners }: RingSnapshot, partition: number): Member[] {
     const ids = owners[partition]!
     this.#turn++
     return ids.flatMap((_, index) => this.#members.member(ids[(index + this.#turn) % ids.length]!) ?? [])
   }
 
-  /** What is kept for others, as far as all could show it. */
+  /** The hints of all members, up to the end of the shortest page. */
   async #hints({ from, to }: Range): Promise<Chunk> {
     const pages = await Promise.all(
       this.#members.all.map((member) => this.#soundPage(member, 'kept', { from, to })),
@@ -117,7 +118,7 @@ export class RangeSource {
     return { from, to: reach, rows: pages.flatMap((page) => page?.rows ?? []).filter(isBefore(reach)) }
   }
 
-  /** Records that are just being written cannot be read for a moment; damaged ones never can. */
+  /** Retries once: a record being written is briefly unreadable, a damaged one stays so. */
   async #soundPage(member: Member, of: string, range: Range): Promise<CopiedPage | undefined> {
     const page = await this.#page(member, of, range)
     if (page?.incomplete !== true) return page
@@ -137,7 +138,7 @@ export class RangeSource {
     throw new RetryLater('none of their owners can be reached')
   }
 
-  /** What another owner holds that differs from the first one's rows; undefined: it is away. */
+  /** Another owner's rows if they differ from the first owner's. Undefined if it is down. */
   async #compared(
     owner: Member,
     range: Range,
@@ -177,7 +178,7 @@ export class RangeSource {
       timeoutMs: PAGE_MS,
     })
     if (answer !== undefined) return decodePage(answer.body)
-    // Who has left meanwhile has handed over what it had.
+    // A member that has left meanwhile has transferred its data.
     if (await this.#members.isThere(member)) this.absent.add(member.name)
     return undefined
   }
@@ -217,7 +218,7 @@ function partitionOf(rowKey: Uint8Array, q: number): number {
   return ((rowKey[0]! << 8) | rowKey[1]!) >>> (HASH_BITS - Math.log2(q))
 }
 
-/** Empty: it is the last one. */
+/** Empty for the last partition. */
 function endOfPartition(partition: number, q: number): Uint8Array {
   const start = (partition + 1) << (HASH_BITS - Math.log2(q))
   return partition + 1 === q ? NOTHING : Uint8Array.of(start >>> 8, start & 255)

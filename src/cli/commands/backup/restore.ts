@@ -1,6 +1,8 @@
 /**
- * `rotunda restore DIR`: joins every key of a backup with what the cluster holds, by causality: what is newer there stays. A value that may have been deleted since the
- * backup is left out unless it is asked for. Stopped, it goes on with what is missing when it is begun again.
+ * `rotunda restore DIR`: merges every key of a backup into the cluster by causality, so newer values stay. Values that
+ * may have been deleted since the backup are skipped unless --allow-reaped is given.
+ *
+ * A progress file beside the backup lets an interrupted restore resume. It is deleted at the end.
  */
 
 import { readFile, rm } from 'node:fs/promises'
@@ -17,18 +19,18 @@ import { type Member, Members } from './members.js'
 import { count, keysOf, ProgressBar } from './progress-bar.js'
 import { type Block, RANGES, rangeName, readRangeFile, type Verdict } from './range-file.js'
 
-/** Ranges under way: while a block of one is with a node, the next of another is read. */
+/** Ranges in flight, so that reading files overlaps with requests. */
 const CONCURRENCY = 4
 
 interface DamagedFile {
   readonly name: string
   readonly damage: readonly string[]
-  /** Rows in blocks that are whole. */
+  /** The number of rows in intact blocks. */
   readonly intact: number
   readonly restored: boolean
 }
 
-/** What is printed with --json. */
+/** The output of --json. */
 interface Report {
   readonly keys: number
   readonly written: number
@@ -101,7 +103,7 @@ async function restoreRange(work: Restore, range: number): Promise<void> {
     return
   }
   const path = join(directory, rangeName(range))
-  // All of it, before anything of it is believed.
+  // Verify the whole file before restoring any of it.
   const verdict = await readRangeFile(path)
   const damage = [...verdict.damage, ...contradictions(manifest, range, verdict)]
   const isOurs = verdict.head?.backup === manifest.backup && verdict.head.range === range
@@ -124,7 +126,7 @@ async function restoreRange(work: Restore, range: number): Promise<void> {
   bar.step()
 }
 
-/** The file is whole by itself, and still not the one that the manifest tells of. */
+/** Detects a file that is intact but does not match the manifest. */
 function contradictions(
   { backup, ranges }: manifests.Manifest,
   range: number,
@@ -137,7 +139,7 @@ function contradictions(
   return told === undefined || told.file === end.file ? [] : ['it is not the file that the manifest tells of']
 }
 
-/** The exit code: 1 where something of the backup is not in the cluster. */
+/** Prints the report. Returns exit code 1 if part of the backup was not restored. */
 async function told(report: Report, json: boolean): Promise<number> {
   const { keys, written, known, held, canTell, damaged } = report
   if (json) await printJson(report)
@@ -165,8 +167,8 @@ function heldText(held: number, canTell: boolean): string {
 }
 
 /**
- * The cluster that rows are restored into: through members that can tell, each by itself, what may have been let go of since the backup was begun. In the cluster that it was
- * taken of these are the members that were there then; in any other, a member that was there from the foundation.
+ * Rows go through members whose GC history shows what may have been collected since the backup began. In the original
+ * cluster these are the members of that time; in any other, its founders.
  */
 
 interface Outcome {
@@ -182,13 +184,13 @@ interface Route {
 }
 
 const BATCH_MS = 60_000
-/** Rows that were refused or did not reach enough owners are sent again, so often. */
+/** Attempts for rows that were refused or missed their quorum. */
 const TRIES = 5
 
 class RestoreTarget {
   readonly #members: Members
   readonly #routes: readonly Route[]
-  /** A member vouches for what it lets pass; else every key is looked at as one that may have been deleted. */
+  /** Some member has the needed GC history. Otherwise every key is treated as possibly deleted. */
   readonly canTell: boolean
   readonly #allowReaped: boolean
   #turn = 0
@@ -219,7 +221,7 @@ class RestoreTarget {
     return new RestoreTarget(members, able.length > 0 ? able : here, able.length > 0, allowReaped)
   }
 
-  /** All of the block's rows are with a quorum of their owners, or were left out; else a Fault. */
+  /** Resolves once each row has reached a quorum or was skipped. Otherwise throws Fault. */
   async send({ count, rows }: Block): Promise<Outcome> {
     let last: Outcome | undefined
     for (let tries = 0; tries < TRIES; tries++) {
@@ -249,9 +251,7 @@ class RestoreTarget {
   }
 }
 
-/** How far a restore has come, beside the backup: stopped and begun again, it goes on. At its end the file goes. */
-
-/** An older one is not gone on with: what was there a day ago may have been lost since, and would not be restored again. */
+/** Older progress is ignored: rows restored a day ago may have been lost again. */
 const MAX_PROGRESS_AGE_MS = 24 * 3_600_000
 
 interface SavedProgress {
@@ -271,7 +271,7 @@ class RestoreProgress {
   readonly #begunMs: number
   readonly #done = new Map<number, number>()
   #saving: Promise<void> = Promise.resolve()
-  /** Where nothing can be written beside the backup, the restore goes without. */
+  /** If the backup directory is not writable, the restore goes on without saving progress. */
   #canSave = true
 
   private constructor(path: string, of: RestoreOf, saved: SavedProgress | undefined) {

@@ -14,15 +14,15 @@ import { Load, type Workload } from './load.js'
 const BUCKET = 'rotunda-bench'
 const TIMEOUT_MS = 5_000
 const EXIT_INTERRUPTED = 130
-/** Before and after measuring. */
+/** For filling and cleaning up. */
 const CONCURRENCY = 256
-/** Clocks differ, and what is under way at the end takes a while. */
+/** Margin for clock skew and for requests still in flight at the end of a run. */
 const LEFT_AFTER_MS = 600_000
 const OF_A_RUN = /^([0-9a-z]{8})-[0-9a-f]{8}\//
 
 export async function bench({ settings }: Invocation): Promise<number> {
   const { url, seconds, inFlight, rate, keys, benchValueBytes: valueBytes } = settings
-  // Keys say until when they are in use: what is older was left by one that was killed.
+  // Keys start with the run's end time, so that leftovers of a killed run can be recognised.
   const run = `${(Date.now() + seconds * 1_000).toString(36)}-${randomBytes(4).toString('hex')}/`
   const keyOf = (number: number) => `${run}${number}`
   const workload: Workload = {
@@ -72,7 +72,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
   return load !== undefined && load.failures > 0 ? 1 : 0
 }
 
-/** Reads are to find something. One write at least shows whether there can be any. */
+/** Writes the keys for reads to find. Always writes one, to check that writes work. */
 async function fill(load: Load, { keys, keyOf, reads }: Workload, isStopped: () => boolean): Promise<void> {
   await load.write(keyOf(0))
   const wanted = reads === 0 ? 1 : keys
@@ -115,7 +115,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
   }
 }
 
-/** Throws the first error, once nothing is under way any more. */
+/** Throws the first error after all running work has finished. */
 async function each(keys: Iterable<string> | AsyncIterable<string>, work: (key: string) => Promise<void>) {
   const limiter = new ConcurrencyLimiter(CONCURRENCY, Number.POSITIVE_INFINITY)
   let failed: { readonly error: unknown } | undefined
@@ -131,21 +131,19 @@ async function each(keys: Iterable<string> | AsyncIterable<string>, work: (key: 
   if (failed !== undefined) throw failed.error
 }
 
-/** What a bench has measured, for people and for programs, and what has to be known to judge it. */
-
 const SHOWN = { p50: 0.5, p90: 0.9, p99: 0.99, 'p99.9': 0.999 }
-/** Of one processor: beyond it this process is what is measured. */
+/** Above this share of a core, the benchmark client is the bottleneck. */
 const BUSY = 0.85
 const WINDOW_MS = 1_000
 
 interface Circumstances {
-  /** The share of the time in which this process computed. */
+  /** The event-loop utilisation of this process. */
   readonly busy: number
-  /** The cluster's address is one of this machine. */
+  /** The cluster runs on this host. */
   readonly isLocal: boolean
 }
 
-/** The last second, for those who look on. */
+/** The live status line, updated once a second. */
 function liveText(load: Load, seconds: number): () => string {
   let [sinceMs, answered] = [performance.now(), 0]
   let shown = ''

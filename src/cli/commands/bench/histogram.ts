@@ -12,7 +12,7 @@ export class Histogram {
   #total = 0
   #largest = 0
 
-  /** Adds one latency; fractions are cut, what is negative counts as 0, what is beyond 2^31 - 1 as that. */
+  /** Truncates the latency to an integer, and clamps it to 0 … 2^31 - 1. */
   record(valueUs: number): void {
     const whole = Math.min(Math.max(Math.trunc(valueUs), 0), LARGEST)
     this.#counts[slotOf(whole)]! += 1

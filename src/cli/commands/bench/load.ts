@@ -1,4 +1,8 @@
-/** Requests upon some keys for some time, by so many workers. */
+/**
+ * The load generator of `rotunda bench`. Without a rate, each worker sends when its last request is answered (a closed
+ * loop). With a rate, requests are sent on schedule. If all workers are busy, latency still counts from the scheduled
+ * time, so stalls are not hidden ("coordinated omission", Gil Tene).
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../../../client/client.js'
@@ -7,11 +11,10 @@ import { Histogram } from './histogram.js'
 
 export interface Workload {
   readonly bucket: string
-  /** Of the key with this number. */
   readonly keyOf: (number: number) => string
   readonly keys: number
   readonly valueBytes: number
-  /** 0 to 1. */
+  /** The share of reads, from 0 to 1. */
   readonly reads: number
   readonly inFlight: number
   /** Requests a second; undefined: a closed loop. */
@@ -22,11 +25,11 @@ export interface Workload {
 export class Load {
   readonly reads = new Histogram()
   readonly writes = new Histogram()
-  /** How many failed with which code. */
+  /** Failure counts by error code. */
   readonly failed = new Map<string, number>()
   readonly #client: Client
   readonly #workload: Workload
-  /** More than one value has, so that they differ. */
+  /** Larger than one value, so that random slices of it differ. */
   readonly #bytes: Uint8Array
   readonly #pace: Pace
 
@@ -37,17 +40,17 @@ export class Load {
     this.#pace = new Pace(workload.rate, workload.seconds * 1_000)
   }
 
-  /** Resolves when all is answered. */
+  /** Resolves when all requests have finished. */
   async run(): Promise<void> {
     await Promise.all(Array.from({ length: this.#workload.inFlight }, () => this.#worker()))
   }
 
-  /** What is under way is still answered. */
+  /** Requests in flight still finish. */
   stop(): void {
     this.#pace.endMs = Math.min(this.#pace.endMs, performance.now())
   }
 
-  /** Of measuring, so far. */
+  /** The time measured so far. */
   get seconds(): number {
     return (Math.min(performance.now(), this.#pace.endMs) - this.#pace.startMs) / 1_000
   }
@@ -99,27 +102,21 @@ export class Load {
   }
 }
 
-/** Letters and digits, which a disk can pack by a quarter, as it packs what people store. */
+/** Random text that compresses by a quarter, like typical data. */
 function randomText(length: number): Uint8Array {
   const bytes = new Uint8Array(length)
   for (let at = 0; at < length; at += 65_536) crypto.getRandomValues(bytes.subarray(at, at + 65_536))
   return bytes.map((byte) => 0x30 + (byte & 63))
 }
 
-/**
- * When requests are sent: each one when the last one of its worker was answered (a closed loop), or, with a rate, when the next one is due. Where all workers wait for
- * answers then, it is sent late, and its latency counts from when it was due: a system that stands still for a second is not spared the requests of that second
- * ("coordinated omission", Gil Tene).
- */
-
-/** A timer comes so late by itself. */
+/** Normal timer lateness, which does not count as latency. */
 const TIMER_MS = 2
 
 export class Pace {
   readonly startMs = performance.now()
   /** No request begins after it. */
   endMs: number
-  /** Requests that were due so far and are, or were, under way. */
+  /** Requests scheduled so far. */
   due = 0
   readonly #rate: number | undefined
 
@@ -129,7 +126,7 @@ export class Pace {
     this.endMs = this.startMs + durationMs
   }
 
-  /** Waits for the next request; from when its latency counts, or undefined at the end. */
+  /** Waits for the next request and returns the start of its latency. Undefined at the end. */
   async next(): Promise<number | undefined> {
     const sinceMs = this.#rate === undefined ? performance.now() : await this.#dueAt(this.#rate)
     return sinceMs < this.endMs ? sinceMs : undefined

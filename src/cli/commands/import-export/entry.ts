@@ -1,10 +1,10 @@
 /**
- * A key with what it holds, and the line of JSON that says the same:
+ * The JSON lines of import and export, one per key:
  *
- *     {"key":"alice","value":"milk","contentType":"text/plain"}     a text is the value's UTF-8
- *     {"key":"bob","value":{"items":["milk"]}}                      anything else is stored as JSON, as it stands there
- *     {"key64":"_w","value64":"AAE="}                               bytes that are no text
- *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      concurrent versions
+ *     {"key":"alice","value":"milk","contentType":"text/plain"}     a string is stored as UTF-8
+ *     {"key":"bob","value":{"items":["milk"]}}                      other JSON is stored as written
+ *     {"key64":"_w","value64":"AAE="}                               binary data
+ *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      siblings
  */
 import { isUtf8 } from 'node:buffer'
 import { time } from '../../../config-parsers.js'
@@ -14,7 +14,7 @@ import { printError } from '../../terminal.js'
 
 export interface Version {
   readonly value: Uint8Array
-  /** Undefined: the usual one. */
+  /** Default: application/octet-stream. */
   readonly contentType?: string | undefined
   readonly contentEncoding?: string | undefined
   readonly meta?: Readonly<Record<string, string>> | undefined
@@ -24,11 +24,11 @@ export interface Version {
 
 export interface Entry {
   readonly key: Uint8Array
-  /** One at least; several are concurrent. */
+  /** At least one. Several are siblings. */
   readonly versions: readonly Version[]
 }
 
-/** Why a line is no entry, for whoever wrote it. */
+/** The message tells the user why an entry is skipped. */
 export class InvalidEntry extends Error {
   override name = 'NoEntry'
 }
@@ -39,7 +39,7 @@ const USUAL_TYPE = 'application/octet-stream'
 /** Without its line end. */
 export function lineOf({ key, versions }: Entry): string {
   const name = isUtf8(key) ? `"key":${text(key)}` : `"key64":"${Buffer.from(key).toString('base64url')}"`
-  // Nodes show concurrent versions in any order: the same ones make the same line.
+  // Nodes return siblings in any order. Sorting makes the output stable.
   const all = versions.map(fieldsOf).sort()
   if (all.length === 1) return `{${name},${all[0]}}`
   return `{${name},"versions":[${all.map((fields) => `{${fields}}`).join(',')}]}`
@@ -77,7 +77,7 @@ function valueField(value: Uint8Array, document: string | undefined): string {
   return `"value64":"${bytes.toString('base64')}"`
 }
 
-/** JSON that can stand in the line as it is, byte for byte. A text is none: as a value it would mean itself. */
+/** The value if it is JSON that can be embedded byte for byte. A JSON string cannot: import would drop its quotes. */
 function documentIn(value: Uint8Array): string | undefined {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
   if (!isUtf8(bytes)) return undefined
@@ -139,7 +139,7 @@ function parsed(line: string): Fields {
   throw new InvalidEntry('it is no JSON object such as {"key": "a", "value": "b"}')
 }
 
-/** What this reader says is the same on every version of Node. */
+/** Uses our own parser, whose messages are the same on every Node version. */
 function mistakeIn(line: string): string {
   if (/\}\s*\r\s*\{/.test(line))
     return 'lines end in CR alone here, as on old Macs; write them anew with LF: tr "\\r" "\\n" <FILE >NEW'
@@ -162,7 +162,7 @@ function refuseUnknown(fields: Fields, known: readonly string[]): void {
     )
 }
 
-/** The text, or the bytes of the field that has them in base64, in either alphabet. */
+/** The plain field, or the decoded bytes of its base64 or base64url form. */
 function bytesOf(fields: Fields, name: string, name64: string): unknown {
   const [plain, encoded] = [fields[name], fields[name64]]
   if (plain === undefined && encoded === undefined) throw new InvalidEntry(`it has no ${name}`)
@@ -203,7 +203,7 @@ function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
   }
 }
 
-/** How the value of a member stands in the text of an object: numbers may be more exact there than any that JavaScript has. The text is known to be JSON. */
+/** The source text of a member's value, which keeps numbers beyond JavaScript's precision. `object` must be valid JSON. */
 function sourceOf(object: string, name: string): string {
   const parts = elementsOf(object)
   // Of two with the same name the last one counts, as for JSON.parse.
@@ -230,7 +230,7 @@ function elementsOf(json: string): string[] {
   return found
 }
 
-/** Behind the closing quote of the text that begins at `start`. */
+/** The index after the closing quote of the string at `start`. */
 function endOfText(json: string, start = json.indexOf('"')): number {
   for (let at = start + 1; ; at++) {
     if (json[at] === '\\') at++
@@ -238,7 +238,7 @@ function endOfText(json: string, start = json.indexOf('"')): number {
   }
 }
 
-/** What an import or an export had to leave out, each with its reason: the first ones by name, the others by their number. */
+/** Import and export list the first skipped entries with their reasons, and count the rest. */
 
 const MAX_REPORTED = 20
 

@@ -1,4 +1,4 @@
-/** `rotunda export BUCKET FILE|DIR|-`: what its keys hold, as lines of JSON or as files. */
+/** `rotunda export BUCKET FILE|DIR|-`: reads many keys at a time, and writes them in key order as JSON lines or files. */
 
 import type { Client } from '../../../client/client.js'
 import type { Invocation } from '../../../config.js'
@@ -9,7 +9,7 @@ import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.j
 import { type Entry, InvalidEntry, SkippedEntries } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
 
-/** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
+/** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
@@ -49,7 +49,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
         seconds: Number(seconds().toFixed(3)),
       })
     : summaryText(bucket, to, reader, seconds())
-  // Standard output may be what was exported.
+  // Keep the summary out of data that goes to standard output.
   if (to !== '-') await print(`${told}\n`)
   else if (settings.json || process.stderr.isTTY) process.stderr.write(`${told}\n`)
   return leftOut.count === 0 ? 0 : 1
@@ -67,10 +67,8 @@ function summaryText(bucket: string, to: string, { keys, bytes, leftOut }: Reade
   return leftOut.count === 0 ? exported : `${exported}; ${leftOut.count.toLocaleString('en-US')} not exported`
 }
 
-/** Reads the keys of a bucket, many at a time, and gives them on in their order. */
-
 const MAX_CONCURRENCY = 256
-/** Values that are read ahead take about so much, as far as the last ones tell. */
+/** The read-ahead budget, estimated from recent value sizes. */
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
 class Reader {
@@ -80,7 +78,7 @@ class Reader {
   readonly leftOut = new SkippedEntries()
   keys = 0
   bytes = 0
-  /** Nothing is known of them at first. */
+  /** Assumes large values until some have been seen. */
   #largestBytes: number = limits.valueBytes
 
   constructor(client: Client, bucket: string, sink: Sink) {
@@ -89,7 +87,7 @@ class Reader {
     this.#sink = sink
   }
 
-  /** Throws what a call of the client was refused with. */
+  /** Throws the client's errors. */
   async read(prefix: string | undefined): Promise<void> {
     const ahead: Promise<() => Promise<void>>[] = []
     for await (const key of listKeys(this.#client, this.#bucket, prefix)) {
@@ -100,7 +98,7 @@ class Reader {
     for (const made of ahead) await (await made)()
   }
 
-  /** What is left to do when its turn comes. It never rejects: nobody may be waiting yet. */
+  /** Fetches a key, and returns the step to run in key order. Never rejects, because it may not be awaited yet. */
   async #made(key: Uint8Array): Promise<() => Promise<void>> {
     try {
       const fields = { op: 'get', bucket: this.#bucket, key }

@@ -1,4 +1,7 @@
-/** `rotunda import BUCKET FILE|DIR|-`: stores what lines of JSON or the files of a directory say. */
+/**
+ * `rotunda import BUCKET FILE|DIR|-`: stores JSON lines, or the files of a directory with their paths as keys, many at
+ * a time.
+ */
 
 import { isUtf8 } from 'node:buffer'
 import { setMaxListeners } from 'node:events'
@@ -18,7 +21,7 @@ import { load as backupIn } from '../backup/manifest.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries } from './entry.js'
 import { linesOf } from './lines.js'
 
-/** For one key: a cluster that is busy, or misses a node for a moment, is waited for. */
+/** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
@@ -128,7 +131,7 @@ async function* itemsOfFiles(from: string): AsyncGenerator<Item> {
   }
 }
 
-/** Those that begin with --prefix, each below --under. */
+/** Filters by --prefix, and prepends --under. */
 async function* placed(
   items: AsyncIterable<Item>,
   { prefix = '', under = '' }: Invocation['settings'],
@@ -144,27 +147,25 @@ async function* placed(
   }
 }
 
-/** Puts entries into a bucket, many at a time. */
-
-/** Writes under way, and bytes of their values: enough that no node waits for the one that asks. */
+/** Writes and bytes in flight: enough to keep the nodes busy. */
 const CONCURRENCY = 256
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
-/** What the same key and value would always be answered with: the others go on. */
+/** Permanent errors of one entry. The import continues. */
 const PER_KEY_ERRORS = new Set(['BAD_KEY', 'BAD_PARAM', 'TOO_LARGE', 'TOO_MANY_SIBLINGS'])
 const FATAL_ERRORS = new Set(['UNAUTHENTICATED', 'FORBIDDEN'])
-/** So many others without one success between them, and nothing is to be hoped for. */
+/** The import gives up after this many other errors in a row. */
 const MAX_CONSECUTIVE_FAILURES = 64
 
-/** Something to be stored, or why it is not. */
+/** An entry to store, or the reason for skipping it. */
 type Item = {
-  /** Where it stands, for whoever looks for it: "line 3", or the path of a file. */
+  /** Its location for messages: "line 3", or a file path. */
   readonly place: string
 } & (
   | { readonly reason: string }
   | {
       readonly key: Uint8Array
-      /** About what it takes in memory. */
+      /** Its approximate size in memory. */
       readonly bytes: number
       readonly entry: () => Entry | Promise<Entry>
       readonly reason?: undefined
@@ -175,7 +176,7 @@ export class Writer {
   readonly #client: Client
   readonly #bucket: string
   readonly #limiter = new ConcurrencyLimiter(CONCURRENCY, MAX_BYTES_IN_FLIGHT)
-  /** The last write of each key that is under way. */
+  /** The latest write in flight for each key. */
   readonly #last = new Map<string, Promise<void>>()
   readonly leftOut = new SkippedEntries()
   keys = 0
@@ -184,7 +185,7 @@ export class Writer {
   expired = 0
   #failedInARow = 0
   #fatalError: Error | undefined
-  /** Ends what is under way, too: it would only wait for the same. */
+  /** Aborts writes in flight after a fatal error, which they would also get. */
   readonly #ended = new AbortController()
 
   constructor(client: Client, bucket: string) {
@@ -193,7 +194,7 @@ export class Writer {
     setMaxListeners(CONCURRENCY, this.#ended.signal)
   }
 
-  /** Throws what would befall all others, too. */
+  /** Throws errors that would affect all remaining entries. */
   async store(items: AsyncIterable<Item>): Promise<void> {
     try {
       for await (const item of items) {
@@ -207,7 +208,7 @@ export class Writer {
     if (this.#fatalError !== undefined) throw faultOf(this.#fatalError)
   }
 
-  /** After the one before it of the same key: at the same moment neither would replace the other. */
+  /** Serialises writes to the same key. Concurrent ones would become siblings. */
   async #storeInOrder(item: Exclude<Item, { reason: string }>): Promise<void> {
     const name = Buffer.from(item.key).toString('latin1')
     const before = this.#last.get(name)
@@ -220,7 +221,7 @@ export class Writer {
   async #store({ place, entry }: Exclude<Item, { reason: string }>): Promise<void> {
     try {
       const { key, versions } = await entry()
-      // The first one takes the place of what is there; the others replace nothing, and stay beside it.
+      // The first version replaces the stored value. The others become its siblings.
       for (const [index, version] of versions.entries()) await this.#put(key, version, index === 0)
       this.keys++
       if (versions.every(({ expiresAt }) => expiresAt !== undefined && Date.parse(expiresAt) <= Date.now()))
@@ -258,12 +259,10 @@ export class Writer {
   }
 }
 
-/** The files below a directory as entries: the path is the key, the content the value. */
-
 interface Found {
-  /** From the directory on, with slashes. */
+  /** Relative to the directory, with slashes. */
   readonly path: Buffer
-  /** Why it is none that can be stored. */
+  /** Why it cannot be stored. */
   readonly reason?: string
   readonly bytes: number
 }
@@ -305,7 +304,7 @@ async function found(directory: Buffer, path: Buffer, isLink: boolean): Promise<
   }
 }
 
-/** Those that browsers show are told as what they are; nodes let no page among them run anything (their Content-Security-Policy). */
+/** Content types that browsers display. The nodes' Content-Security-Policy keeps stored pages from running scripts. */
 const TYPES: Readonly<Record<string, string>> = {
   css: 'text/css',
   csv: 'text/csv',
@@ -333,7 +332,7 @@ async function entryOf(directory: Buffer, path: Buffer): Promise<Entry> {
   return { key: path, versions: [{ value, contentType: typeOf(path.toString(), value) }] }
 }
 
-/** By the extension. What is said to be text or JSON must be UTF-8: another code page would be shown as something else. */
+/** Guesses from the extension. Text and JSON must be UTF-8, since other encodings would display wrongly. */
 function typeOf(path: string, value: Buffer): string | undefined {
   const extension = /\.([a-z0-9]+)$/i.exec(path)?.[1]?.toLowerCase() ?? ''
   const type = Object.hasOwn(TYPES, extension) ? TYPES[extension]! : undefined

@@ -1,6 +1,6 @@
 /**
- * The lines of a text of any size, as people really save them: UTF-8 with or without a byte-order mark, UTF-16 with one, any line ends, the last one missing,
- * packed by gzip. What cannot be read so is a Fault that says what it is.
+ * Streams the lines of a text of any size: UTF-8 with or without a BOM, UTF-16 with one, LF or CRLF, with or without a
+ * final line end, optionally gzipped. Other input throws a Fault that names its format.
  */
 import { isUtf8 } from 'node:buffer'
 import { Readable } from 'node:stream'
@@ -15,9 +15,9 @@ interface Line {
   readonly text: string | undefined
 }
 
-/** All versions that a key may have, of characters that JSON spells with six. */
+/** Fits all siblings of a key even if JSON escapes each byte as six. */
 const LONGEST_LINE_BYTES = 6 * limits.siblingBytes + limits.headBytes
-/** As many bytes decide what it is. */
+/** Enough to detect the format. */
 const FIRST_BYTES = 4
 
 const PACKED: readonly (readonly [bytes: string, by: string, unpacked: string])[] = [
@@ -33,7 +33,7 @@ export async function* linesOf(source: AsyncIterable<Buffer>, name: string): Asy
     number++
     const end = bytes.at(-1) === 0x0d ? -1 : undefined
     const text = isUtf8(bytes) ? bytes.toString('utf8', 0, bytes.length + (end ?? 0)) : undefined
-    // Files that were joined have marks in their midst.
+    // Concatenated files have BOMs in the middle.
     yield { number, text: text?.startsWith('\ufeff') ? text.slice(1) : text }
   }
 }
@@ -60,7 +60,7 @@ async function* cut(source: AsyncIterable<Buffer>, name: string): AsyncGenerator
   if (begun.length > 0) yield Buffer.concat(begun)
 }
 
-/** UTF-8, whatever it was. */
+/** Decompresses and converts to UTF-8. */
 async function plain(source: AsyncIterable<Buffer>, name: string): Promise<AsyncIterable<Buffer>> {
   const { first, all } = await begun(source)
   const begins = (hex: string) => first.toString('hex').startsWith(hex)

@@ -11,15 +11,15 @@ import { type Entry, InvalidEntry, lineOf } from './entry.js'
 
 /** Where the entries of an export go. */
 export interface Sink {
-  /** For several entries at a time; what it gives is taken in the order of the keys. Throws InvalidEntry for one that cannot be there. */
+  /** Runs concurrently; the results go to `take` in key order. Throws InvalidEntry if the sink cannot hold the entry. */
   readonly make: (entry: Entry) => Promise<string>
   readonly take: (made: string) => Promise<void>
   readonly end: () => Promise<void>
-  /** Takes back what is half done. */
+  /** Removes partial output. */
   readonly abandon: () => void
 }
 
-/** Lines of JSON into a file, which is there under its name when it is whole, or to standard output. */
+/** JSON lines go to standard output, or to a file that gets its final name once complete. */
 
 const BATCH_LENGTH = 64 * 1024
 
@@ -59,7 +59,7 @@ async function file(to: string) {
   const done = pipeline(input, stream).catch((error) => {
     throw withPath(error, to)
   })
-  // A write that waits for room is never called back once the pipeline has failed.
+  // A write blocked by backpressure is never called back once the pipeline has failed.
   let failWrite: ((error: unknown) => void) | undefined
   done.catch((error) => failWrite?.(error))
   return {
@@ -80,22 +80,22 @@ async function file(to: string) {
 }
 
 /**
- * Each key as a file below a directory. Keys may be anything; what is written never leaves the directory, and no key takes another one's file: a key whose name the file
- * system does not take as it is, is none of these files, and is said.
+ * A directory gets one file per key. Keys are untrusted: no write leaves the directory or replaces another key's file.
+ * Keys that are not valid file names are skipped and reported.
  */
 
-/** One that is there, or whose name says so. */
+/** True for an existing directory, or a name that ends with a slash. */
 export async function isDirectoryMeant(to: string): Promise<boolean> {
   if (to === '-') return false
   return /[/\\]$/.test(to) || (await stat(to).catch(() => undefined))?.isDirectory() === true
 }
 
 const LONGEST_NAME_BYTES = 255
-/** Devices and signs that Windows keeps for itself, and ends that it drops. */
+/** Characters and device names that Windows reserves, and endings that it strips. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is refused
 const NOT_ON_WINDOWS = /[\x00-\x1f<>:"|?*\\]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i
 
-/** The parts of the path that the key names. Throws InvalidEntry for one that is no path below a directory. */
+/** Splits a key into path segments. Throws InvalidEntry unless it is a safe relative path. */
 export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.platform): string[] {
   const parts = isUtf8(key) ? Buffer.from(key).toString().split('/') : []
   const fits = (part: string) =>
@@ -121,7 +121,7 @@ export async function toDirectory(to: string): Promise<Sink> {
   }
 }
 
-/** Directories that were made and looked at lately: keys come in order. */
+/** A small cache is enough, because keys come in order. */
 const MAX_CACHED_DIRECTORIES = 1_000
 
 class Files {
@@ -141,7 +141,7 @@ class Files {
     const path = join(await this.#directory(parts.slice(0, -1)), name)
     const { value } = versions[0]!
     try {
-      // Through no link, and in nobody's place.
+      // Exclusive creation follows no symlink and overwrites nothing.
       await create(path, value)
     } catch (error) {
       if (!isThere(error)) throw asInvalidEntry(error)
@@ -150,7 +150,7 @@ class Files {
     }
   }
 
-  /** Takes away the file that an earlier export has left. */
+  /** Removes the file of an earlier export. */
   async #removeExisting(path: string, name: string): Promise<void> {
     const there = await lstat(path)
     if (there.isDirectory())
@@ -171,7 +171,7 @@ class Files {
     return made
   }
 
-  /** One after the other: a link on the way could lead elsewhere. */
+  /** Creates and checks one level at a time, since a symlink could lead outside. */
   async #made(parts: readonly string[]): Promise<string> {
     const name = parts.at(-1)!
     const path = join(await this.#directory(parts.slice(0, -1)), name)
@@ -186,7 +186,7 @@ class Files {
     return path
   }
 
-  /** Some file systems take A for a. */
+  /** Detects collisions on case-insensitive file systems. */
   async #isSame(path: string, name: string): Promise<void> {
     const known = basename(await realpath(path))
     if (known !== name)
@@ -211,7 +211,7 @@ function isThere(error: unknown): boolean {
   return code === 'EEXIST'
 }
 
-/** What this name meets, and others do not. */
+/** Converts errors that concern only this name. */
 function asInvalidEntry(error: unknown): unknown {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENAMETOOLONG' || code === 'EILSEQ' || code === 'EINVAL'
