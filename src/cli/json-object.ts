@@ -11,7 +11,7 @@ export interface JsonMember {
 }
 
 export class JsonSyntaxError extends Error {
-  override name = 'JsonMistake'
+  override name = 'JsonSyntaxError'
   readonly at: number
   constructor(at: number, message: string) {
     super(message)

@@ -78,7 +78,7 @@ test('the value is found wherever it stands', (t) => {
 })
 
 function isNone(t: ExecutionContext, line: string, why: RegExp): void {
-  t.throws(() => entryIn(line), { name: 'NoEntry', message: why })
+  t.throws(() => entryIn(line), { name: 'InvalidEntry', message: why })
 }
 
 test('a number is no key', isNone, '{"key":17,"value":""}', /write it as a text, "17"$/)
@@ -135,7 +135,7 @@ test('which keys are paths below a directory', (t) => {
   for (const key of ['a', 'a/b.txt', '..a', '.hidden', 'C:']) t.true(isPath(key), key)
   for (const key of ['C:', 'C:/a', 'a\\..\\b', 'nul.txt', 'a.', 'a ', 'a?'])
     t.false(isPath(key, 'win32'), key)
-  t.throws(() => partsOf(Buffer.of(255)), { name: 'NoEntry' })
+  t.throws(() => partsOf(Buffer.of(255)), { name: 'InvalidEntry' })
 })
 
 const onPosix = process.platform === 'win32' ? test.skip : test
@@ -152,13 +152,13 @@ onPosix('no link leads an export out of its directory, and no key takes the plac
   const sink = await toDirectory(to)
   const make = (key: string, value = 'new') =>
     sink.make({ key: bytes(key), versions: [{ value: bytes(value) }] })
-  await t.throwsAsync(make('link/new/er'), { name: 'NoEntry' })
-  await t.throwsAsync(make('file'), { name: 'NoEntry' })
+  await t.throwsAsync(make('link/new/er'), { name: 'InvalidEntry' })
+  await t.throwsAsync(make('file'), { name: 'InvalidEntry' })
   t.deepEqual([readdirSync(outside), readFileSync(join(outside, 'file'), 'utf8')], [['file'], 'old'])
   await make('a')
-  await t.throwsAsync(make('a/b'), { name: 'NoEntry', message: /^"a" is no directory/ })
+  await t.throwsAsync(make('a/b'), { name: 'InvalidEntry', message: /^"a" is no directory/ })
   await make('c/d')
-  await t.throwsAsync(make('c'), { name: 'NoEntry', message: /directory has its name/ })
+  await t.throwsAsync(make('c'), { name: 'InvalidEntry', message: /directory has its name/ })
   await make('a', 'newer')
   t.is(readFileSync(join(to, 'a'), 'utf8'), 'newer')
 })

@@ -70,15 +70,15 @@ interface Core {
 }
 
 export class CoreProcesses {
-  readonly #parts: CoreProcessesDeps
+  readonly #deps: CoreProcessesDeps
   readonly #cores = new Map<string, Core>()
   #wanted: readonly string[] = []
   #turn = 0
   #isStopping = false
   #ended: () => void = () => {}
 
-  constructor(parts: CoreProcessesDeps) {
-    this.#parts = parts
+  constructor(deps: CoreProcessesDeps) {
+    this.#deps = deps
   }
 
   /** `names`: all workers that the membership lists. */
@@ -136,7 +136,7 @@ export class CoreProcesses {
 
   #killHanging(): void {
     for (const [core, { child }] of this.#cores)
-      if (child !== undefined) this.#parts.log.warn('core-killed', { core })
+      if (child !== undefined) this.#deps.log.warn('core-killed', { core })
     this.kill()
   }
 
@@ -174,7 +174,7 @@ export class CoreProcesses {
 
   #start(name: string, core: Core): void {
     if (this.#isStopping) return
-    const { config, processes } = this.#parts
+    const { config, processes } = this.#deps
     // Ctrl-C must reach only the primary, which stops the workers.
     const child = fork(LAUNCHER, ['core', name], {
       detached: process.platform !== 'win32',
@@ -206,7 +206,7 @@ export class CoreProcesses {
     // The member may have been given another process under the name of one that left.
     if (hasLeft) return this.want(this.#wanted)
     if (performance.now() - core.startedMs > STABLE_UPTIME_MS) core.pauseMs = INITIAL_BACKOFF_MS
-    this.#parts.log.warn('core-ended', { core: name, how, againInMs: core.pauseMs })
+    this.#deps.log.warn('core-ended', { core: name, how, againInMs: core.pauseMs })
     core.timer = setTimeout(() => this.#start(name, core), core.pauseMs)
     core.pauseMs = Math.min(MAX_BACKOFF_MS, 2 * core.pauseMs)
   }

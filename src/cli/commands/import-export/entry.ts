@@ -30,7 +30,7 @@ export interface Entry {
 
 /** The message tells the user why an entry is skipped. */
 export class InvalidEntry extends Error {
-  override name = 'NoEntry'
+  override name = 'InvalidEntry'
 }
 
 const JSON_TYPE = 'application/json'
