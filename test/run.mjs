@@ -39,6 +39,9 @@ function passes(program, args) {
   return status === 0
 }
 
+// Link-time optimisation of each test program takes minutes, and saves seconds.
+process.env.CARGO_PROFILE_RELEASE_LTO ??= 'false'
+
 const rust =
   !isSlow ||
   given.length > 0 ||

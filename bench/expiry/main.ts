@@ -42,7 +42,7 @@ const directory = freshDirectory(given.dir)
 /** Returns the time at which the first value expires. */
 async function fill(db: Client): Promise<number> {
   const sessions = db.bucket<Uint8Array>('sessions', { codec: 'bytes' })
-  const firstEndMs = Date.now() + 1_000 * Number(given['fill-seconds'] ?? keys / 5_000)
+  const firstEndMs = Date.now() + 1_000 * Number(given['fill-seconds'] ?? keys / 4_000)
   let next = 0
   const write = async () => {
     for (let key = next++; key < keys; key = next++) {
