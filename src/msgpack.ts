@@ -10,7 +10,7 @@ export class MsgpackError extends Error {
   override readonly name = 'MsgpackError'
 }
 
-/** What stands for types that MessagePack lacks: a value of ours to a number and bytes, and back. Undefined: not mine. */
+/** Encodes a type that MessagePack lacks. `write` returns undefined for values of other types. */
 export interface Extension {
   /** -128 to 127; those below 0 belong to the specification (-1: a time). */
   readonly type: number
@@ -20,7 +20,7 @@ export interface Extension {
 
 export interface Texts {
   read(bytes: Uint8Array, from: number, to: number): string
-  /** Writes into `target`, which has room for three bytes a UTF-16 unit; returns how many bytes it took. */
+  /** `target` has space for three bytes per UTF-16 unit. Returns the bytes written. */
   write(text: string, target: Uint8Array, at: number): number
 }
 
@@ -51,7 +51,10 @@ function shortText(bytes: Uint8Array, from: number, to: number): string | undefi
   return text
 }
 
-/** Names of members met last, by their length and ends. Messages have few, and a text made anew for each would be looked up among all that V8 knows. */
+/**
+ * Cache of recent map keys, indexed by length and first and last byte. Messages use few keys, and V8 would have to
+ * intern each new string.
+ */
 const names: string[] = new Array(64).fill('')
 
 function nameAt(bytes: Uint8Array, from: number, to: number): string | undefined {
@@ -59,7 +62,7 @@ function nameAt(bytes: Uint8Array, from: number, to: number): string | undefined
   const known = names[place]!
   if (isTextAt(known, bytes, from, to)) return known
   const text = shortText(bytes, from, to)
-  // As V8 keeps it for the name of a member.
+  // Get V8's interned copy.
   if (text !== undefined) names[place] = Object.keys({ [text]: 0 })[0]!
   return text
 }
@@ -79,7 +82,7 @@ export class MsgpackReader {
   #depth = 0
   #valuesLeft: number
 
-  /** `mostValues`: each takes much more memory than the byte that it may have here. */
+  /** `mostValues` bounds memory: a decoded value is much larger than its one-byte encoding. */
   constructor(
     bytes: Uint8Array,
     texts: Texts = PORTABLE_TEXTS,
@@ -97,7 +100,7 @@ export class MsgpackReader {
     return this.#at >= this.#bytes.length
   }
 
-  /** There were more values than may be. */
+  /** True if the input had more than `mostValues` values. */
   get isExhausted(): boolean {
     return this.#valuesLeft < 0
   }
@@ -211,7 +214,7 @@ export class MsgpackReader {
     return known.read(bytes)
   }
 
-  /** Every entry takes a byte at least: a count beyond what is left is a lie, found before memory is taken for it. */
+  /** Every entry takes at least a byte, so an impossible count is refused before allocating. */
   #descend(entries: number): void {
     if (entries > this.#bytes.length - this.#at) throw new MsgpackError('it ends in the middle of a value')
     if (++this.#depth > DEEPEST) throw new MsgpackError(`values within values, more than ${DEEPEST} deep`)
@@ -232,7 +235,7 @@ export class MsgpackReader {
       const key = this.#name() ?? this.read()
       if (typeof key !== 'string') return this.#mixed(object, key, left)
       const value = this.read()
-      // By assignment this name would set what the object inherits from.
+      // Assigning this key would set the prototype.
       if (key === '__proto__') defineMember(object, key, value)
       else object[key] = value
     }
@@ -240,7 +243,7 @@ export class MsgpackReader {
     return object
   }
 
-  /** The next value if it is a short text in ASCII, as names of members are. */
+  /** The next value if it is a short ASCII string, as map keys usually are. */
   #name(): string | undefined {
     const at = this.#at
     const length = this.#bytes[at]! - 0xa0
@@ -250,7 +253,7 @@ export class MsgpackReader {
     return name
   }
 
-  /** Goes on with a map at its first key that is no text. */
+  /** Continues as a Map from the first key that is not a string. */
   #mixed(before: Record<string, unknown>, first: unknown, left: number): Map<unknown, unknown> {
     const map = new Map<unknown, unknown>(Object.entries(before))
     map.set(first, this.read())
@@ -294,7 +297,7 @@ export class MsgpackWriter {
     this.#view = viewOf(this.#bytes)
   }
 
-  /** Everything since the last call. The pieces are the caller's; large byte strings among them are those that were given. */
+  /** Returns the output since the last call. The caller owns the pieces; large byte strings are not copied. */
   take(): Uint8Array[] {
     this.#endPiece()
     const pieces = this.#pieces
@@ -328,7 +331,7 @@ export class MsgpackWriter {
     }
   }
 
-  /** The head of a map of so many entries; keys and values follow by `write`. */
+  /** Writes a map header. Keys and values follow by `write`. */
   mapHead(entries: number): void {
     this.#head(entries, 0x80, 15, 0, 0xde)
   }
@@ -376,7 +379,10 @@ export class MsgpackWriter {
     return false
   }
 
-  /** A length: within the type byte where it is at most `within`; else after `one` in a byte (0: there is no such form), after `two` in two, after the next type in four. */
+  /**
+   * Writes a length: inside the type byte up to `within`, else as type `one` with one byte (0: no such form), `two`
+   * with two, or `two + 1` with four.
+   */
   #head(length: number, small: number, within: number, one: number, two: number): void {
     this.#reserve(5)
     if (length <= within) this.#bytes[this.#at++] = small | length
@@ -465,7 +471,7 @@ export class MsgpackWriter {
     if (length > SHORT_TEXT || !this.#shortText(text, length)) this.#longText(text)
   }
 
-  /** Short ASCII, which names of fields and most small values are. */
+  /** Fast path for short ASCII: field names and most small values. */
   #shortText(text: string, length: number): boolean {
     this.#reserve(length + 1)
     const bytes = this.#bytes
@@ -483,7 +489,7 @@ export class MsgpackWriter {
   #longText(text: string): void {
     const maxBytes = text.length * 3
     this.#reserve(maxBytes + 5)
-    // As long a head as the longest encoding may need; the text is written behind it, and its length last.
+    // Size the header for the longest possible encoding, write the text, then fill in its length.
     const headBytes = maxBytes < 0x100 ? 2 : maxBytes < 0x10000 ? 3 : 5
     const at = this.#at
     const length = this.#texts.write(text, this.#bytes, at + headBytes)
@@ -515,7 +521,7 @@ export class MsgpackWriter {
     this.#from = this.#at
   }
 
-  /** What was given away is never written again: a piece that does not fit moves into new memory. */
+  /** Returned pieces are never overwritten. A piece that does not fit moves to a new buffer. */
   #reserve(more: number): void {
     if (this.#at + more <= this.#bytes.length) return
     const written = this.#bytes.subarray(this.#from, this.#at)
