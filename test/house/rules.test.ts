@@ -40,8 +40,8 @@ const against: readonly (readonly [path: string, imported: string])[] = [
   ['src/client/connect.ts', 'node:http'],
   ['src/client/connect.ts', '../kernel/index.js'],
   ['src/limits.ts', 'node:os'],
-  ['src/limits.ts', './cli/values.js'],
-  ['src/cli/commands/put.ts', '../main.js'],
+  ['src/limits.ts', './cli/errors.js'],
+  ['src/cli/commands/put.ts', '../../main.js'],
   ['src/server/state.ts', '../../test/unit/x.js'],
 ]
 
@@ -54,8 +54,8 @@ for (const [path, imported] of against) {
 }
 
 const along: readonly (readonly [path: string, line: string])[] = [
-  ['src/main.ts', `import x from './cli/commands.js'`],
-  ['src/cli/commands/start.ts', `import x from '../io/clock.js'`],
+  ['src/main.ts', `import x from './cli/command-table.js'`],
+  ['src/cli/commands/start.ts', `import x from '../../io/clock.js'`],
   ['src/server/state.ts', `import x from '../node/requests.js'`],
   ['src/server/state.ts', `import x from 'fastify'`],
   ['src/node/turn.ts', `import x from '../protocol/effects.js'`],
