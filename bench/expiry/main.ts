@@ -2,7 +2,7 @@
  * `npm run bench:expiry`: many values expire within one minute. Measures how long their removal from all three nodes
  * takes, and the latency of clients at a steady rate meanwhile. The quiet p99 is taken before and after the removal.
  *
- *   --keys 1000000 --value-bytes 100 --rate 1000 --engine rocksdb --dir DIR
+ *   --keys 1000000 --value-bytes 100 --rate 300 --engine rocksdb --dir DIR
  *   --fill-seconds S   the time allowed for writing them; the first one expires then
  *
  * bench/full-node measures the cost for keys without expiry, with `--build` for an earlier build.
@@ -31,7 +31,7 @@ const { values: given } = parseArgs({
     keys: { type: 'string', default: '1000000' },
     'value-bytes': { type: 'string', default: '100' },
     'fill-seconds': { type: 'string' },
-    rate: { type: 'string', default: '1000' },
+    rate: { type: 'string', default: '300' },
     engine: { type: 'string', default: 'rocksdb' },
     dir: { type: 'string' },
   },
