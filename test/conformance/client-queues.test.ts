@@ -303,7 +303,12 @@ test.serial('waiting calls are bounded in bytes, and give them back', async (t) 
 })
 
 test('the function of an update may write its own key after an await, too', async (t) => {
-  const node = await startNode({ name: 'nested', engine: 'memory', listen: '127.0.0.1:0' })
+  const node = await startNode({
+    name: 'nested',
+    engine: 'memory',
+    listen: '127.0.0.1:0',
+    peerListen: '127.0.0.1:0',
+  })
   t.teardown(() => node.stop())
   const lists = node.bucket<string[]>('lists', { merge: union })
   await lists.update('k', async () => {
@@ -316,7 +321,12 @@ test('the function of an update may write its own key after an await, too', asyn
 })
 
 test('bulk calls keep within maxPending, and a misplaced time to live is never ignored', async (t) => {
-  const node = await startNode({ name: 'bounded', engine: 'memory', listen: '127.0.0.1:0' })
+  const node = await startNode({
+    name: 'bounded',
+    engine: 'memory',
+    listen: '127.0.0.1:0',
+    peerListen: '127.0.0.1:0',
+  })
   t.teardown(() => node.stop())
   const db = await connect(node.url, { maxPending: 5 })
   t.teardown(() => db.close())

@@ -1,4 +1,4 @@
-/** The laws of the client's ready-made merges: whoever merges, in whatever order and however often, ends with the same value. */
+/** The laws of the client's ready-made merges: the result does not depend on the order or the number of merges. */
 import test from 'ava'
 import fc from 'fast-check'
 import { type Merge, maximum, newest, perField, union } from '../../src/client/merges.js'

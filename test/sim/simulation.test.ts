@@ -1,5 +1,6 @@
 /** The simulator in the test run: a few hundred virtual minutes of clusters, the seeds that once failed, and the known bugs. */
 import { execFile } from 'node:child_process'
+import { setImmediate } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
@@ -33,7 +34,9 @@ test(`seeds 1 to ${SEEDS} keep all promises`, async (t) => {
 })
 
 for (const kept of keptSeeds()) {
-  test(`kept seed ${kept.seed}: ${kept.why}`, (t) => {
+  test.serial(`kept seed ${kept.seed}: ${kept.why}`, async (t) => {
+    // Lets the result before this one out: ava gives up after two minutes without any.
+    await setImmediate()
     t.deepEqual(promisesKept(kept.seed, overridesOf(kept)), [])
   })
 }

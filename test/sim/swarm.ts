@@ -348,7 +348,9 @@ function sessionsOf(
   seed: number,
   faults: ReadonlySet<Fault>,
 ): Pick<Config, 'sessions' | 'clocksApartMs'> & Partial<Config> {
-  if (seed < SESSIONS_FROM) return { sessions: false, clocksApartMs: 0 }
+  // Beyond their own million only every fifth seed has sessions, since they leave other faults out.
+  const hasSessions = seed >= SESSIONS_FROM && (seed < SESSIONS_FROM + 1_000_000 || seed % 5 === 0)
+  if (!hasSessions) return { sessions: false, clocksApartMs: 0 }
   const prng = new Prng(`seed ${seed}`).split('sessions')
   const isKept = (fault: Fault) =>
     fault === 'wipe' || (fault !== 'harsh-network' && !DISASTERS.includes(fault))

@@ -114,12 +114,13 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
         file: 'src/protocol/replica/key-queues.js',
         find: 'const code = applyWrite(row, this.#actors.next,',
         replace:
-          'this.first ??= new Map();\n        const code = applyWrite(row, this.first.get(queue.name) ?? this.#actors.next,',
+          'this.first ??= new Map();\n        const code = applyWrite(row, this.first.get(queue.rowKey.join()) ?? this.#actors.next,',
       },
       {
         file: 'src/protocol/replica/key-queues.js',
         find: 'this.#actors.used(actor);',
-        replace: 'this.#actors.used(actor);\n            this.first.set(queue.name, Buffer.from(actor));',
+        replace:
+          'this.#actors.used(actor);\n            this.first.set(queue.rowKey.join(), Buffer.from(actor));',
       },
     ],
   },
@@ -188,12 +189,12 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
         file: 'src/protocol/replica/key-queues.js',
         find: 'const length = pruneRow(row, buffer);',
         replace:
-          '(this.shedding ??= new Map()).set(queue.name, rowActor(row));\n        const length = pruneRow(row, buffer);',
+          '(this.shedding ??= new Map()).set(queue.rowKey.join(), rowActor(row));\n        const length = pruneRow(row, buffer);',
       },
       {
         file: 'src/protocol/replica/key-queues.js',
         find: 'const code = applyWrite(row, this.#actors.next,',
-        replace: 'const code = applyWrite(row, this.shedding?.get(queue.name) ?? this.#actors.next,',
+        replace: 'const code = applyWrite(row, this.shedding?.get(queue.rowKey.join()) ?? this.#actors.next,',
       },
     ],
   },
