@@ -24,7 +24,12 @@ export class EngineError extends Error {
 
 export type BatchOperation =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: 'del'; readonly key: Uint8Array }
+  | {
+      readonly type: 'del'
+      readonly key: Uint8Array
+      /** Many more deletions are likely, as with expiry, so an engine may put off its compaction. */
+      readonly moreFollow?: true
+    }
 
 export interface ScanRange {
   /** First key, included. */

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { type CompactionBounds, RocksdbCompaction } from '../../src/io/engines/rocksdb-compaction.js'
+import { until } from '../cluster/until.js'
 
 const BOUNDS: CompactionBounds = {
   deletions: 100,
@@ -8,6 +9,8 @@ const BOUNDS: CompactionBounds = {
   bytesPerDeletion: 10,
   bytesAtOnce: 500,
   rest: 0,
+  postponeMs: 3_600_000,
+  maxPostponeMs: 30,
 }
 
 /** A key space of 10,000 numbers. */
@@ -80,4 +83,13 @@ test('however many keys go, all their ranges are found, and a close ends it', as
   remove(0, 5000)
   await later()
   t.deepEqual(compacted, [])
+})
+
+test('a postponed run takes later deletions along, and comes at the latest after its bound', async (t) => {
+  const { made, remove, compacted } = compaction()
+  made.postpone()
+  remove(0, 199)
+  await until('it has compacted', () => compacted.length > 0)
+  t.is(compacted.length, 1)
+  t.true(compacted[0]![1] > 190)
 })

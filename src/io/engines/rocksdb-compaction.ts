@@ -32,6 +32,9 @@ export interface CompactionBounds {
   readonly bytesAtOnce: number
   /** The pause after a run, as a multiple of its duration. */
   readonly rest: number
+  /** How long `postpone` holds compaction back, and how long repeated calls can. */
+  readonly postponeMs: number
+  readonly maxPostponeMs: number
 }
 
 const MiB = 1024 * 1024
@@ -43,6 +46,8 @@ const BOUNDS: CompactionBounds = {
   bytesPerDeletion: 8 * 1024,
   bytesAtOnce: 64 * MiB,
   rest: 4,
+  postponeMs: 30_000,
+  maxPostponeMs: 600_000,
 }
 
 /** An allowance for the tables at both ends of a range, which are rewritten too, on several levels. */
@@ -65,6 +70,9 @@ export class RocksdbCompaction {
   #working = false
   #timer: NodeJS.Timeout | undefined
   #stopped = false
+  #postponedUntilMs = 0
+  /** Since when a run has been due and postponed. */
+  #dueSinceMs: number | undefined
 
   constructor(deps: CompactionDeps, bounds: Partial<CompactionBounds> = {}) {
     this.#deps = deps
@@ -81,6 +89,11 @@ export class RocksdbCompaction {
     if (this.#sinceRun >= this.#bounds.deletions) void this.#compact()
   }
 
+  /** More deletions all over the key space will follow. A run now would rewrite every table, and so would the next one. */
+  postpone(): void {
+    this.#postponedUntilMs = performance.now() + this.#bounds.postponeMs
+  }
+
   stop(): void {
     this.#stopped = true
     clearTimeout(this.#timer)
@@ -93,9 +106,13 @@ export class RocksdbCompaction {
 
   async #compact(): Promise<void> {
     if (this.#working || this.#timer !== undefined || this.#stopped) return
+    const begunMs = performance.now()
+    this.#dueSinceMs ??= begunMs
+    const waitMs = Math.min(this.#postponedUntilMs, this.#dueSinceMs + this.#bounds.maxPostponeMs) - begunMs
+    if (waitMs > 0) return this.#rest(waitMs)
+    this.#dueSinceMs = undefined
     this.#working = true
     this.#sinceRun = 0
-    const begunMs = performance.now()
     try {
       for (const { from, to, bytes } of await this.#crowded()) {
         if (this.#stopped || !(await this.#deps.hasFreeSpace(bytes + BESIDE_BYTES))) break

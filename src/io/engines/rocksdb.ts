@@ -161,6 +161,7 @@ export class RocksdbEngine implements Engine {
       if (operation.type === 'put') batch.put(key, asBuffer(operation.value))
       else {
         batch.del(key)
+        if (operation.moreFollow) this.#compaction?.postpone()
         this.#compaction?.deleted(key)
       }
     }

@@ -396,7 +396,7 @@ function appendExpiry(
   commit: number,
 ): void {
   if (endBeforeMs > 0 && indexedEndMs(endBeforeMs) !== indexedEndMs(endMs))
-    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(endBeforeMs, rowKey)) })
+    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(endBeforeMs, rowKey)), moreFollow: true })
   if (endMs > 0) batch.push(recordOperation(recordKey('expiry', expiryKey(endMs, rowKey)), NOTHING, commit))
 }
 
