@@ -1,6 +1,6 @@
 /**
  * `npm run bench:expiry`: many values expire within one minute. Measures how long their removal from all three nodes
- * takes, and the latency of clients at a steady rate meanwhile. The quiet p99 is taken before and after the removal.
+ * takes, and the latency of clients at a steady rate meanwhile. The quiet p99 is taken just before the removal.
  *
  *   --keys 1000000 --value-bytes 100 --rate 300 --engine rocksdb --dir DIR
  *   --fill-seconds S   the time allowed for writing them; the first one expires then
@@ -97,13 +97,14 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
     return gone
   }
 
-  const [warm, quiet, busy] = [new Histogram(), new Histogram(), new Histogram()]
+  const [uncounted, quiet, busy] = [new Histogram(), new Histogram(), new Histogram()]
   const quietUntilMs = firstEndMs + limits.expiryGraceMs - WINDOW_MS
-  while (Date.now() < quietUntilMs) await window(Date.now() < quietUntilMs - MINUTE_MS ? warm : quiet)
+  while (Date.now() < quietUntilMs) await window(Date.now() < quietUntilMs - MINUTE_MS ? uncounted : quiet)
   while ((await window(busy)) < keys)
     if (Date.now() > firstEndMs + GIVE_UP_MS) throw new Error('they do not go')
   const seconds = sinceLastEnd()
-  for (let count = 0; count < 3; count++) await window(quiet)
+  // The engine compacts now: these windows show the space coming back.
+  for (let count = 0; count < 4; count++) await window(uncounted)
   console.log(
     `${keys} values had left all nodes ${seconds} s after the last end; p99 ${p99Ms(busy).toFixed(1)} ms beside ${p99Ms(quiet).toFixed(1)} ms quiet: ${(p99Ms(busy) / p99Ms(quiet)).toFixed(2)} ×`,
   )

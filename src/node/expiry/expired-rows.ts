@@ -36,12 +36,19 @@ export interface ExpiredRowsDeps {
 const REWIND_EVERY = 12
 /** Entries of the index that cost as much to read as a client's request. */
 const ENTRIES_PER_UNIT = 64
+/** Each such lag adds the background rate limit once more, up to `MAX_URGENCY` times. */
+const LAG_PER_URGENCY_MS = 5_000
+const MAX_URGENCY = 12
+/** Urgency outlasts the lag by this long, for the empty rows that are left to tombstone GC. */
+const URGENCY_LASTS_MS = 60_000
 
 export class ExpiredRows {
   readonly #deps: ExpiredRowsDeps
   readonly #clock: ExpiryClock
   #nextMs = 0
   #rewindMs = 0
+  #urgency = 1
+  #urgentUntilMs = 0
   /** Any owner may propose entries that end by this time: the first owner has had its turn. */
   #anyOwnerUntilMs = 0
   /** How far the cursor had come at the last rewind. */
@@ -79,7 +86,7 @@ export class ExpiredRows {
     const { replica, membership, governor } = this.#deps
     const pastMs = this.pastMs()
     replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
-      governor.spend('reaping', 1 + due.length / ENTRIES_PER_UNIT)
+      governor.spend('reaping', (1 + due.length / ENTRIES_PER_UNIT) / this.urgency())
       const mine = this.#choose(due, maxKeys)
       const keys: GcCandidate[] = []
       readEach(
@@ -103,6 +110,20 @@ export class ExpiredRows {
     this.#last = undefined
     if (allAnswered && last !== undefined) this.#deps.replica.expiryIndex.pass(last)
     else this.pause()
+  }
+
+  /**
+   * How many times the background rate limit rounds may use. At its lowest the limit removes some 240 values a second on
+   * three nodes, and the disks would fill if clients wrote more.
+   */
+  urgency(): number {
+    const nowMs = this.#deps.clock.monotonicMs()
+    const wanted = Math.min(MAX_URGENCY, 1 + Math.floor(this.lagMs / LAG_PER_URGENCY_MS))
+    if (wanted >= this.#urgency || nowMs >= this.#urgentUntilMs) {
+      this.#urgency = wanted
+      this.#urgentUntilMs = nowMs + URGENCY_LASTS_MS
+    }
+    return this.#urgency
   }
 
   /** Backs off while a member is missing. The first entry is still read, so that `lagMs` tells how long it has waited. */

@@ -229,8 +229,13 @@ export class TombstoneGc implements Service {
     })
   }
 
+  #spend(units: number): void {
+    this.#deps.governor.spend('reaping', units / this.expiredRows.urgency())
+  }
+
   get #keysPerRound(): number {
-    return Math.min(limits.gcKeys, Math.max(MIN_KEYS, this.#deps.governor.rateLimit * SHARE_OF_RATE_LIMIT))
+    const rateLimit = this.#deps.governor.rateLimit * this.expiredRows.urgency()
+    return Math.min(limits.gcKeys, Math.max(MIN_KEYS, rateLimit * SHARE_OF_RATE_LIMIT))
   }
 
   /** Members that are down or rebuilding, and would stop any round. */
@@ -266,7 +271,7 @@ export class TombstoneGc implements Service {
     const round = new GcRound({ id, self, members, state, keys, deadlineMs })
     this.#round = round
     this.counts.rounds++
-    this.#deps.governor.spend('reaping', 1 + keys.length / READS_PER_UNIT)
+    this.#spend(1 + keys.length / READS_PER_UNIT)
     this.#run((out) => round.start(out))
   }
 
@@ -281,10 +286,10 @@ export class TombstoneGc implements Service {
   }
 
   #expiryEnded({ collected, stoppedBy }: GcOutcome): void {
-    const { governor, replica } = this.#deps
+    const { replica } = this.#deps
     this.#round = undefined
     this.counts.expired += collected.length
-    governor.spend('reaping', collected.length / DROPS_PER_UNIT)
+    this.#spend(collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     this.expiredRows.finished(stoppedBy.length === 0)
     if (replica.tombstones.isHalfFull) this.expiredRows.pause()
@@ -298,7 +303,7 @@ export class TombstoneGc implements Service {
     this.#stoppedBy = stoppedBy.map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
     this.counts.collected += collected.length - pruned
     this.counts.pruned += pruned
-    this.#deps.governor.spend('reaping', collected.length / DROPS_PER_UNIT)
+    this.#spend(collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     else if (collected.length > 0) {
       log.debug('reaped', { keys: collected.length })
