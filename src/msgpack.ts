@@ -32,8 +32,9 @@ const SHORT_TEXT = 24
 const PASSED_ON_BYTES = 8 * 1024
 const FIRST_BYTES = 1024
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const encoder = new TextEncoder()
+/** Throws for bytes that are not UTF-8. */
+export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+export const encoder = new TextEncoder()
 
 export const PORTABLE_TEXTS: Texts = {
   read: (bytes, from, to) => decoder.decode(bytes.subarray(from, to)),

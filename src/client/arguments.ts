@@ -14,6 +14,9 @@ const OPTIONS = new Set(
   ),
 )
 
+/** Only a watch has these. Other calls take a name such as `keys` for one of the program's own. */
+export const WATCH_OPTIONS = new Set([...OPTIONS, 'key', 'initial', 'cursor'])
+
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
   ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,
@@ -42,15 +45,15 @@ function isTypo(one: string, other: string): boolean {
 }
 
 /** Refuses an option that resembles one of ours: ignoring `{ ttl: 5 }` would keep the value for ever. Other names pass. */
-export function checkOptions(options: unknown): void {
+export function checkOptions(options: unknown, known = OPTIONS): void {
   if (typeof options !== 'object' || options === null)
     throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
   for (const name in options) {
     // The result of `get` may be passed on for its context.
     if (name === 'expiresAt' && 'found' in options) continue
-    if (OPTIONS.has(name) || options[name as never] === undefined) continue
+    if (known.has(name) || options[name as never] === undefined) continue
     const stem = stemOf(name)
-    for (const option of OPTIONS) {
+    for (const option of known) {
       const ours = stemOf(option)
       if (stem === ours || SYNONYMS[option]?.test(stem) || (stem.length > 4 && isTypo(stem, ours)))
         throw badArgument(`there is no option ${name}; did you mean ${option}?`)

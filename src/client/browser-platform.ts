@@ -1,4 +1,5 @@
 /** The Platform for browsers, workers and other runtimes with a global `WebSocket`. */
+import { encoder } from '../msgpack.js'
 import { concatBytes } from './codecs.js'
 import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 
@@ -28,7 +29,7 @@ function socketOf(webSocket: WebSocket): PlatformSocket {
     terminate: () => webSocket.close(),
   }
   webSocket.onmessage = ({ data }) =>
-    socket.received(typeof data === 'string' ? new TextEncoder().encode(data) : new Uint8Array(data))
+    socket.received(typeof data === 'string' ? encoder.encode(data) : new Uint8Array(data))
   webSocket.onclose = ({ code, reason }) =>
     socket.closed(code, reason || (code === 1006 ? 'it could not be reached, or the connection broke' : ''))
   return socket

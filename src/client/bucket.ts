@@ -1,12 +1,14 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
+import { decoder } from '../msgpack.js'
 import { isPromise } from '../realms.js'
-import { badArgument, checkFields, checkOption, checkOptions } from './arguments.js'
+import { badArgument, checkFields, checkOption, checkOptions, WATCH_OPTIONS } from './arguments.js'
 import {
   type ClearOptions,
   clearKeys,
   type EntriesOptions,
   entriesOf,
   forMany,
+  keyText,
   listKeys,
   type Many,
 } from './bulk.js'
@@ -16,7 +18,8 @@ import type { Deadline } from './deadline.js'
 import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
 import type { Draft, KeyQueue } from './key-queue.js'
 import type { Merge } from './merges.js'
-import type { Fields, Reply } from './target.js'
+import { type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
+import type { Watch, WatchEvent, WatchOptions } from './watch.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'
 
@@ -92,14 +95,6 @@ export interface Updated<Value> extends Written {
   readonly value: Value
 }
 
-interface RawVersion {
-  readonly value: Uint8Array
-  readonly contentType: string
-  readonly meta: Readonly<Record<string, string>>
-  readonly writtenAt: string
-  readonly expiresAt?: string | null
-}
-
 type Key = string | Uint8Array
 
 /** Reads of one `getMany` that are under way at a time. */
@@ -107,12 +102,10 @@ const READS_AT_ONCE = 1_000
 /** How often an update may merge a key's siblings to get below the sibling cap. */
 const MAX_MERGES = 16
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-
 /** A text and its UTF-8 get the same id. Other bytes are marked with a lone surrogate, which no valid key has. */
 function idOf(name: Key): string {
   try {
-    return typeof name === 'string' ? name : utf8.decode(name)
+    return typeof name === 'string' ? name : decoder.decode(name)
   } catch {
     return `\ud800${(name as Uint8Array).join()}`
   }
@@ -319,6 +312,34 @@ export class Bucket<Value> {
     return entriesOf(this.#caller, this, options)
   }
 
+  /**
+   * Shows the keys that are there and then their changes, without end: it reconnects by itself. It shows the newest
+   * state of each key, and may skip or repeat states. A key that `get` would reject is an event of type `error`.
+   *
+   * `break` and the client's `close()` end the iteration. It throws the reason of `signal`, and errors that no retry
+   * can help, such as FORBIDDEN.
+   */
+  watch<Watched extends Key = string>(
+    options: WatchOptions<Watched> = {},
+  ): Watch<WatchEvent<Value, Watched>> {
+    checkOptions(options, WATCH_OPTIONS)
+    const { key, prefix, initial, cursor, ...rest } = options
+    checkOption('prefix', prefix, key === undefined, 'left out with a key')
+    // A key that is undefined by mistake must not widen the watch to the whole bucket.
+    const keys = prefix === undefined && 'key' in options ? { key } : { prefix }
+    const fields = { bucket: this.#name, ...keys, initial: initial ?? true, cursor: cursor ?? undefined }
+    return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
+      const changed = key ?? (reply.key as Key)
+      try {
+        const all = await this.#versions(changed, reply, this.#caller.deadline(rest))
+        const shown = key ?? (keyText(changed) as Watched)
+        return { type: 'change', key: shown, ...this.#toRead(changed, all), versions: all.versions, cursor }
+      } catch (error) {
+        return { type: 'error', key: changed, error: error as Error, cursor }
+      }
+    })
+  }
+
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
   setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
     return forMany(this.#caller, options, entries, async (entry) => {
@@ -364,8 +385,9 @@ export class Bucket<Value> {
   }
 
   async #versions(key: Key, reply: Reply, deadline: Deadline): Promise<Versions<Value>> {
-    const raw = (reply.versions ?? []) as readonly RawVersion[]
-    const versions = await Promise.all(raw.map((version) => this.#decoded(key, version, deadline)))
+    const versions = await Promise.all(
+      versionsOf(reply).map((version) => this.#decoded(key, version, deadline)),
+    )
     const { context = null, etag } = reply as { context?: string; etag?: string }
     return etag === undefined ? { versions, context } : { versions, context, etag }
   }

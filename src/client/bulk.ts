@@ -160,7 +160,7 @@ export async function* listKeys(
       const { keys, cursor } = reply as Reply & { readonly keys: readonly (string | Uint8Array)[] }
       const isLast = typeof cursor !== 'string'
       if (!isLast) next = page(cursor)
-      for (const key of keys) yield textOf(key)
+      for (const key of keys) yield keyText(key)
       if (isLast) return
     }
   } finally {
@@ -169,7 +169,7 @@ export async function* listKeys(
   }
 }
 
-function textOf(key: string | Uint8Array): string {
+export function keyText(key: string | Uint8Array): string {
   if (typeof key === 'string') return key
   throw new CodecError('a key of this bucket is no text; HTTP and the command line list it', key)
 }

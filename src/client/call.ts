@@ -23,7 +23,7 @@ interface CallRequest {
   readonly deadline: Deadline
   /** If true, UNAUTHENTICATED is retried, because the token may have been renewed. */
   readonly hasToken: boolean
-  readonly window: CallWindow | undefined
+  readonly callWindow: CallWindow | undefined
 }
 
 /** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
@@ -51,7 +51,7 @@ const MAX_REQUEUES = 8
 const FIRST_BACKOFF_MS = 10
 const MAX_BACKOFF_MS = 1_000
 
-type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: string }
+export type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: string }
 
 interface Try {
   readonly target: Target
@@ -102,7 +102,7 @@ export class Call {
 
   #enter(): void {
     this.#isBackingOff = false
-    if (this.#request.window?.enter(this) === false) this.#wakeIn(this.#leftMs)
+    if (this.#request.callWindow?.enter(this) === false) this.#wakeIn(this.#leftMs)
     else this.#ask()
   }
 
@@ -229,17 +229,17 @@ export class Call {
 
   /** Every target has failed. Starts another round after an exponential backoff. */
   #backOff(error: ErrorReply | undefined): void {
-    const { window } = this.#request
+    const { callWindow } = this.#request
     this.#tried = []
     this.#wakeIn(this.#leftMs)
-    if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && window?.requeue(this)) return
+    if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && callWindow?.requeue(this)) return
     const askedMs = Number(error?.retryAfterSeconds ?? 0) * 1_000
     const backoffMs = Math.max(this.#backoffMs, askedMs) * (0.5 + this.#platform.random())
     this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
     this.#isBackingOff = true
     if (backoffMs < this.#leftMs) this.#wakeIn(backoffMs)
     else this.#expire()
-    window?.leave(this)
+    callWindow?.leave(this)
   }
 
   #expire(): void {
@@ -285,7 +285,7 @@ export class Call {
     for (const { forget } of this.#tries) forget()
     this.#stopListening?.()
     this.#done(outcome)
-    this.#request.window?.leave(this)
+    this.#request.callWindow?.leave(this)
   }
 }
 

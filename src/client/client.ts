@@ -11,6 +11,7 @@ import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
+import { type ChangeOf, EndlessWatch, type Watch, type WatchHost, type WatchMark } from './watch.js'
 
 /** The events that `onEvent` receives. */
 export type ClientEvent =
@@ -18,7 +19,7 @@ export type ClientEvent =
   | { readonly type: 'disconnected'; readonly address: string; readonly reason: string }
   /** Members whose nodes own keys now. */
   | { readonly type: 'topology'; readonly members: readonly string[] }
-  /** A call was tried more than once. */
+  /** A call was tried more than once, or a watch is about to reconnect. */
   | {
       readonly type: 'retried'
       readonly op: string
@@ -55,6 +56,8 @@ export interface Caller {
   /** Returns a unique operation id, which makes retries of a write idempotent. */
   operation(): string
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply>
+  /** Watches with the fields of the op `watch`. */
+  watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
   /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
   admit(deadline: Deadline, bytes?: number, requests?: number): void
   /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
@@ -84,6 +87,8 @@ export class Client implements Caller {
   readonly #transport: Transport
   readonly #options: ClientOptions
   readonly #queues = new Map<string, KeyQueue>()
+  /** The functions that end the open watches. */
+  readonly #watches = new Set<() => void>()
   /** Admitted calls of the program. */
   #pending = 0
   #pendingBytes = 0
@@ -136,9 +141,29 @@ export class Client implements Caller {
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
   }
 
-  admit(deadline: Deadline, bytes = 0, requests = 1): void {
+  watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change> {
+    checkFields(fields)
+    const host: WatchHost = {
+      platform: this.#platform,
+      targets: this.#transport,
+      hasToken: this.#options.token !== undefined,
+      onClose: (end) => {
+        this.#checkOpen()
+        this.#watches.add(end)
+        return () => this.#watches.delete(end)
+      },
+      tell: (event) => this.tell(event),
+    }
+    return new EndlessWatch(host, { op: 'watch', ...fields }, this.deadline(options).signal, changeOf)
+  }
+
+  #checkOpen(): void {
     if (this.#closed !== undefined)
       throw new RotundaError({ code: 'CLOSED', message: 'the client was closed' })
+  }
+
+  admit(deadline: Deadline, bytes = 0, requests = 1): void {
+    this.#checkOpen()
     if (this.#pending >= this.maxPending) throw this.#overloaded('')
     this.charge(deadline, requests * CALL_BYTES + bytes)
     this.#pending++
@@ -177,7 +202,7 @@ export class Client implements Caller {
     return queue
   }
 
-  /** Waits for pending calls to finish or time out, then closes the connections. May be repeated. */
+  /** Ends the watches, waits for pending calls to finish or time out, then closes the connections. May be repeated. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -188,6 +213,7 @@ export class Client implements Caller {
   }
 
   async #close(): Promise<void> {
+    for (const end of this.#watches) end()
     if (this.#pending > 0)
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve
@@ -199,24 +225,14 @@ export class Client implements Caller {
     return new Promise((resolve) => {
       const startMs = this.#platform.monotonicMs()
       const hasToken = this.#options.token !== undefined
-      const request = { fields, isWrite, deadline, hasToken, window: this.#window }
+      const request = { fields, isWrite, deadline, hasToken, callWindow: this.#window }
       const call = new Call(this.#platform, this.#transport, request, (outcome) => {
         resolve(outcome)
-        this.#report(fields, call, outcome, startMs)
+        const { attempts } = call
+        if (attempts.length > 0) this.tell({ type: 'retried', op: fields.op as string, attempts })
+        this.#platform.traced?.(fields, outcome, attempts.length, startMs)
       })
       call.start()
-    })
-  }
-
-  #report({ op, bucket, key }: Fields, { attempts }: Call, outcome: Outcome, startMs: number): void {
-    if (attempts.length > 0) this.tell({ type: 'retried', op: String(op), attempts })
-    this.#platform.traced?.({
-      op: op as string,
-      bucket: bucket as string,
-      key: key as string | undefined,
-      ms: this.#platform.monotonicMs() - startMs,
-      outcome: 'reply' in outcome ? 'ok' : 'failure' in outcome ? outcome.failure.code : 'ABORTED',
-      attempts: attempts.length + ('reply' in outcome ? 1 : 0),
     })
   }
 

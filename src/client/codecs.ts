@@ -2,7 +2,15 @@
  * Codecs, which turn values into bytes and back, and schemas, which validate them. The codec belongs to the bucket and
  * is never guessed from the bytes.
  */
-import { type Extension, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS, type Texts } from '../msgpack.js'
+import {
+  decoder,
+  type Extension,
+  encoder,
+  MsgpackReader,
+  MsgpackWriter,
+  PORTABLE_TEXTS,
+  type Texts,
+} from '../msgpack.js'
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../realms.js'
 
 /** An error thrown by a codec becomes the cause of a CodecError. */
@@ -14,9 +22,6 @@ export interface Codec<Value = unknown> {
 }
 
 export type CodecName = 'json' | 'msgpack' | 'text' | 'bytes'
-
-const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 const json: Codec = {
   contentType: 'application/json',

@@ -116,6 +116,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       tried.length === 0 ? connections : connections.filter((connection) => !tried.includes(connection))
     const owners = this.#preferNear(this.#ownersAmong(fresh, fields), isWrite)
     if (isWrite && owners.length > 0) return owners[0]
+    // Watches of the same keys share their work on one node.
+    if (fields.op === 'watch') return fresh[0] ?? connections[0]
     return this.#leastBusy(
       owners.length > 0 ? owners : fresh.length > 0 ? this.#preferNear(fresh, isWrite) : connections,
     )

@@ -5,7 +5,7 @@
 import { MsgpackReader, MsgpackWriter } from '../msgpack.js'
 import { answerTimer } from './deadline.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
-import type { Fields, Lost, Reply, Target } from './target.js'
+import type { Fields, Lost, Reply, Stream, Target } from './target.js'
 
 /** The server's greeting. */
 export interface Hello {
@@ -35,9 +35,13 @@ export interface ConnectionEvents {
   notified(connection: Connection, message: Reply & { readonly op: string }): void
 }
 
-interface Pending {
+interface Outgoing {
   readonly id: number
   readonly fields: Fields
+  isSent?: boolean
+}
+
+interface Pending extends Outgoing {
   done: (reply: Reply | Lost) => void
   isSent: boolean
   readonly sinceMs: number
@@ -53,6 +57,8 @@ const GOING_AWAY = 1001
 const NODE_STOPS = 'this node is stopping'
 /** An idle connection is probed this often, because a NAT may drop it after a minute. */
 const KEEP_ALIVE_MS = 20_000
+/** While it carries watches, the node is pinged this often, and probed if nothing was heard since the last ping. */
+const WATCH_PING_MS = 1_500
 /** A second connection is raced after this share of the timeout, at most MAX_RACE_MS. */
 const RACE_SHARE = 0.1
 const MAX_RACE_MS = 500
@@ -73,9 +79,11 @@ export class Connection implements Target {
   readonly #socket: PlatformSocket
   readonly #writer = new MsgpackWriter()
   readonly #pending = new Map<number, Pending>()
+  readonly #watches = new Map<number, (reply: Reply | Lost) => void>()
+  #watchTimer: Timer | undefined
   readonly #timeoutMs: number
   #opening: Timer
-  #queue: Pending[] = []
+  #queue: Outgoing[] = []
   /** An estimate, including the values. */
   #queuedBytes = 0
   #flushIsDue = false
@@ -143,17 +151,44 @@ export class Connection implements Target {
     const id = this.#ids++
     const request: Pending = { id, fields, done, isSent: false, sinceMs: this.#platform.monotonicMs() }
     this.#pending.set(id, request)
-    this.#queue.push(request)
-    this.#queuedBytes += sizeOf(fields)
-    if (!this.#flushIsDue) {
-      this.#flushIsDue = true
-      this.#platform.afterTurn(() => this.#flush())
-    }
+    this.#post(request)
     return () => {
       // A sent request keeps its slot until it is answered, because the server counts it too.
       if (request.isSent) request.done = () => {}
       else this.#pending.delete(id)
     }
+  }
+
+  watch(fields: Fields, send: (reply: Reply | Lost) => void): Stream {
+    const id = this.#ids++
+    if (this.#watches.size === 0) this.#pingLater(-1)
+    this.#watches.set(id, send)
+    this.#post({ id, fields })
+    return {
+      credit: (bytes) => this.#post({ id, fields: { op: 'credit', bytes } }),
+      close: () => {
+        if (this.#watches.delete(id)) this.#post({ id, fields: { op: 'unwatch' } })
+        if (this.#watches.size === 0) this.#watchTimer!.cancel()
+      },
+    }
+  }
+
+  /** It does not probe at once, because calls avoid a connection while its probe is unanswered. */
+  #pingLater(heardBeforeMs: number): void {
+    this.#watchTimer = this.#platform.later(WATCH_PING_MS, () => {
+      if (this.state === 'closed') return
+      if (this.lastHeardMs === heardBeforeMs) this.probe()
+      else this.ask({ op: 'ping' }, () => {})
+      this.#pingLater(this.lastHeardMs)
+    })
+  }
+
+  #post(message: Outgoing): void {
+    this.#queue.push(message)
+    this.#queuedBytes += sizeOf(message.fields)
+    if (this.#flushIsDue) return
+    this.#flushIsDue = true
+    this.#platform.afterTurn(() => this.#flush())
   }
 
   probe(): void {
@@ -228,7 +263,7 @@ export class Connection implements Target {
     if (this.state !== 'open' && this.state !== 'greeted') return
     let bytes = 0
     for (const request of queue) {
-      if (!this.#pending.has(request.id)) continue
+      if ('done' in request && !this.#pending.has(request.id)) continue
       const size = sizeOf(request.fields)
       if (bytes > 0 && bytes + size > this.hello!.maxFrameBytes - this.hello!.maxValueBytes) {
         this.#socket.send(this.#writer.take())
@@ -260,12 +295,15 @@ export class Connection implements Target {
 
   #handleMessage(message: Reply): void {
     const request = this.#pending.get(message.id as number)
+    const done = request?.done ?? this.#watches.get(message.id as number)
     if (request !== undefined) {
       this.#pending.delete(request.id)
       this.#recordLatency(request, message)
+    }
+    if (done !== undefined) {
       if (message.code === 'UNAUTHENTICATED' && this.state === 'open' && this.#events.token !== undefined)
         void this.#authenticate(this.#events.token)
-      request.done(message)
+      done(message)
     } else if (message.op === 'hello' && this.state === 'opening') this.#greeted(message as unknown as Hello)
     else if (typeof message.op === 'string')
       this.#events.notified(this, message as Reply & { readonly op: string })
@@ -337,6 +375,7 @@ export class Connection implements Target {
     const isNodeStopping = code === GOING_AWAY && said === NODE_STOPS
     for (const { done, isSent } of waiting)
       done({ status: 'lost', reason, mayHaveBegun: isSent && !isNodeStopping })
+    for (const send of this.#watches.values()) send({ status: 'lost', reason, mayHaveBegun: true })
   }
 }
 

@@ -60,7 +60,10 @@ export class Deadline {
   /** Races the work against the deadline and the signal. */
   async #race<T>(work: Promise<T>): Promise<T> {
     const { signal } = this
-    const { promise: ended, reject } = rejectablePromise()
+    let reject!: (reason: unknown) => void
+    const ended = new Promise<never>((_, rejects) => {
+      reject = rejects
+    })
     const abort = (): void => reject(signal?.reason)
     const timer = this.#platform.later(Math.max(0, this.leftMs), () => reject(this.#timeoutError()))
     if (signal?.aborted === true) abort()
@@ -72,17 +75,6 @@ export class Deadline {
       stopListening?.()
     }
   }
-}
-
-function rejectablePromise(): {
-  readonly promise: Promise<never>
-  readonly reject: (reason: unknown) => void
-} {
-  let reject = (_reason: unknown): void => {}
-  const promise = new Promise<never>((_, rejects) => {
-    reject = rejects
-  })
-  return { promise, reject }
 }
 
 /** A timer that is later than this was held up by the program. */

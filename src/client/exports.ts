@@ -27,3 +27,4 @@ export {
   type Version,
 } from './errors.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
+export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch.js'

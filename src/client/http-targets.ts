@@ -3,9 +3,20 @@
  * workers and edge functions.
  */
 import type { ErrorCode } from '../errors.js'
+import { encoder } from '../msgpack.js'
 import { answerTimer } from './deadline.js'
-import type { Platform } from './platform.js'
-import type { Fields, Lost, Reply, Target, TargetQuery, Targets } from './target.js'
+import { md5Top32 } from './md5.js'
+import type { Platform, Timer } from './platform.js'
+import {
+  creditFor,
+  type Fields,
+  type Lost,
+  type Reply,
+  type Stream,
+  type Target,
+  type TargetQuery,
+  type Targets,
+} from './target.js'
 
 const NOT_FOUND = 404
 /**
@@ -19,20 +30,29 @@ const META = 'rotunda-meta-'
 /** Each request in flight takes a connection, and a process has a limit on those. */
 const MAX_FETCHES = 256
 const PING_MS = 2_000
+/** A node writes to a stream every 15 seconds. One that is silent for this many pings is broken, though a node answers them. */
+const MAX_SILENT_PINGS = 20
 /** A live node answers within the timeout that it was sent, so a small margin is enough. */
 const TIMEOUT_FACTOR = 1.1
 
-function base64url(bytes: Uint8Array): string {
+/** One character for each byte, as in `btoa` and in headers. */
+function latin1(bytes: Uint8Array): string {
   let text = ''
   for (const byte of bytes) text += String.fromCharCode(byte)
-  return btoa(text).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+  return text
+}
+
+function fromLatin1(text: string): Uint8Array {
+  return Uint8Array.from(text, (char) => char.charCodeAt(0))
+}
+
+function base64url(bytes: Uint8Array): string {
+  return btoa(latin1(bytes)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 }
 
 function fromBase64(text: string): Uint8Array {
-  return Uint8Array.from(atob(text.replaceAll('-', '+').replaceAll('_', '/')), (char) => char.charCodeAt(0))
+  return fromLatin1(atob(text.replaceAll('-', '+').replaceAll('_', '/')))
 }
-
-const encoder = new TextEncoder()
 
 function bytesOf(name: unknown): Uint8Array {
   return typeof name === 'string' ? encoder.encode(name) : (name as Uint8Array)
@@ -43,29 +63,30 @@ function pathOf({ op, bucket, key, prefix }: Fields): string {
   if (op === 'ping') return '/health/live'
   if (op === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
-  if (op !== 'list' && op !== 'clear') return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
+  if (key !== undefined) return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
   // With a cursor, also an empty one, a clear does one step.
-  return op === 'list' ? `/v1/kv64/${name}${query}` : `/v1/buckets64/${name}/clear${query}&cursor=`
+  return op === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : `/v1/kv64/${name}${query}`
 }
 
 function urlOf(address: string, fields: Fields): string {
   const url = new URL(address.replace(/\/$/, '') + pathOf(fields))
-  for (const name of ['r', 'w', 'timeout', 'limit', 'cursor', 'replace', 'ttl', 'expiresAt'])
+  for (const name of ['r', 'w', 'timeout', 'limit', 'cursor', 'replace', 'ttl', 'expiresAt', 'initial'])
     if (fields[name] !== undefined) url.searchParams.set(name, String(fields[name]))
   return url.href
 }
 
 /** Header values hold bytes: text beyond ASCII goes as its UTF-8. */
 function headerOf(text: string): string {
-  return String.fromCharCode(...encoder.encode(text))
+  return latin1(encoder.encode(text))
 }
 
 function headersOf(
-  { context, operation, contentType, meta = {} }: Fields,
+  { op, context, operation, contentType, meta = {} }: Fields,
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
+  if (op === 'watch') headers.set('Accept', 'text/event-stream')
   if (token !== undefined) headers.set('Authorization', `Bearer ${token}`)
   if (context !== undefined) headers.set('Rotunda-Context', String(context))
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))
@@ -76,10 +97,6 @@ function headersOf(
 }
 
 const METHODS: Readonly<Record<string, string>> = {
-  ping: 'GET',
-  get: 'GET',
-  list: 'GET',
-  buckets: 'GET',
   clear: 'POST',
   put: 'PUT',
   touch: 'PATCH',
@@ -89,11 +106,29 @@ const METHODS: Readonly<Record<string, string>> = {
 const decoder = new TextDecoder()
 
 function textOf(header: string | null): string {
-  return decoder.decode(Uint8Array.from(header ?? '', (char) => char.charCodeAt(0)))
+  return decoder.decode(fromLatin1(header ?? ''))
 }
 
-interface VersionJson {
-  readonly value: string
+interface VersionsJson {
+  readonly versions?: readonly { readonly value: string }[]
+}
+
+function versionsIn({ versions }: VersionsJson): unknown {
+  return versions?.map((one) => ({ ...one, value: fromBase64(one.value) }))
+}
+
+function lostBy({ message, cause }: Error): Lost {
+  const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
+  return { status: 'lost', reason, mayHaveBegun: true }
+}
+
+/** Converts a server-sent event to the reply format of the WebSocket protocol. Undefined for a comment. */
+function replyIn(event: string): Reply | undefined {
+  const field = (name: string): string | undefined => new RegExp(`(^|\n)${name}: ([^\n]*)`).exec(event)?.[2]
+  const data = JSON.parse(field('data') ?? 'null')
+  if (data === null) return undefined
+  const key = data.key64 ? fromBase64(data.key64) : data.key
+  return { ...data, status: data.type, cursor: field('id'), key, versions: versionsIn(data) }
 }
 
 /** Converts an HTTP response to the reply format of the WebSocket protocol. */
@@ -119,15 +154,13 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
     return foreignReply(response)
   }
   if (status === NO_CONTENT) return { status: 'written', context }
-  if (status === MULTIPLE_CHOICES) {
-    const { versions } = (await response.json()) as { versions: VersionJson[] }
+  if (status === MULTIPLE_CHOICES)
     return {
       status: 'siblings',
       context,
       etag,
-      versions: versions.map((one) => ({ ...one, value: fromBase64(one.value) })),
+      versions: versionsIn((await response.json()) as VersionsJson),
     }
-  }
   const value = new Uint8Array(await response.arrayBuffer())
   const meta = [...headers].filter(([name]) => name.startsWith(META))
   const version = {
@@ -189,11 +222,7 @@ class HttpTarget implements Target {
     )
     let isForgotten = false
     this.#send(fields, aborter.signal)
-      .catch((error): Lost => {
-        const { message, cause } = error as Error
-        const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
-        return { status: 'lost', reason, mayHaveBegun: true }
-      })
+      .catch(lostBy)
       .then((reply) => {
         late.cancel()
         if (!isForgotten) done(reply)
@@ -201,6 +230,65 @@ class HttpTarget implements Target {
     return () => {
       isForgotten = true
       aborter.abort()
+    }
+  }
+
+  /** The window is kept here: while it is used up, the response is not read. */
+  watch(fields: Fields, send: (reply: Reply | Lost) => void): Stream {
+    const aborter = new AbortController()
+    let windowBytes = fields.window as number
+    let resume: (() => void) | undefined
+    let silentPings = 0
+    let isClosed = false
+    let timer: Timer
+    let forgetPing: (() => void) | undefined
+    const pingLater = (): void => {
+      timer = this.#platform.later(PING_MS, () => {
+        if (windowBytes > 0) silentPings++
+        forgetPing = this.ask({ op: 'ping' }, ({ status }) => {
+          if (silentPings > (status === 'lost' ? 0 : MAX_SILENT_PINGS))
+            aborter.abort(new Error('it has fallen silent'))
+          else pingLater()
+        })
+      })
+    }
+    const read = async (): Promise<Reply> => {
+      const response = await this.#request(fields, aborter.signal)
+      if (!response.ok) return errorOf(response, fields.op, undefined)
+      const reader = response.body!.getReader()
+      const utf8 = new TextDecoder()
+      let rest = ''
+      for (;;) {
+        while (windowBytes <= 0)
+          await new Promise<void>((resolve) => {
+            resume = resolve
+          })
+        const { done, value } = await reader.read()
+        if (done) throw new Error('the connection was closed')
+        silentPings = 0
+        const events = (rest + utf8.decode(value, { stream: true })).split('\n\n')
+        rest = events.pop()!
+        for (const reply of events.map(replyIn)) {
+          if (reply?.status === 'change') windowBytes -= creditFor(reply)
+          if (reply !== undefined) send(reply)
+        }
+      }
+    }
+    pingLater()
+    void read()
+      .catch(lostBy)
+      .then((last) => isClosed || send(last))
+    return {
+      credit(bytes) {
+        windowBytes += bytes
+        resume?.()
+      },
+      close() {
+        isClosed = true
+        timer.cancel()
+        forgetPing?.()
+        aborter.abort()
+      },
     }
   }
 
@@ -218,17 +306,21 @@ class HttpTarget implements Target {
     return this.#platform.fetch(url, request)
   }
 
-  async #send(fields: Fields, signal: AbortSignal): Promise<Reply> {
+  async #request(fields: Fields, signal: AbortSignal): Promise<Response> {
     const token = await this.#token?.()
     const request: RequestInit = {
-      method: METHODS[fields.op as string]!,
+      method: METHODS[fields.op as string] ?? 'GET',
       headers: headersOf(fields, token),
       signal,
     }
     // An authenticated request must not be redirected to another address.
     if (token !== undefined) request.redirect = 'manual'
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
-    const reply = await replyOf(await this.#fetchUncached(urlOf(this.address, fields), request), fields)
+    return this.#fetchUncached(urlOf(this.address, fields), request)
+  }
+
+  async #send(fields: Fields, signal: AbortSignal): Promise<Reply> {
+    const reply = await replyOf(await this.#request(fields, signal), fields)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
       return this.#send({ ...fields, ttl: undefined }, signal)
@@ -246,9 +338,10 @@ export class HttpTargets implements Targets {
     this.#targets = urls.map((url) => new HttpTarget(platform, url, token))
   }
 
-  choose({ tried }: TargetQuery): Target {
-    const first = this.#turn++
-    const inTurn = this.#targets.map((_, index) => this.#targets[(first + index) % this.#targets.length]!)
+  choose({ fields, tried }: TargetQuery): Target {
+    // Watches of the same keys share their work on one node.
+    const first = fields.op === 'watch' ? md5Top32(bytesOf(pathOf(fields))) : this.#turn++
+    const inTurn = this.#targets.map((_, index, all) => all[(first + index) % all.length]!)
     return inTurn.find((target) => !tried.includes(target)) ?? inTurn[0]!
   }
 

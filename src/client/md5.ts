@@ -22,21 +22,16 @@ function mixBlock(state: Int32Array, words: Int32Array, block: number): void {
   let d = state[3]!
   for (let step = 0; step < 64; step++) {
     const round = step >> 4
-    let value: number
-    let word: number
-    if (round === 0) {
-      value = (b & c) | (~b & d)
-      word = step
-    } else if (round === 1) {
-      value = (d & b) | (~d & c)
-      word = (5 * step + 1) & 15
-    } else if (round === 2) {
-      value = b ^ c ^ d
-      word = (3 * step + 5) & 15
-    } else {
-      value = c ^ (b | ~d)
-      word = (7 * step) & 15
-    }
+    const value =
+      round === 0
+        ? (b & c) | (~b & d)
+        : round === 1
+          ? (d & b) | (~d & c)
+          : round === 2
+            ? b ^ c ^ d
+            : c ^ (b | ~d)
+    const word =
+      (round === 0 ? step : round === 1 ? 5 * step + 1 : round === 2 ? 3 * step + 5 : 7 * step) & 15
     const sum = (a + value + SINES[step]! + words[block + word]!) | 0
     const shift = SHIFTS[(round << 2) | (step & 3)]!
     a = d
@@ -56,5 +51,5 @@ export function md5Top32(bytes: Uint8Array): number {
   const state = START.slice()
   for (let block = 0; block < words.length; block += 16) mixBlock(state, words, block)
   const first = state[0]!
-  return (((first & 255) << 24) | ((first & 0xff00) << 8) | ((first >>> 8) & 0xff00) | (first >>> 24)) >>> 0
+  return ((first << 24) | ((first & 0xff00) << 8) | ((first >>> 8) & 0xff00) | (first >>> 24)) >>> 0
 }

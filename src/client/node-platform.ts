@@ -3,7 +3,7 @@
 import { coreIn, coreProtocol } from '../core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
-import { type Platform, type PlatformSocket, refusedSocket, type TracedCall } from './platform.js'
+import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 import { WebSocket } from './ws.js'
 
 /** True if no proxy can read the connection, because it is encrypted or on loopback. */
@@ -148,8 +148,16 @@ export const nodePlatform: Platform = {
   monotonicMs: () => performance.now(),
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
-  traced(call: TracedCall) {
-    if (channel.hasSubscribers) channel.publish(call)
+  traced({ op, bucket, key }, outcome, failedAttempts, startMs) {
+    if (!channel.hasSubscribers) return
+    channel.publish({
+      op,
+      bucket,
+      key,
+      ms: performance.now() - startMs,
+      outcome: 'reply' in outcome ? 'ok' : 'failure' in outcome ? outcome.failure.code : 'ABORTED',
+      attempts: failedAttempts + ('reply' in outcome ? 1 : 0),
+    })
   },
 }
 
@@ -206,11 +214,13 @@ async function fetchSecurely(
     sent.once('response', resolve).once('error', reject)
     sent.end(body ?? undefined)
   })
-  const parts: Uint8Array[] = []
-  for await (const part of answer) parts.push(part)
   const { statusCode: status = 0, headersDistinct } = answer
   const all = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
     values.map((value): [string, string] => [name, value]),
   )
+  if (headersDistinct['content-type']?.[0]?.startsWith('text/event-stream'))
+    return new Response(answer, { status, headers: all })
+  const parts: Uint8Array[] = []
+  for await (const part of answer) parts.push(part)
   return new Response(parts.length === 0 ? null : Buffer.concat(parts), { status, headers: all })
 }

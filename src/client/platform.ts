@@ -1,4 +1,6 @@
 /** The client's interface to its runtime. Browsers and Node differ in their sockets, and in what keeps a process alive. */
+import type { Outcome } from './call.js'
+import type { Fields } from './target.js'
 
 /** One WebSocket, open or opening. Handlers are set before anything can happen. */
 export interface PlatformSocket {
@@ -30,17 +32,7 @@ export interface Platform {
   /** One request of the program must not wait for I/O that another began (Cloudflare Workers): calls share no queue. */
   readonly isolatesRequests?: boolean
   /** Publishes each finished call, on platforms with node:diagnostics_channel. */
-  readonly traced?: (call: TracedCall) => void
-}
-
-export interface TracedCall {
-  readonly op: string
-  readonly bucket: string | Uint8Array
-  readonly key: string | Uint8Array | undefined
-  readonly ms: number
-  /** 'ok' or the code of the error. */
-  readonly outcome: string
-  readonly attempts: number
+  readonly traced?: (fields: Fields, outcome: Outcome, failedAttempts: number, startMs: number) => void
 }
 
 /** A socket that never opens, and closes with `reason`. */

@@ -14,6 +14,32 @@ export interface Lost {
   readonly mayHaveBegun: boolean
 }
 
+/** One version of a key, as a node sends it. */
+export interface RawVersion {
+  readonly value: Uint8Array
+  readonly contentType: string
+  readonly meta: Readonly<Record<string, string>>
+  readonly writtenAt: string
+  readonly expiresAt?: string | null
+}
+
+export function versionsOf(reply: Reply): readonly RawVersion[] {
+  return (reply.versions ?? []) as readonly RawVersion[]
+}
+
+/** The bytes of a watch's window that a `change` uses up. */
+export function creditFor(change: Reply): number {
+  return versionsOf(change).reduce((bytes, { value }) => bytes + value.length, 256)
+}
+
+/** A watch on one node. */
+export interface Stream {
+  /** Adds to the window. */
+  credit(bytes: number): void
+  /** Must be called, also after an error or a loss. May be repeated. No answer follows. */
+  readonly close: () => void
+}
+
 export interface Target {
   readonly address: string
   /** When it was last heard, on the platform's monotonic clock. */
@@ -24,6 +50,11 @@ export interface Target {
   readonly hasPool?: boolean
   /** Calls `done` once, asynchronously. Returns a function that cancels that call. */
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void
+  /**
+   * Calls `send` with each answer of a watch, perhaps at once. The last one is an error or a loss, also if the node
+   * falls silent. An open stream keeps the process alive.
+   */
+  watch(fields: Fields, send: (reply: Reply | Lost) => void): Stream
   /** Pings the node. If it does not answer in time, its pending requests are lost. */
   probe(): void
 }

@@ -1,4 +1,5 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
+import { encoder } from '../msgpack.js'
 import { md5Top32 } from './md5.js'
 
 export interface Member {
@@ -17,9 +18,6 @@ export interface TopologyMessage {
   readonly partitions: readonly (readonly number[])[]
 }
 
-const NO_MEMBERS: readonly Member[] = []
-
-const encoder = new TextEncoder()
 /** Holds every valid bucket and key. Longer ones are cut, and any node refuses them. */
 const hashInput = new Uint8Array(2_048)
 
@@ -47,12 +45,11 @@ export class Topology {
 
   /** In the order of the preference list. */
   ownersOf(bucket: string | Uint8Array, key: string | Uint8Array): readonly Member[] {
-    if (this.#partitions.length === 0) return NO_MEMBERS
     const keyAt = append(bucket, 1)
     hashInput[0] = keyAt - 1
     const end = append(key, keyAt)
     // Shifts are taken modulo 32: one partition is number 0.
     const partition = this.#shift === 32 ? 0 : md5Top32(hashInput.subarray(0, end)) >>> this.#shift
-    return this.#partitions[partition]!
+    return this.#partitions[partition] ?? []
   }
 }

@@ -1,6 +1,7 @@
 /** The client's transport to a node in the same process: the usual requests and replies, without a network. */
 import type { Transport } from '../client/client.js'
-import type { Fields, Lost, Reply, Target } from '../client/target.js'
+import { RotundaError } from '../client/errors.js'
+import type { Fields, Lost, Reply, Stream, Target } from '../client/target.js'
 import { isBytes } from '../realms.js'
 import type { Api } from '../server/api.js'
 
@@ -15,13 +16,18 @@ function copyReply(answer: Reply): Reply {
   return { ...answer, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
 }
 
+type ApiWatch = (fields: Fields, send: (answer: Reply) => void) => Stream
+
 export class LocalTargets implements Transport, Target {
   readonly address = 'this process'
   readonly connectErrors = []
   readonly #perform: Api['perform']
+  readonly #watch: ApiWatch | undefined
 
-  constructor(perform: Api['perform']) {
+  /** Without `watch`, watches are refused. */
+  constructor(perform: Api['perform'], watch?: ApiWatch) {
     this.#perform = perform
+    this.#watch = watch
   }
 
   /** The node cannot stall unless this process does, so it is never probed. */
@@ -38,6 +44,14 @@ export class LocalTargets implements Transport, Target {
   }
 
   probe(): void {}
+
+  watch(fields: Fields, send: (reply: Reply) => void): Stream {
+    if (this.#watch === undefined)
+      throw new RotundaError({ code: 'BAD_PARAM', message: 'this node serves no watches' })
+    // The watch copies the values as they arrive.
+    const stream = this.#watch(fields, (answer) => send({ ...answer, key: copyBytes(answer.key) }))
+    return { credit: (bytes) => stream.credit(bytes), close: () => stream.close() }
+  }
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
     let isWanted = true

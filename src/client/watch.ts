@@ -1,0 +1,238 @@
+/**
+ * One endless watch, made of streams from one node after another.
+ *
+ * A stream's answers wait in a queue, and are handled only when the program asks for the next event. So the cursor
+ * never runs ahead of the program, a node gets credit only for what was taken, and the next stream begins when the
+ * queue of the last one is empty: a watch holds one window of changes, however slow its reader is.
+ */
+import type { Read } from './bucket.js'
+import { type ErrorReply, RETRYABLE } from './call.js'
+import type { CallOptions, ClientEvent } from './client.js'
+import { onAbort } from './deadline.js'
+import { RotundaError, type Version } from './errors.js'
+import type { Platform } from './platform.js'
+import { creditFor, type Fields, type Reply, type Target, type Targets, versionsOf } from './target.js'
+
+export interface WatchOptions<Key = string> extends CallOptions {
+  /** Only keys that begin with this. */
+  readonly prefix?: string | undefined
+  /** Only this key. */
+  readonly key?: Key
+  /** False: do not begin with the keys that are there. */
+  readonly initial?: boolean | undefined
+  /** Go on where an earlier watch of the same keys ended. */
+  readonly cursor?: string | null | undefined
+}
+
+/** `restart`: all that is there follows, and a key that is not shown again before `ready` is gone. `ready`: it has caught up. */
+export type WatchMark =
+  | { readonly type: 'restart'; readonly cursor: string }
+  | { readonly type: 'ready'; readonly cursor: string }
+
+/** The state of a key, as `get` shows it. */
+export type WatchChange<Value, Key = string> = Read<Value> & {
+  readonly type: 'change'
+  readonly key: Key
+  /** Unmerged. Empty if the key was not found. */
+  readonly versions: readonly Version<Value>[]
+  /** Covers only earlier events. */
+  readonly cursor: string | undefined
+}
+
+/** A key has changed to a state that `get` would reject. The watch goes on. */
+export interface WatchError {
+  readonly type: 'error'
+  /** Bytes if the key is no text. */
+  readonly key: string | Uint8Array
+  /** A SiblingsError, a CodecError, or what `merge` has thrown. */
+  readonly error: Error
+  /** Covers only earlier events. */
+  readonly cursor: string | undefined
+}
+
+export type WatchEvent<Value, Key = string> = WatchMark | WatchChange<Value, Key> | WatchError
+
+export interface Watch<Event> extends AsyncIterableIterator<Event> {
+  /** Where a later watch can go on. It covers only events that were yielded, and advances while the loop waits. */
+  readonly cursor: string | undefined
+  /** Ends the watch, also while a `next` waits. */
+  return(): Promise<IteratorResult<Event>>
+}
+
+/** What watches need of a client. */
+export interface WatchHost {
+  readonly platform: Platform
+  readonly targets: Targets
+  /** If true, UNAUTHENTICATED is retried, because the token may have been renewed. */
+  readonly hasToken: boolean
+  /** Has `end` called when the client closes. Returns a function that cancels this. Throws CLOSED. */
+  onClose(end: () => void): () => void
+  tell(event: ClientEvent): void
+}
+
+/** Bytes of changes that a node may send ahead of the program. */
+const WINDOW_BYTES = 262_144
+const FIRST_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 2_000
+
+/** Makes the event for a `change`. It must not reject. */
+export type ChangeOf<Change> = (reply: Reply, cursor: string | undefined) => Change | Promise<Change>
+
+/**
+ * Watches from the first `next` on. The iteration throws the reason of the signal, and the errors of nodes that a
+ * retry would get again.
+ */
+export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
+  cursor: string | undefined
+  readonly #host: WatchHost
+  readonly #fields: Fields
+  readonly #changeOf: ChangeOf<Change>
+  readonly #events: AsyncGenerator<WatchMark | Change, undefined>
+  #isEnded = false
+  #hasRun = false
+  #isReady = false
+  /** The targets that have failed since the last `ready`, and those that have refused a token since then. */
+  #tried: Target[] = []
+  #renewed: Target[] = []
+  #backoffMs = FIRST_BACKOFF_MS
+  /** Cancels the stream, the backoff, or the wait for a target. */
+  #cancel: (() => void) | undefined
+  #resolve: (() => void) | undefined
+  readonly #wake = (): void => this.#resolve?.()
+  readonly #end = (): void => {
+    this.#isEnded = true
+    this.#cancel?.()
+    this.#wake()
+  }
+
+  constructor(host: WatchHost, fields: Fields, signal: AbortSignal | undefined, changeOf: ChangeOf<Change>) {
+    this.#host = host
+    this.#fields = fields
+    this.#changeOf = changeOf
+    this.#events = this.#run(signal)
+    this.cursor = fields.cursor as string | undefined
+  }
+
+  next(): Promise<IteratorResult<WatchMark | Change>> {
+    return this.#events.next()
+  }
+
+  return(): Promise<IteratorResult<WatchMark | Change>> {
+    // A generator would first wait for its next event.
+    this.#end()
+    return this.#events.return(undefined)
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  async *#run(signal: AbortSignal | undefined): AsyncGenerator<WatchMark | Change, undefined> {
+    const { platform, targets, onClose, tell } = this.#host
+    if (signal?.aborted) throw signal.reason
+    const forget = onClose(this.#end)
+    const stopListening = onAbort(signal, this.#end)
+    try {
+      while (!this.#isEnded) {
+        const target = this.#choose(this.#tried)
+        if (target === undefined) this.#cancel = targets.wait(this.#wake)
+        else {
+          if (this.#tried.includes(target)) this.#tried = []
+          const sinceMs = platform.monotonicMs()
+          const reason = yield* this.#streamFrom(target)
+          if (reason === undefined) break
+          this.#cancel!()
+          this.#tried.push(target)
+          this.#cancel = platform.later(this.#backoffMs * (0.5 + platform.random()), this.#wake).cancel
+          this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
+          const ms = Math.round(platform.monotonicMs() - sinceMs)
+          tell({ type: 'retried', op: 'watch', attempts: [{ address: target.address, reason, ms }] })
+        }
+        await this.#woken()
+      }
+      if (signal?.aborted) throw signal.reason
+    } finally {
+      this.#end()
+      forget()
+      stopListening?.()
+    }
+  }
+
+  /** Yields the events of one stream. Returns why it is over, or undefined if the watch has ended. */
+  async *#streamFrom(target: Target): AsyncGenerator<WatchMark | Change, string | undefined> {
+    const queue: Reply[] = []
+    const stream = target.watch({ ...this.#fields, cursor: this.cursor, window: WINDOW_BYTES }, (reply) => {
+      // Cursors use up no credit, so they must not pile up.
+      if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
+      // A value is part of a frame, which would stay in memory with it.
+      const versions = versionsOf(reply as Reply).map((one) => ({ ...one, value: new Uint8Array(one.value) }))
+      queue.push({ ...reply, versions })
+      this.#wake()
+    })
+    this.#cancel = stream.close
+    let takenBytes = 0
+    while (!this.#isEnded) {
+      const reply = queue.shift()
+      if (reply === undefined) {
+        await this.#woken()
+        continue
+      }
+      const { status, cursor } = reply as Reply & { readonly cursor: string }
+      if (status === 'lost') return reply.reason as string
+      if (status === 'error') return this.#reasonToRetry(reply as ErrorReply, target)
+      if (reply.isolated && (this.#choose([target]) ?? target) !== target)
+        return 'it is cut off from the other nodes'
+      this.#hasRun = true
+      this.cursor = cursor ?? this.cursor
+      if (status === 'change') {
+        takenBytes += creditFor(reply)
+        if (takenBytes > WINDOW_BYTES / 2) {
+          stream.credit(takenBytes)
+          takenBytes = 0
+        }
+        const change = await this.#changeOf(reply, this.cursor)
+        if (!this.#isEnded) yield change
+      } else if (this.#isNews(status)) yield { type: status, cursor }
+    }
+    return undefined
+  }
+
+  /** Takes note of a `restart` or `ready`. False for other answers, and for the `ready` after a mere reconnect. */
+  #isNews(status: string): status is WatchMark['type'] {
+    if (status === 'restart') this.#isReady = false
+    if (status !== 'ready') return status === 'restart'
+    const isFirst = !this.#isReady
+    this.#isReady = true
+    this.#tried = []
+    this.#renewed = []
+    this.#backoffMs = FIRST_BACKOFF_MS
+    return isFirst
+  }
+
+  /** Throws if a retry would get the same error. */
+  #reasonToRetry({ code, message }: ErrorReply, target: Target): string {
+    if (code === 'UNAUTHENTICATED' && this.#host.hasToken && !this.#renewed.includes(target))
+      this.#renewed.push(target)
+    // A node without watches refuses with BAD_PARAM. The fields are not at fault if another node has taken them.
+    else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun))
+      throw new RotundaError({ code, message })
+    return `${code}: ${message}`
+  }
+
+  /** Chooses as for a write of the prefix, so that all clients prefer the same node. */
+  #choose(tried: readonly Target[]): Target | undefined {
+    const fields = this.#fields
+    return this.#host.targets.choose({
+      fields: { key: fields.prefix ?? '', ...fields },
+      isWrite: true,
+      tried,
+    })
+  }
+
+  #woken(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve
+      if (this.#isEnded) resolve()
+    })
+  }
+}
