@@ -518,6 +518,24 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  exact: {
+    flag: 'exact',
+    help: 'Only the key that equals PREFIX.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  noInitial: {
+    flag: 'no-initial',
+    help: 'Do not begin with the keys that are there.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  cursor: {
+    flag: 'cursor',
+    shape: 'CURSOR',
+    help: 'Go on where an earlier watch of the same keys ended.',
+    parse: headerText,
+  },
   under: {
     flag: 'under',
     shape: 'TEXT',

@@ -117,6 +117,24 @@ export const KEY_COMMANDS: readonly Command[] = [
     load: async () => (await import('./commands/list.js')).list,
   },
   {
+    name: 'watch',
+    synonyms: ['subscribe', 'tail', 'follow', 'monitor', 'changes'],
+    summary: 'Show the keys of a bucket, and then their changes.',
+    operands: [BUCKET, { name: 'PREFIX', optional: true }],
+    settings: ['exact', 'noInitial', 'cursor', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'It runs until Ctrl-C, and goes on with another node if its own fails. It shows the newest state of each key, and may skip or repeat states.',
+      'Lines begin with value, sibling (one of several values), gone (deleted or expired), restart (all keys follow; others are gone) or ready (it has caught up).',
+      '--json prints one object a line, with all bytes of the values and with a cursor for --cursor.',
+    ],
+    examples: [
+      'rotunda watch carts',
+      'rotunda watch carts alice --exact',
+      'rotunda watch carts guest- --no-initial --json',
+    ],
+    load: async () => (await import('./commands/watch.js')).watch,
+  },
+  {
     name: 'import',
     synonyms: ['upload'],
     summary: 'Store the lines of a file, or the files of a directory, as keys.',

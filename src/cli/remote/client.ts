@@ -1,5 +1,5 @@
 /** Opens the client library for bulk commands, with the same certificates and token as the other commands. */
-import type { Client } from '../../client/client.js'
+import type { Client, ClientOptions } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
 import { Fault } from '../errors.js'
@@ -7,7 +7,10 @@ import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 
 /** Throws Fault if no node can be reached. */
-export async function connectClient(url: URL, options: { readonly timeoutMs: number }): Promise<Client> {
+export async function connectClient(
+  url: URL,
+  options: Pick<ClientOptions, 'timeoutMs' | 'onEvent'>,
+): Promise<Client> {
   if (url.username !== '' || url.password !== '')
     throw new Fault('this command shows no user and password to a proxy; give it the address of a node')
   // Probe over HTTP first, so that connection errors read the same as in other commands.
