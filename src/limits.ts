@@ -407,6 +407,30 @@ export const limits = {
   /** Per restore request: rows in flight to their owners, and rows started in one slice (0.5 to 2 ms). */
   restoredRowsAtOnce: 256,
   restoredRowsInSlice: 128,
+  /** Watches that one node serves. One of a key that nobody else watches takes a few kilobytes. */
+  watches: 100_000,
+  /** The keys of a member's recent commits, for watches that were away: some 250,000 short ones. */
+  changeLogBytes: 8 * MiB,
+  /** The part of it that a clean stop saves, in one record. */
+  savedChangeLogBytes: MiB,
+  /** Keys and bytes that wait for one slow reader before its watch restarts, and bytes for all readers. */
+  watchQueueKeys: 16_384,
+  watchQueueBytes: 16 * MiB,
+  watchBytesWaiting: 256 * MiB,
+  /** Changed keys of one watched range that wait for a quorum. Beyond this, listing the range again is cheaper. */
+  watchOpenKeys: 32_768,
+  /** Notices queued for a congested member before its subscriptions are dropped. It replays them later. */
+  watchNoticeBytesWaiting: 8 * MiB,
+  /** What one member gives for a page of a watch, and the pages that a node reads at a time. */
+  watchPageKeys: 512,
+  watchPageBytes: MiB,
+  watchPagesAtOnce: 16,
+  /** Timers for values that are about to expire, on a replica and for one watched range. */
+  watchExpiries: 65_536,
+  /** Bytes of changes that a connection has not sent yet. Above this they wait in their watches, and replace each other. */
+  watchUnsentBytes: 512 * KiB,
+  /** A comment is sent this often on a stream of events. Common proxies close a silent one after 60 s. */
+  eventStreamPingMs: 15_000,
   /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
   /**

@@ -41,6 +41,7 @@ const database: Database = {
   write: (request: WriteRequest, done) => answerLater(request, done),
   list: nothing,
   bucketNames: nothing,
+  watch: () => ({ status: 'error', code: 'NOT_IMPLEMENTED' }),
   explain: nothing,
   bucket: () => undefined,
   setBucket: nothing,

@@ -102,6 +102,13 @@ export const METRICS = {
   clocks_crowded: 'Version-vector pruning: keys that wait for it',
   clocks_shed_total: 'Version-vector pruning: keys done',
   reaping_stopped_by: 'Tombstone GC: members that it waits for',
+  watches: 'Watches that this node serves',
+  watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica tells',
+  watch_changes_total: 'Changes that watches have shown',
+  watch_restarts_total:
+    'Watches that began again: their cursor was unusable, members changed or crashed, or their reader was slow',
+  watch_reads_total: 'Quorum reads for watches, where the notices of replicas were not enough',
+  watch_queued_bytes: 'Bytes of changes that wait for the readers of watches',
 } as const
 
 export type MetricName = keyof typeof METRICS

@@ -4,7 +4,7 @@ import { limits } from '../limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { speaksOf } from '../protocol/membership/versions.js'
-import { announced, SPEAKS } from '../wire/versions.js'
+import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type {
   BucketRequest,
   BucketSet,
@@ -42,6 +42,8 @@ import type {
   GetRequest,
   Listed,
   ListRequest,
+  Watch,
+  WatchRequest,
   WriteRequest,
   Written,
 } from './requests.js'
@@ -75,6 +77,12 @@ const WAS_PAUSED: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The node stood still for a while; nothing was written.',
+}
+
+const NO_WATCHES: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: 'Watches work once every member is upgraded, and one still runs an older build.',
 }
 
 export class RotundaNode implements Database {
@@ -159,6 +167,7 @@ export class RotundaNode implements Database {
     this.#stopping = true
     this.#joiner?.close()
     this.#running?.hintReplay.stop()
+    this.#running?.watches.stop()
     this.#running?.requests.coordinator.refuseForwards()
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
@@ -211,6 +220,14 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     running.bucketNames.ask(request, done)
+  }
+
+  watch(request: WatchRequest, wake: () => void): Watch | Failure {
+    const running = this.#serving()
+    if (running === undefined) return this.#notReady
+    running.enter()
+    const isUpgraded = running.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
+    return isUpgraded ? running.watches.begin(request, wake) : NO_WATCHES
   }
 
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void {
@@ -554,8 +571,10 @@ export class RotundaNode implements Database {
     this.#running?.stop()
     const close = () => this.#guard.close(done)
     const save = () => {
-      if (this.#running === undefined) close()
-      else this.#running.antiEntropy.treeStore.save(close)
+      const running = this.#running
+      if (running === undefined) close()
+      // The trees come last, because they are valid only if nothing is written after them.
+      else running.publisher.save(() => running.antiEntropy.treeStore.save(close))
     }
     // Stop the network first: messages that arrive now would be lost, and closing the storage can be slow.
     if (this.#networkUp) this.#ports.network.stop(save)

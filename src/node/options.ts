@@ -89,6 +89,12 @@ export interface NodeOptions {
   readonly reapHistory?: boolean
   /** Stores API tokens and shares them with other members. Default: false. */
   readonly tokens?: boolean
+  /** Reads the change log that a clean stop has saved, so that watches need no restart. Default: false. */
+  readonly resumesChangeLog?: boolean
+  /** Memory for the keys of recent commits. Default `limits.changeLogBytes`. */
+  readonly changeLogBytes?: number
+  /** Keys that may wait for the reader of a watch. Default `limits.watchQueueKeys`. */
+  readonly watchQueueKeys?: number
   /** Warnings about what others on the network can do. Reported in the node's condition. */
   readonly exposure?: readonly string[]
   /** The replication factor and number of partitions (a power of two). Used only to found a cluster. */
@@ -147,6 +153,8 @@ export type RunningOptions = Pick<
   | 'prunableAfterMs'
   | 'speaks'
   | 'tokens'
+  | 'changeLogBytes'
+  | 'watchQueueKeys'
   | 'join'
   | 'seedsAfterMs'
 >

@@ -16,6 +16,8 @@ export const RECORDS = {
   standalone: 'apart',
   /** API tokens. Earlier builds ignore it. */
   tokens: 'tokens',
+  /** The end of the change log, for watches. Written at a clean stop. Earlier builds ignore it. */
+  changeLog: 'changes',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const

@@ -6,7 +6,7 @@
 
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
-import type { BucketRange } from '../wire/messages.js'
+import type { BucketRange, KeyRange } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 
 export type { Failure, QuorumChoice }
@@ -109,6 +109,40 @@ export interface BucketsFound {
   readonly names: readonly Uint8Array[]
 }
 
+export interface WatchRequest extends KeyRange {
+  /** Show what is there first. Ignored with a cursor. */
+  readonly initial: boolean
+  /** From an earlier watch of the same keys, on any node. Bytes that are no cursor lead to a `restart`. */
+  readonly cursor: Uint8Array | undefined
+}
+
+/** See docs/watch.md. A cursor covers the events before it. */
+export type WatchEvent =
+  /** It voids all earlier cursors of this watch. */
+  | { readonly type: 'restart' }
+  /** `object` is as in `Found`. Watches of the same keys get the same event; `holders` have still to take it. */
+  | {
+      readonly type: 'change'
+      readonly key: Uint8Array
+      readonly object: Uint8Array | undefined
+      readonly holders: number
+      /** Only in the watch of one key. It covers this change too. */
+      readonly cursor: Uint8Array | undefined
+    }
+  | { readonly type: 'ready' | 'cursor'; readonly cursor: Uint8Array }
+  /** This node reaches no majority of the members, so another node may know more. */
+  | { readonly type: 'isolated' }
+  /** The last event. */
+  | { readonly type: 'error'; readonly failure: Failure }
+
+/** The reader pulls events at its own pace. */
+export interface Watch {
+  readonly status: 'ok'
+  /** The next event. Undefined if there is none now: `wake` is then called once, when there may be one. */
+  next(): WatchEvent | undefined
+  close(): void
+}
+
 export interface DataRequests {
   /** 32 hex digits, or '' for a node that has no cluster yet. */
   readonly clusterId: string
@@ -127,6 +161,8 @@ export interface DataRequests {
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
+  /** Call `next` first. `wake` is called in a later step of the event loop, never from within `watch` or `next`. */
+  watch(request: WatchRequest, wake: () => void): Watch | Failure
 }
 
 /** The node as the server sees it. */

@@ -7,6 +7,7 @@ import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
+import { WIRE_OF_WATCHES } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
@@ -30,6 +31,9 @@ import type { Started } from './startup.js'
 import type { ReopenReport, StorageGuard } from './storage/index.js'
 import { gcTimings, TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 import { Trends } from './trends.js'
+import { Publisher } from './watch/publisher.js'
+import { WatchReader } from './watch/reader.js'
+import { Watches } from './watch/watches.js'
 
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 250
@@ -61,6 +65,9 @@ export class RunningNode implements NodeServices {
   readonly transfers: Rebalancer
   readonly antiEntropy: AntiEntropy
   readonly tombstoneGc: TombstoneGc
+  readonly publisher: Publisher
+  readonly watchReader: WatchReader
+  readonly watches: Watches
   readonly trends = new Trends(this)
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
@@ -246,6 +253,19 @@ export class RunningNode implements NodeServices {
       answer: (...asked) => this.backups.answer(...asked),
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
+    const { changeLogBytes = limits.changeLogBytes, watchQueueKeys = limits.watchQueueKeys } = options
+    const { inlineObjectBytes = limits.inlineObjectBytes } = options
+    const publisher = new Publisher(
+      { clock, guard, membership, replica, outbox, changeLogBytes, inlineObjectBytes, reply },
+      started,
+    )
+    this.publisher = publisher
+    replica.onCommitted = (commits) => publisher.committed(commits)
+    const hasWatches = (member: string) => member === membership.self || wireWith(member) >= WIRE_OF_WATCHES
+    const watching = { clock, scheduler, membership, conversations, hasWatches }
+    const reader = new WatchReader({ ...watching, coordinator, perform })
+    this.watchReader = reader
+    this.watches = new Watches({ ...watching, peers, reader, watchQueueKeys, reply })
 
     // Services get each event in this order.
     this.services = new Services(guard.slices, [
@@ -268,6 +288,9 @@ export class RunningNode implements NodeServices {
       // After transfers, because it runs the comparisons that they plan.
       antiEntropy,
       this.tombstoneGc,
+      publisher,
+      reader,
+      this.watches,
       // Last, so that deferred requests resume after all others have handled the event.
       requests.deferred,
     ])
@@ -282,6 +305,7 @@ export class RunningNode implements NodeServices {
   stop(): void {
     this.#stopped = true
     this.membershipService.stop()
+    this.watches.stop()
     this.requests.stop()
     this.#cancelTick()
   }

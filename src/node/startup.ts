@@ -45,6 +45,8 @@ export interface Started {
   readonly unseen: UnseenRanges
   /** Undefined where none is kept. */
   readonly history: GcHistory | undefined
+  /** The change log that an earlier run has saved. */
+  readonly changeLog: Uint8Array | undefined
   /** A separate cluster is intended, even if another one knows this node. */
   readonly isStandalone: boolean
 }
@@ -66,6 +68,7 @@ export class Startup {
   #treesRecord: RowRead
   #tombstonesRecord: RowRead
   #history: GcHistory | undefined
+  #changeLog: Uint8Array | undefined
   #indexHasGaps = false
   #isStandalone = false
   /** The directory belonged to an abandoned cluster. */
@@ -133,12 +136,15 @@ export class Startup {
       RECORDS.tombstones,
     ]
     if (this.#options.reapHistory) names.push(RECORDS.gcHistory, RECORDS.gcHistoryBuckets)
+    if (this.#options.resumesChangeLog) names.push(RECORDS.changeLog)
     const records: RowRead[] = []
     const next = (): void => {
       const name = names[records.length]
       if (name === undefined) return done(records)
       this.#guard.readSystem(name, (value, why) => {
-        records.push(value)
+        const isLog = name === RECORDS.changeLog
+        if (isLog && value !== 'unreadable') this.#changeLog = value
+        records.push(isLog ? undefined : value)
         if (why !== undefined) this.#damage.set(name, why)
         next()
       })
@@ -306,6 +312,7 @@ export class Startup {
         trees,
         unseen: UnseenRanges.resume(this.#tombstonesRecord, report),
         history: this.#history,
+        changeLog: this.#changeLog,
         isStandalone: this.#isStandalone,
       }),
     )

@@ -2,15 +2,18 @@
 import type { AddressInfo, Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { takeConnection } from '../accept-connection.js'
+import { RotundaError } from '../errors.js'
 import { OWNER } from './access.js'
 import { familiesOf } from './http/routes/metrics.js'
 import { closeServer, newServer, registerRoutes } from './http/server.js'
 import type { MetricFamily } from './request-metrics.js'
 import { type ServerOptions, ServerState } from './state.js'
 import { TlsAcceptor } from './tls.js'
+import type { Answer } from './websocket/answers.js'
 import type { Fields } from './websocket/fields.js'
-import { type Answer, perform } from './websocket/operations.js'
+import { NO_ANSWER, perform } from './websocket/operations.js'
 import { ClientSockets } from './websocket/server.js'
+import { SocketWatches } from './websocket/watches.js'
 
 export type ApiOptions = ServerOptions
 export type { ServerLimits } from './state.js'
@@ -30,9 +33,27 @@ export interface Api {
   close(graceMs?: number): Promise<void>
   /** Runs one rotunda.v1 request for a client in this process. The node owns the answer's bytes, so copy what you keep. */
   perform(fields: Fields, answer: (answer: Answer) => void): void
+  /** Runs a `watch` request in the same way. `send` gets its answers, the first ones before this returns. */
+  watch(fields: Fields, send: (answer: Answer) => void): LocalWatch
   /** The routes as registered, for tests: method and path. */
   readonly routes: readonly { readonly method: string; readonly path: string }[]
 }
+
+export interface LocalWatch {
+  credit(bytes: number): void
+  close(): void
+}
+
+function watchLocally(server: ServerState, fields: Fields, send: (answer: Answer) => void): LocalWatch {
+  const id = 0
+  const watches = new SocketWatches(server, { hasRoom: () => true, send: (_id, answer) => send(answer) })
+  const refused = (answer: Answer) => answer === NO_ANSWER || send(answer)
+  perform(server, OWNER, { ...fields, op: 'watch', id }, refused, { from: null, watches })
+  watches.resume()
+  return { credit: (bytes) => watches.credit(id, bytes), close: () => watches.end(id) }
+}
+
+const NO_LINK = { from: null }
 
 /**
  * Listens on one address. For a name with two addresses, Fastify's `listen` would create a second server without our
@@ -71,7 +92,8 @@ export function createApi(options: ApiOptions): Api {
   let closed: Promise<void> | undefined
   return {
     routes,
-    perform: (fields, answer) => perform(server, OWNER, fields, answer),
+    perform: (fields, answer) => perform(server, OWNER, fields, answer, NO_LINK),
+    watch: (fields, send) => watchLocally(server, fields, send),
     async listen(host, port) {
       server.listensOn(host)
       await app.ready()
@@ -89,6 +111,8 @@ export function createApi(options: ApiOptions): Api {
       server.draining = true
       server.closing = true
       certificate?.stop()
+      for (const stream of server.eventStreams)
+        stream.fail(new RotundaError('NOT_READY', 'This node is stopping.'))
       closed ??= Promise.all([clientSockets.close(graceMs), closeServer(app, server, graceMs)]).then(() => {})
       return closed
     },

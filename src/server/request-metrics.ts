@@ -10,6 +10,7 @@ const OPERATIONS = [
   'touch',
   'list',
   'clear',
+  'watch',
   'explain',
   'bucket',
   'cluster',

@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
+import type { RotundaError } from '../errors.js'
 import { limits } from '../limits.js'
 import type { Database } from '../node/requests.js'
 import type { Audit } from '../ports/audit.js'
@@ -117,6 +118,8 @@ export class ServerState {
   requestBytes = 0
   /** Bytes of large answers that their clients have not yet taken. */
   responseBytes = 0
+  /** The open streams of server-sent events. */
+  readonly eventStreams = new Set<{ fail(error: RotundaError): void }>()
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
   #requests = 0
@@ -143,6 +146,15 @@ export class ServerState {
     this.hosts = new Hosts(this.#allowedHosts)
     // The time only makes ids differ between restarts. It implies no order.
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
+  }
+
+  /**
+   * True if a connection with this many unsent bytes of watches may be given more. Watches use at most half of the
+   * server's limit, so that stalled readers do not get other requests refused.
+   */
+  hasRoomForChanges(unsentBytes: number): boolean {
+    if (unsentBytes === 0) return true
+    return unsentBytes < limits.watchUnsentBytes && this.responseBytes < this.bounds.responseBytesInFlight / 2
   }
 
   /** Adds the listen address to the allowed hosts. */

@@ -15,7 +15,7 @@ import {
 import { limits } from '../limits.js'
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
-import { WIRE_OF_EXPIRY } from '../wire/versions.js'
+import { WIRE_OF_EXPIRY, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -202,7 +202,9 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
   return Number.isFinite(lastMs) ? lastMs : undefined
 }
 
+const FEATURES: Readonly<Record<string, number>> = { expiry: WIRE_OF_EXPIRY, watch: WIRE_OF_WATCHES }
+
 /** The features that every member supports. */
 export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
-  return versions.wire >= WIRE_OF_EXPIRY ? ['expiry'] : []
+  return Object.keys(FEATURES).filter((name) => versions.wire >= FEATURES[name]!)
 }

@@ -33,6 +33,7 @@ import { decodeProxy, encodeProxy, type ProxyMessage } from './member-proxy.js'
 import { decodeMembership, encodeMembership, type MembershipMessage } from './membership.js'
 import { decodeScan, encodeScan, type ScanMessage } from './scans.js'
 import { decodeGc, encodeGc, type GcMessage } from './tombstone-gc.js'
+import { decodeWatch, encodeWatch, type WatchMessage } from './watch.js'
 
 export type * from './anti-entropy.js'
 export { type Digest64, type RemoteFailure, ReplicaStatus } from './bytes.js'
@@ -40,6 +41,7 @@ export type * from './member-proxy.js'
 export type * from './membership.js'
 export type * from './scans.js'
 export type * from './tombstone-gc.js'
+export type * from './watch.js'
 
 /** Their numbers on the wire: append, never renumber. */
 const MESSAGE_NUMBERS = {
@@ -94,6 +96,14 @@ const MESSAGE_NUMBERS = {
   tokensProposed: 75,
   listBuckets: 80,
   bucketPage: 81,
+  watchSubscribe: 90,
+  watchCancel: 91,
+  watchDropped: 92,
+  watchChanges: 93,
+  watchReplay: 94,
+  watchReplayed: 95,
+  watchScan: 96,
+  watchRows: 97,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -238,6 +248,7 @@ export type Message =
   | ScanMessage
   | MembershipMessage
   | EntropyMessage
+  | WatchMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {
@@ -314,6 +325,15 @@ function encodeBody(writer: ByteWriter, message: Message): void {
     case 'proxyAnswer':
     case 'proxyAck':
       return encodeProxy(writer, message)
+    case 'watchSubscribe':
+    case 'watchCancel':
+    case 'watchDropped':
+    case 'watchChanges':
+    case 'watchReplay':
+    case 'watchReplayed':
+    case 'watchScan':
+    case 'watchRows':
+      return encodeWatch(writer, message)
     default:
       return encodeEntropy(writer, message)
   }
@@ -419,6 +439,15 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
     case 'proxyAnswer':
     case 'proxyAck':
       return decodeProxy(type, id, body)
+    case 'watchSubscribe':
+    case 'watchCancel':
+    case 'watchDropped':
+    case 'watchChanges':
+    case 'watchReplay':
+    case 'watchReplayed':
+    case 'watchScan':
+    case 'watchRows':
+      return decodeWatch(type, id, body)
     default:
       return decodeEntropy(type, id, body)
   }

@@ -30,8 +30,9 @@ export interface SupportedVersions {
  * - 7: members of several processes. Cluster-wide.
  * - 8: new processes share their member's addresses (core-address.ts). Cluster-wide.
  * - 9: expiry times, and `ttlSeconds` and `resolve` of buckets (message 60). Cluster-wide.
+ * - 10: watches (messages 90 to 97). Cluster-wide.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 9 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 10 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_DELTA_GOSSIP = 2
 
@@ -66,6 +67,9 @@ export const WIRE_OF_BUCKET_NAMES = 9
 
 /** From this wire version on a page of keys marks those with conflicts. */
 export const WIRE_OF_CONFLICT_MARKS = 9
+
+/** From this wire version on members tell watches of their changes. */
+export const WIRE_OF_WATCHES = 10
 
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

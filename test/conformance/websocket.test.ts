@@ -145,7 +145,11 @@ const wrong: readonly (readonly [why: string, request: Said, answer: Said])[] = 
   ['a negative id', { id: -1, op: 'ping' }, { id: null, code: 'BAD_REQUEST' }],
   ['no op', { id: 1 }, { id: 1, code: 'BAD_PARAM', message: 'The request has no op.' }],
   ['an unknown op', { id: 1, op: '__proto__' }, { id: 1, code: 'BAD_PARAM' }],
-  ['an op of a later version', { id: 1, op: 'watch', bucket: 'b' }, { id: 1, code: 'BAD_PARAM' }],
+  [
+    'a watch of a key and a prefix',
+    { id: 1, op: 'watch', bucket: 'b', key: 'k', prefix: '' },
+    { id: 1, code: 'BAD_PARAM' },
+  ],
   ['an unknown field', { id: 1, op: 'get', bucket: 'b', key: 'k', tiemout: 5 }, { id: 1, code: 'BAD_PARAM' }],
   ['a field from a prototype', { id: 1, op: 'ping', constructor: 5 }, { id: 1, code: 'BAD_PARAM' }],
   ['no key', { id: 1, op: 'get', bucket: 'b' }, { id: 1, code: 'BAD_KEY' }],

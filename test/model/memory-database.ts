@@ -150,6 +150,11 @@ export class MemoryDatabase implements Database {
     this.#answer(request, undefined, done, () => this.#list(request))
   }
 
+  /** Watches need replicas that tell, so they are tested on real nodes. */
+  watch(): Failure {
+    return { status: 'error', code: 'NOT_READY' }
+  }
+
   bucketNames({ from, to, limit }: BucketNamesRequest, done: Done<BucketsFound>): void {
     const names = [...this.#rows.keys()]
       .map((latin1) => Buffer.from(splitRowKey(Buffer.from(latin1, 'latin1')).bucket))

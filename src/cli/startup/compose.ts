@@ -104,6 +104,7 @@ export async function composeNode(
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     reapHistory: true,
+    resumesChangeLog: true,
     tokens: true,
     exposure: exposure(config),
     build: VERSION,

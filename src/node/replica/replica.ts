@@ -68,6 +68,8 @@ export class Replica {
   readonly expiryIndex: ExpiryIndex
   /** Called, after the trees are updated, when a row was or may have been written for a key that had no readable one. */
   onAppeared: (rowKey: Uint8Array) => void = () => {}
+  /** Called with the commits that reads can see now, before they are acknowledged. */
+  onCommitted: (commits: readonly KeyCommit[]) => void = () => {}
   readonly #guard: StorageGuard
   readonly #queues: KeyQueues
   readonly #trees: Trees
@@ -233,6 +235,7 @@ export class Replica {
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
     for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)
+    if (fault === undefined) this.onCommitted(commits)
     for (const commit of commits) this.#queues.committed(commit, reason, this.#effects)
     this.#drain()
   }

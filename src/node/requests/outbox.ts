@@ -244,9 +244,9 @@ export class Outbox {
   }
 }
 
-/** True for messages that confirm all earlier ones. This includes the pong for a node that was paused. */
-function isFlush(message: Message): boolean {
-  return message.type === 'gcFlush' || (message.type === 'pong' && message.id === PING.roundTrip)
+/** True for messages that confirm all earlier ones. This includes the pong for a node that was paused, and the position of a subscription. */
+function isFlush({ type, id }: Message): boolean {
+  return type === 'gcFlush' || type === 'watchChanges' || (type === 'pong' && id === PING.roundTrip)
 }
 
 interface QueuedMessage {
@@ -389,6 +389,7 @@ export function valueBytesOf(message: Message): number {
     case 'forwardWrite':
       return message.value.length
     case 'rangeRows':
+    case 'watchRows':
       return message.rows.reduce((sum, { rowKey, object }) => sum + rowKey.length + object.length, 0)
     case 'keyPage':
       return message.keys.reduce((sum, { key }) => sum + key.length, 0)
@@ -422,6 +423,8 @@ function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Mes
         : message
     case 'rangeRows':
       return { ...message, status, incomplete, next: NOTHING, rows: [] }
+    case 'watchRows':
+      return { ...message, status, incomplete, last: NOTHING, rows: [] }
     case 'keyPage':
       return { ...message, status, incomplete, keys: [], done: true }
     case 'segmentKeysFound':

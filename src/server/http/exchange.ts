@@ -256,6 +256,13 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.response.write(first)
   }
 
+  /** Sends the head of a 200 that has no end. The request counts as answered, and its connection as busy. */
+  beginEvents(headers: HeaderList, first: string): void {
+    this.beginStream(headers, first)
+    this.answered = true
+    this.server.measurements.record('watch', 200, this.server.clock.monotonicMs() - this.startMs)
+  }
+
   /** After a failure the connection ends without the last chunk, so that no client takes the 200 for a success. */
   endStream(last: string, failure: ErrorCode | undefined): void {
     const { server, request, nodeResponse: response } = this

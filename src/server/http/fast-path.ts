@@ -27,6 +27,7 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import { limits } from '../../limits.js'
 import type { ServerState } from '../state.js'
+import { asksForEvents } from './event-stream.js'
 import { refuseMalformed } from './malformed.js'
 import { type BodySink, BREAKS_HEAD, Head, type HeadFields, httpDate } from './request.js'
 import type { ClientSocket, HttpResponse } from './types.js'
@@ -313,7 +314,8 @@ export function parseSimpleRequest(chunk: Buffer, maxHeadBytes: number): ParsedH
   const rawHeaders = fieldsOf(found[3]!)
   if (rawHeaders === undefined) return undefined
   const head = new Head(rawHeaders)
-  const bodyBytes = bodyLength(head, method)
+  // A stream of events needs Node's chunked responses.
+  const bodyBytes = asksForEvents(method, head.fields) ? undefined : bodyLength(head, method)
   const hasCome = chunk.length - bodyAt
   if (bodyBytes === undefined || (bodyBytes !== hasCome && hasCome > 0)) return undefined
   return { method, url: found[2]!, rawHeaders, head, bodyAt, bodyBytes }

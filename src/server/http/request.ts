@@ -190,6 +190,7 @@ export class HeadFields {
   'rotunda-context': string | undefined = undefined
   'rotunda-operation': string | undefined = undefined
   'sec-fetch-site': string | undefined = undefined
+  'last-event-id': string | undefined = undefined
   origin: string | undefined = undefined
   authorization: string | undefined = undefined
 }
@@ -277,6 +278,7 @@ export class Head {
     else if (is(name, 'If-Unmodified-Since', 'if-unmodified-since')) fields['if-unmodified-since'] ??= value
     else if (is(name, 'Content-Range', 'content-range'))
       fields['content-range'] = joined(fields['content-range'], value)
+    else if (is(name, 'Last-Event-ID', 'last-event-id')) fields['last-event-id'] ??= value
     else if (is(name, 'Authorization', 'authorization')) fields.authorization ??= value
     else this.#takeMeta(name)
   }

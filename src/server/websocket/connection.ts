@@ -7,9 +7,11 @@ import { limits } from '../../limits.js'
 import { setImmediate } from '../../real-timers.js'
 import type { Caller } from '../access.js'
 import type { ServerState } from '../state.js'
+import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Fields } from './fields.js'
 import { BadFrame, type Format, type Message } from './formats.js'
-import { type Answer, errorAnswer, perform } from './operations.js'
+import { type Link, NO_ANSWER, perform } from './operations.js'
+import { SocketWatches } from './watches.js'
 
 const NO_ID = 'A request is a map with an id, a whole number from 0 to 2^53 - 1.'
 const INTERNAL_ERROR = 1011
@@ -23,10 +25,8 @@ function requestIdOf(request: unknown): number | undefined {
 }
 
 /** Estimates an answer's size: its values plus some overhead. */
-function sizeOf({ versions }: Message): number {
-  let bytes = 256
-  if (Array.isArray(versions)) for (const { value } of versions) bytes += (value as Uint8Array).length + 256
-  return bytes
+function sizeOf(message: Message): number {
+  return 256 + valueBytesOf(message, 256)
 }
 
 export class ClientConnection {
@@ -34,14 +34,17 @@ export class ClientConnection {
   readonly #socket: WebSocket
   readonly #format: Format
   readonly #caller: Caller
-  /** The client's address, for the audit log. */
-  readonly #from: string | null
+  readonly #link: Link
+  readonly #watches: SocketWatches
   #unauthenticatedSinceMs: number | undefined
   /** Ids of requests that are not answered yet. */
   readonly #pending = new Set<number>()
   /** Bytes of answers that wait for the next frame, and bytes that the socket has not sent yet. */
   #added = 0
   #unsent = 0
+  /** The part of `#added`, and of both, that watches have sent. */
+  #addedByWatches = 0
+  #waitingOfWatches = 0
   #flushIsDue = false
   /** Set once new requests are ignored: the close code and reason to send after the pending ones. */
   #ending: { readonly code: number; readonly reason: string } | undefined
@@ -62,7 +65,13 @@ export class ClientConnection {
     this.#socket = socket
     this.#format = format
     this.#caller = caller
-    this.#from = from
+    const watches = new SocketWatches(server, {
+      hasRoom: () => server.hasRoomForChanges(this.#waitingOfWatches),
+      send: (id, answer) => this.#add({ id, ...answer }, true),
+    })
+    this.#watches = watches
+    this.#link = { from, watches }
+    socket.on('close', () => watches.endAll())
     this.lastHeardMs = server.clock.monotonicMs()
     socket.on('message', (frame: Buffer, isBinary: boolean) => this.#received(frame, isBinary))
     socket.on('pong', () => this.#heard())
@@ -84,6 +93,7 @@ export class ClientConnection {
   end(code: number, reason: string): void {
     if (this.#ending !== undefined) return
     this.#ending = { code, reason: reason.slice(0, LONGEST_REASON) }
+    this.#watches.endAll()
     this.#closeWhenIdle()
   }
 
@@ -140,6 +150,7 @@ export class ClientConnection {
       this.#begin(request)
       if (this.#hasEnded) return
     }
+    this.#watches.resume()
   }
 
   /** Handles a bug of ours in decoding a frame. There is no request to answer, so only this connection is closed. */
@@ -156,7 +167,10 @@ export class ClientConnection {
       this.#refuse(null, request, { code: 'BAD_REQUEST', message: NO_ID })
       return
     }
-    if (this.#pending.has(id)) {
+    const fields = request as Fields
+    // These carry the id of their watch, and are never refused for load: the watch would go on, or stand still.
+    const steersWatch = fields.op === 'unwatch' || fields.op === 'credit'
+    if (this.#pending.has(id) || (!steersWatch && this.#watches.has(id))) {
       // With its id the answer would be taken for the other request's.
       this.#refuse(null, request, {
         code: 'BAD_REQUEST',
@@ -164,18 +178,22 @@ export class ClientConnection {
       })
       return
     }
-    if (this.#pending.size >= limits.socketRequests || !this.#canBuffer(0)) {
+    const isFull = fields.op !== 'watch' && this.#pending.size >= limits.socketRequests
+    if (!steersWatch && (isFull || !this.#canBuffer(0))) {
       this.#refuse(id, request, { code: 'OVERLOADED', message: this.#busy() })
       return
     }
     this.#pending.add(id)
-    const fields = request as Fields
     if (fields.op === 'topology') this.wantsTopology = true
     const answered = (answer: Answer): void => {
       this.#pending.delete(id)
+      if (answer === NO_ANSWER) return
+      // Any answer with the id of a watch is its last.
+      if (steersWatch) this.#watches.end(id)
       this.#answer(id, fields, answer)
     }
-    perform(this.#server, this.#caller, fields, answered, this.#from)
+    perform(this.#server, this.#caller, fields, answered, this.#link)
+    if (steersWatch) this.#checkUnread()
   }
 
   #busy(): string {
@@ -187,7 +205,11 @@ export class ClientConnection {
   #refuse(id: number | null, request: unknown, error: Parameters<typeof errorAnswer>[1]): void {
     const op = typeof request === 'object' && request !== null ? (request as Fields).op : undefined
     this.#add({ id, ...errorAnswer(op, error) })
-    // Refusals need buffer space too, more than the requests they refuse.
+    this.#checkUnread()
+  }
+
+  /** Refusals need buffer space too, more than the requests they refuse. So do answers that cannot be refused. */
+  #checkUnread(): void {
     if (this.#added + this.#unsent > 2 * limits.socketUnsentBytes) this.#giveUp()
   }
 
@@ -208,12 +230,16 @@ export class ClientConnection {
     return server.responseBytes + bytes <= server.bounds.responseBytesInFlight
   }
 
-  #add(message: Message): void {
-    if (this.#socket.readyState !== this.#socket.OPEN) return
+  #add(message: Message, isOfWatch = false): void {
+    if (this.#socket.readyState !== this.#socket.OPEN) return this.#watches.endAll()
     const bytes = sizeOf(message)
     this.#format.add(message)
     this.#added += bytes
     this.#server.responseBytes += bytes
+    if (isOfWatch) {
+      this.#addedByWatches += bytes
+      this.#waitingOfWatches += bytes
+    }
     if (this.#added >= limits.socketAnswerBytes) this.#flush()
     else if (!this.#flushIsDue) {
       this.#flushIsDue = true
@@ -228,7 +254,9 @@ export class ClientConnection {
   /** Sends one message as fragments, so that large values are not copied. */
   #flush(): void {
     const bytes = this.#added
+    const ofWatches = this.#addedByWatches
     this.#added = 0
+    this.#addedByWatches = 0
     const pieces = this.#format.take()
     this.#unsent += bytes
     this.#stalledSinceMs ??= this.#server.clock.monotonicMs()
@@ -237,6 +265,8 @@ export class ClientConnection {
       this.#unsent -= bytes
       this.#server.responseBytes -= bytes
       this.#stalledSinceMs = this.#unsent > 0 ? this.#server.clock.monotonicMs() : undefined
+      this.#waitingOfWatches -= ofWatches
+      if (ofWatches > 0) setImmediate(() => this.#watches.resume())
     }
     const last = pieces.length - 1
     for (const [index, piece] of pieces.entries())

@@ -3,8 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import { limits } from '../../limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../msgpack.js'
 import { isBytes } from '../../realms.js'
+import type { Answer } from './answers.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
-import type { Answer } from './operations.js'
 
 /** A frame that cannot be decoded. The connection is closed with this code (RFC 6455, section 7.4.1) and reason. */
 export class BadFrame extends Error {
@@ -151,8 +151,10 @@ function withBytes(request: unknown): unknown {
   return fields
 }
 
-function withBase64(message: Message | Answer): Message {
-  const { versions, keys } = message as Fields
+/** A message as JSON can hold it. */
+export function withBase64(message: Message | Answer): Message {
+  const { versions, keys, key } = message as Fields
+  if (isBytes(key)) return withBase64({ ...message, key: undefined, ...(keyWithBase64(key) as Message) })
   if (Array.isArray(versions)) return { ...message, versions: versions.map(versionWithBase64) }
   return Array.isArray(keys) ? { ...message, keys: keys.map(keyWithBase64) } : message
 }

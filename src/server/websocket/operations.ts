@@ -3,9 +3,8 @@
  * checks and adds the `id`. Start at `perform`.
  */
 
-import { isUtf8 } from 'node:buffer'
 import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
-import { DEFAULT_CONTENT_TYPE, liveCount, type Sibling } from '../../kernel/index.js'
+import { liveCount } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Database, Found, Listed, Written } from '../../node/requests.js'
 import { isBytes } from '../../realms.js'
@@ -20,20 +19,17 @@ import {
   withCallback,
 } from '../buckets.js'
 import { auditedName } from '../http/audit.js'
-import { digestText } from '../http/representation.js'
-import { asText } from '../http/request.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import {
-  attributesOf,
   contextOf,
   expiresAt,
   featuresOf,
   latestExpiryMs,
   REPLACE_WITH_CONTEXT,
-  versionsOf,
   writeRequest,
 } from '../values.js'
+import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import {
   attributesField,
   bucketField,
@@ -51,15 +47,24 @@ import {
   ttlField,
   valueField,
 } from './fields.js'
+import type { SocketWatches } from './watches.js'
 
-/** Undefined fields are left out when it is encoded. */
-export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
+/** What an operation knows of its connection. */
+export interface Link {
+  /** The client's address, for the audit log. */
+  readonly from: string | null
+  readonly watches?: SocketWatches
+}
+
+/** For a request that has succeeded and is not answered. */
+export const NO_ANSWER: Answer = { status: 'none' }
 
 export interface OpContext {
   readonly server: ServerState
   readonly caller: Caller
   readonly fields: Fields
   readonly startMs: number
+  readonly link: Link
   /** Called once, possibly before the request's function returns. */
   readonly answer: (answer: Answer) => void
 }
@@ -144,6 +149,17 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
       run: buckets,
     },
   ],
+  [
+    'watch',
+    {
+      operation: 'watch',
+      needs: 'read',
+      fields: fieldsOf('bucket', 'key', 'prefix', 'cursor', 'initial', 'window'),
+      run: watch,
+    },
+  ],
+  ['unwatch', { operation: 'other', needs: 'nothing', fields: fieldsOf('watch'), run: unwatch }],
+  ['credit', { operation: 'other', needs: 'nothing', fields: fieldsOf('bytes'), run: credit }],
   ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
   [
     'ping',
@@ -157,20 +173,6 @@ export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token'), run: authenticate }],
 ])
 
-/** Reserved for a later version. They get their own error message. */
-const LATER: ReadonlySet<unknown> = new Set(['watch', 'unwatch'])
-
-export function isWrite(op: unknown): boolean {
-  return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
-}
-
-/** An error answer. A failed write says whether it may have happened. */
-export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
-  const { sentence, mayBeWritten } = ERRORS[code]
-  const written = isWrite(op) ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
-  return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
-}
-
 function quoted(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : typeof value
 }
@@ -178,7 +180,6 @@ function quoted(value: unknown): string {
 function opOf({ op }: Fields): Op {
   const known = typeof op === 'string' ? OPS.get(op) : undefined
   if (known !== undefined) return known
-  if (LATER.has(op)) throw new RotundaError('BAD_PARAM', `The op ${op} is not there in this version.`)
   throw new RotundaError(
     'BAD_PARAM',
     op === undefined
@@ -195,20 +196,20 @@ function refuseUnknown(fields: Fields, known: ReadonlySet<string>): void {
   }
 }
 
-/** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. `from`: the client's address. */
+/** Carries out one request. `answer` is called once; whatever goes wrong becomes an answer too. */
 export function perform(
   server: ServerState,
   caller: Caller,
   fields: Fields,
   answer: (answer: Answer) => void,
-  from: string | null = null,
+  link: Link,
 ): void {
   const startMs = server.clock.monotonicMs()
   let operation: Operation = 'other'
   const answerOnce = (given: Answer): void => {
     const status = given.status === 'error' ? ERRORS[given.code as ErrorCode].status : 200
     server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
-    if (operation === 'clear') auditClear(server, caller, from, fields, given)
+    if (operation === 'clear') auditClear(server, caller, link.from, fields, given)
     answer(given)
   }
   try {
@@ -217,9 +218,9 @@ export function perform(
     operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     refuseUnknown(fields, op.fields)
     if (!server.access.isOpenTo(caller.certificate)) authorize(server, caller, op, fields)
-    op.run({ server, caller, fields, startMs, answer: answerOnce })
+    op.run({ server, caller, fields, startMs, link, answer: answerOnce })
   } catch (error) {
-    answerOnce(thrown(server, fields, error))
+    answerOnce(thrown(server, fields.op, error))
   }
 }
 
@@ -249,14 +250,6 @@ function authenticate({ server, caller, fields, answer }: OpContext): void {
   )
 }
 
-function thrown(server: ServerState, { op }: Fields, error: unknown): Answer {
-  if (error instanceof RotundaError) return errorAnswer(op, error)
-  const requestId = server.requestId()
-  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-  server.log.error('request-failed', { requestId, operation: String(op), reason })
-  return { ...errorAnswer(op, { code: 'INTERNAL' }), requestId }
-}
-
 /** Takes an in-flight slot, calls the database, and answers with the result of `then` or with the failure. */
 function ask<Outcome extends { readonly status: 'ok' }>(
   { server, fields, answer }: OpContext,
@@ -276,7 +269,7 @@ function ask<Outcome extends { readonly status: 'ok' }>(
     try {
       given = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
     } catch (error) {
-      given = thrown(server, fields, error)
+      given = thrown(server, fields.op, error)
     }
     answer(given)
   })
@@ -294,51 +287,6 @@ function get(call: OpContext): void {
     (done) => server.database.get(read, done),
     ({ object, fastest }) => versionsAnswer(server, bucket, key, object, fastest, showsValues),
   )
-}
-
-/** Live versions with the context that covers them. */
-function versionsAnswer(
-  server: ServerState,
-  bucket: Uint8Array,
-  key: Uint8Array,
-  object: Uint8Array | undefined,
-  fastest: string,
-  showsValues: boolean,
-): Answer {
-  if (object === undefined || object.length === 0) return { status: 'missing' }
-  const { live, context: seen } = versionsOf(object)
-  const context = server.tokens.seal('context', bucket, key, fastest, seen)
-  if (live.length === 0) return { status: 'missing', context }
-  const status = live.length === 1 ? 'value' : 'siblings'
-  const etag = digestText(object)
-  return showsValues ? { status, context, etag, versions: live.map(versionOf) } : { status, context, etag }
-}
-
-function versionOf(sibling: Sibling): Record<string, unknown> {
-  const { contentType, contentEncoding, meta } = attributesOf(sibling)
-  return {
-    value: sibling.value,
-    contentType: contentType === '' ? DEFAULT_CONTENT_TYPE : asText(contentType),
-    contentEncoding: contentEncoding === '' ? undefined : asText(contentEncoding),
-    meta: Object.fromEntries(meta.map(([name, text]) => [name, asText(text)])),
-    writtenAt: isoTime(sibling.wallMs),
-    expiresAt: expiresAt(sibling.expiryMs),
-  }
-}
-
-let lastWallMs = Number.NaN
-let lastTime = ''
-
-/**
- * Caches the last result, because values that are read together were often written together, and keys are read
- * repeatedly.
- */
-function isoTime(wallMs: number): string {
-  if (wallMs !== lastWallMs) {
-    lastTime = new Date(wallMs).toISOString()
-    lastWallMs = wallMs
-  }
-  return lastTime
 }
 
 /** A put or a delete. `perform` has refused a delete that has any of the fields of a put. */
@@ -479,10 +427,31 @@ function auditClear(
   server.audit.record(act, Boolean(fields.cursor))
 }
 
-/** Text where the key is UTF-8. */
-function textOrBytes(key: Uint8Array): string | Uint8Array {
-  const buffer = Buffer.from(key.buffer, key.byteOffset, key.length)
-  return isUtf8(buffer) ? buffer.toString('utf8') : key
+function watch({ caller, fields, link, answer }: OpContext): void {
+  const exact = (fields.key ?? undefined) !== undefined
+  if (exact && (fields.prefix ?? undefined) !== undefined)
+    throw new RotundaError('BAD_PARAM', 'A watch takes a key or a prefix, not both.')
+  const query = {
+    bucket: bucketField(fields),
+    prefix: exact ? keyField(fields) : prefixField(fields),
+    exact,
+    initial: flagField(fields, 'initial', true),
+    cursor: textField(fields, 'cursor'),
+  }
+  const window = numberField(fields, 'window', 1, Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
+  if (link.watches === undefined) throw new RotundaError('BAD_PARAM', 'A watch needs a connection.')
+  link.watches.begin(fields.id as number, caller, query, window)
+  answer(NO_ANSWER)
+}
+
+function unwatch({ fields, link, answer }: OpContext): void {
+  link.watches?.end(numberField(fields, 'watch', 0, Number.MAX_SAFE_INTEGER, fields.id as number))
+  answer({ status: 'ok' })
+}
+
+function credit({ fields, link, answer }: OpContext): void {
+  link.watches?.credit(fields.id as number, numberField(fields, 'bytes', 1, Number.MAX_SAFE_INTEGER, 0))
+  answer(NO_ANSWER)
 }
 
 function topology({ server, answer }: OpContext): void {

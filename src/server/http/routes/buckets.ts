@@ -72,7 +72,7 @@ const PREFIX: UrlComponent = {
 }
 
 /** The bytes that listed keys begin with: percent-encoded UTF-8, or base64url on a kv64 path. */
-function prefixIn(raw: string, base64: boolean): Uint8Array {
+export function prefixIn(raw: string, base64: boolean): Uint8Array {
   return base64
     ? decodeBase64urlComponent(raw, 0, raw.length, PREFIX)
     : decodePercent(raw, 0, raw.length, PREFIX)

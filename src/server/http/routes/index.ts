@@ -24,6 +24,7 @@ import { forHaproxy, showLive, showReady } from './health.js'
 import { showMetrics } from './metrics.js'
 import { listTokens, makeToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
+import { withWatch } from './watch.js'
 
 /** Answers requests to the WebSocket path that are not upgrades. */
 const askForUpgrade: Route = {
@@ -55,11 +56,14 @@ const showOpenapi = defineRoute({
   },
 })
 
+const getOrWatch = withWatch(getValue, true)
+const listOrWatch = withWatch(listKeys, false)
+
 const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
-  [VALUE_PATH]: [getValue, putValue, deleteValue, touchValue],
-  [VALUE64_PATH]: [getValue, putValue, deleteValue, touchValue],
-  [BUCKET_PATH]: [listKeys],
-  [BUCKET64_PATH]: [listKeys],
+  [VALUE_PATH]: [getOrWatch, putValue, deleteValue, touchValue],
+  [VALUE64_PATH]: [getOrWatch, putValue, deleteValue, touchValue],
+  [BUCKET_PATH]: [listOrWatch],
+  [BUCKET64_PATH]: [listOrWatch],
   [EXPLAIN_PATH]: [explainKey],
   '/v1/buckets': [listBuckets],
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],

@@ -1,0 +1,72 @@
+/**
+ * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The reader
+ * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
+ */
+import type { Change } from './topic.js'
+
+/** The memory of all backlogs of a node. A change counts once, however many of them hold it. */
+export interface BacklogMemory {
+  bytes: number
+}
+
+/** What a place in a backlog costs. */
+const PLACE_BYTES = 64
+
+function sizeOf({ key, object }: Change): number {
+  return 2 * key.length + (object?.length ?? 0)
+}
+
+export class Backlog {
+  /** Of the waiting changes and the batch. */
+  bytes = 0
+  readonly #memory: BacklogMemory
+  #waiting = new Map<string, Change>()
+  #batch: (Change | undefined)[] = []
+  #taken = 0
+
+  constructor(memory: BacklogMemory) {
+    this.#memory = memory
+  }
+
+  /** The number of changes that wait for the next batch. */
+  get waiting(): number {
+    return this.#waiting.size
+  }
+
+  add(change: Change): void {
+    const before = this.#waiting.get(change.name)
+    this.#waiting.set(change.name, change)
+    this.#count(change, 1)
+    if (before !== undefined) this.#count(before, -1)
+  }
+
+  /** Call it only when the batch is used up. */
+  beginBatch(): void {
+    this.#batch = [...this.#waiting.values()]
+    this.#taken = 0
+    this.#waiting = new Map()
+  }
+
+  /** The next change of the batch. */
+  take(): Change | undefined {
+    const change = this.#batch[this.#taken]
+    if (change === undefined) return undefined
+    this.#batch[this.#taken++] = undefined
+    this.#count(change, -1)
+    return change
+  }
+
+  clear(): void {
+    while (this.take() !== undefined);
+    this.beginBatch()
+    while (this.take() !== undefined);
+  }
+
+  #count(change: Change, by: 1 | -1): void {
+    const size = sizeOf(change)
+    const isShared = change.holders > (by === 1 ? 0 : 1)
+    change.holders += by
+    this.bytes += by * (size + PLACE_BYTES)
+    this.#memory.bytes += by * (isShared ? PLACE_BYTES : size + PLACE_BYTES)
+  }
+}

@@ -1,0 +1,304 @@
+/**
+ * A replica's side of watches. It logs the keys that it commits, and tells the nodes that have subscribed to them. It
+ * also answers what has changed since a position, and which rows a range has.
+ *
+ * Replicas tell, and not coordinators: a coordinator may die right after its acknowledgement, and hints, repair and
+ * transfers have none. Dropped rows are not told. Tombstone GC changes nothing that a read shows, and a watch that
+ * missed the tombstone finds its key in the log and reads that it is gone.
+ *
+ * A subscription lives as long as its connection.
+ */
+import { empty } from '../../fifo.js'
+import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
+import type { KeyCommit } from '../../protocol/replica/key-queues.js'
+import { ChangeLog } from '../../protocol/watch/change-log.js'
+import { tagOf } from '../../protocol/watch/cursor.js'
+import { RangeIndex } from '../../protocol/watch/ranges.js'
+import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import {
+  type ChangeNotice,
+  type KeyRange,
+  type Message,
+  ReplicaStatus,
+  type WatchReplay,
+  type WatchRows,
+  type WatchScan,
+  type WatchSubscribe,
+} from '../../wire/messages.js'
+import { RECORDS } from '../records.js'
+import { type Replica, readEach } from '../replica/replica.js'
+import type { Outbox } from '../requests/outbox.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { Started } from '../startup.js'
+import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import { ExpiryNotices } from './expiry-notices.js'
+
+export interface PublisherDeps {
+  readonly clock: Clock
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly replica: Replica
+  readonly outbox: Pick<Outbox, 'isCongested'>
+  readonly changeLogBytes: number
+  /** Larger objects are told by their digest. */
+  readonly inlineObjectBytes: number
+  reply(to: string, message: Message): void
+}
+
+interface Subscription {
+  readonly id: number
+  readonly peer: Subscriber
+  readonly range: KeyRange
+  /** The number of its next batch, and the position that its last one gave. */
+  number: number
+  toldSeq: number
+  notices: ChangeNotice[]
+}
+
+interface Subscriber {
+  readonly id: string
+  readonly subscriptions: Map<number, Subscription>
+  /** Bytes of notices that were queued since its connection became congested. */
+  queuedBytes: number
+}
+
+/** How often subscriptions without changes learn how far the log has come, so that their cursors stay young. */
+const POSITIONS_EVERY_MS = 2_000
+const NOTHING = new Uint8Array(0)
+
+export class Publisher implements Service {
+  readonly handlers: MessageHandlers = {
+    watchSubscribe: (from, message) => this.#subscribe(from, message),
+    watchCancel: (from, { id }) => this.#remove(this.#subscribers.get(from)?.subscriptions.get(id)),
+    watchReplay: (from, message) => this.#replay(from, message),
+    watchScan: (from, message) => this.#scan(from, message),
+  }
+  readonly #deps: PublisherDeps
+  readonly #subscribers = new Map<string, Subscriber>()
+  readonly #index = new RangeIndex<Subscription>()
+  readonly #found: Subscription[] = []
+  /** The subscriptions that have notices to send. */
+  #pending: Subscription[] = []
+  #log: ChangeLog
+  /** Undefined until a watch has used this member. Till then there is no cursor to serve. */
+  #expiry: ExpiryNotices | undefined
+  #positionsDueMs = 0
+
+  constructor(deps: PublisherDeps, { own, report, hasRows, changeLog: saved }: Started) {
+    this.#deps = deps
+    const id = tagOf(`${own.session} ${own.incarnation}`)
+    const isIntact = report.lost === 'nothing'
+    const isFirst = isIntact && !hasRows && own.boot === report.boot
+    const resumed =
+      saved !== undefined && isIntact && report.clean ? this.#resume(id, saved, report.boot) : undefined
+    this.#log = resumed ?? new ChangeLog(id, deps.changeLogBytes, isFirst)
+  }
+
+  get subscriptions(): number {
+    let sum = 0
+    for (const { subscriptions } of this.#subscribers.values()) sum += subscriptions.size
+    return sum
+  }
+
+  /** Called with rows that reads can see now. */
+  committed(commits: readonly KeyCommit[]): void {
+    for (const { rowKey, row, endMs } of commits) {
+      if (row === undefined) continue
+      this.#changed(rowKey, row)
+      this.#expiry?.committed(rowKey, endMs)
+    }
+    this.#flush()
+  }
+
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind !== 'lost') return
+    for (const subscription of this.#subscribers.get(to)?.subscriptions.values() ?? [])
+      this.#remove(subscription)
+  }
+
+  /** Rows may have come or gone without a commit. No position holds for the new log. */
+  reopened({ incarnation }: ReopenReport): void {
+    const { membership, changeLogBytes } = this.#deps
+    this.#log = new ChangeLog(tagOf(`${membership.own.session} ${incarnation}`), changeLogBytes, false)
+    for (const subscriber of [...this.#subscribers.values()]) this.#drop(subscriber)
+  }
+
+  tick(nowMs: number): void {
+    this.#expiry?.tick((rowKey) => this.#changed(rowKey, undefined))
+    this.#flush()
+    if (nowMs < this.#positionsDueMs) return
+    this.#positionsDueMs = nowMs + POSITIONS_EVERY_MS
+    const { seq } = this.#log.head
+    for (const { subscriptions } of this.#subscribers.values())
+      for (const subscription of subscriptions.values())
+        if (!subscription.range.exact && subscription.toldSeq < seq) this.#send(subscription)
+  }
+
+  /** Saves the log for the next start. No further row may be submitted. */
+  save(done: () => void): void {
+    const { guard } = this.#deps
+    const expiry = this.#expiry
+    if (expiry === undefined || guard.state !== 'open') return done()
+    // This write completes after all queued rows.
+    guard.write([{ type: 'system', name: RECORDS.changeLog, value: undefined }], (fault) => {
+      if (fault !== undefined) return done()
+      const writer = new ByteWriter()
+      writer.u53(guard.boot)
+      writer.u53(expiry.toldUpToMs)
+      this.#log.save(writer, limits.savedChangeLogBytes)
+      guard.write([{ type: 'system', name: RECORDS.changeLog, value: writer.take() }], () => done())
+    })
+  }
+
+  /** Undefined if the record is malformed, or another run came between, perhaps of a build without the log. */
+  #resume(id: number, saved: Uint8Array, boot: number): ChangeLog | undefined {
+    try {
+      const reader = new ByteReader(saved)
+      if (reader.u53() !== boot - 1) return undefined
+      const toldUpToMs = reader.u53()
+      const log = ChangeLog.resume(id, this.#deps.changeLogBytes, reader)
+      this.#expiry = new ExpiryNotices(this.#deps, toldUpToMs)
+      return log
+    } catch (error) {
+      if (error instanceof WireError) return undefined
+      throw error
+    }
+  }
+
+  /** Without a row, a value of the key has expired. */
+  #changed(rowKey: Uint8Array, row: Uint8Array | undefined): void {
+    this.#log.append(rowKey)
+    if (this.#subscribers.size === 0) return
+    this.#index.find(rowKey, this.#found)
+    if (this.#found.length === 0) return
+    const notice = this.#noticeOf(rowKey, row)
+    for (const subscription of this.#found)
+      if (subscription.notices.push(notice) === 1) this.#pending.push(subscription)
+    empty(this.#found)
+  }
+
+  #noticeOf(rowKey: Uint8Array, row: Uint8Array | undefined): ChangeNotice {
+    if (row === undefined) return { rowKey, kind: 'expired', bytes: NOTHING }
+    const object = rowObject(row)
+    // A row that was written over an unreadable one may lack versions, so the subscriber has to read the key.
+    const isWhole = (rowFlags(row) & ROW_FLAGS.INCOMPLETE) === 0
+    return isWhole && object.length <= this.#deps.inlineObjectBytes
+      ? { rowKey, kind: 'object', bytes: object }
+      : { rowKey, kind: 'digest', bytes: digestOf(object) }
+  }
+
+  #flush(): void {
+    if (this.#pending.length === 0) return
+    const pending = this.#pending
+    this.#pending = []
+    for (const subscription of pending) this.#send(subscription)
+  }
+
+  #send(subscription: Subscription): void {
+    const { outbox, membership, reply } = this.#deps
+    const { id, peer, notices } = subscription
+    if (!peer.subscriptions.has(id)) return
+    peer.queuedBytes = outbox.isCongested(peer.id) ? peer.queuedBytes + bytesOf(notices) : 0
+    if (peer.queuedBytes > limits.watchNoticeBytesWaiting) return this.#drop(peer)
+    const upTo = this.#log.head
+    subscription.notices = []
+    subscription.toldSeq = upTo.seq
+    const { incomplete } = membership.own
+    reply(peer.id, { type: 'watchChanges', id, number: subscription.number++, upTo, incomplete, notices })
+  }
+
+  #subscribe(from: string, { id, range: { bucket, prefix, exact } }: WatchSubscribe): void {
+    const peer = this.#subscribers.get(from) ?? { id: from, subscriptions: new Map(), queuedBytes: 0 }
+    if (peer.subscriptions.has(id)) return
+    if (peer.subscriptions.size >= limits.watches) return this.#deps.reply(from, { type: 'watchDropped', id })
+    this.#expiry ??= new ExpiryNotices(this.#deps, this.#deps.clock.wallMs())
+    // Copies: the subscription outlives the frame.
+    const range = { bucket: Buffer.from(bucket), prefix: Buffer.from(prefix), exact }
+    const subscription = { id, peer, range, number: 0, toldSeq: 0, notices: [] }
+    this.#subscribers.set(from, peer)
+    peer.subscriptions.set(id, subscription)
+    this.#index.add(subscription)
+    this.#send(subscription)
+  }
+
+  #remove(subscription: Subscription | undefined): void {
+    if (subscription === undefined) return
+    const { id, peer } = subscription
+    this.#index.delete(subscription)
+    peer.subscriptions.delete(id)
+    if (peer.subscriptions.size === 0) this.#subscribers.delete(peer.id)
+  }
+
+  /** The subscriber will subscribe again, and replay what it missed. */
+  #drop(peer: Subscriber): void {
+    for (const subscription of [...peer.subscriptions.values()]) {
+      this.#remove(subscription)
+      this.#deps.reply(peer.id, { type: 'watchDropped', id: subscription.id })
+    }
+  }
+
+  #replay(asker: string, { id, range, from }: WatchReplay): void {
+    const found = this.#log.replay(range, from, limits.watchPageKeys)
+    const { upTo, keys } = found ?? { upTo: this.#log.head, keys: [] }
+    this.#deps.reply(asker, { type: 'watchReplayed', id, isLost: found === undefined, upTo, keys })
+  }
+
+  #scan(asker: string, { id, ring, range: { bucket, prefix }, after, maxBytes }: WatchScan): void {
+    const { guard, membership, reply } = this.#deps
+    const answer = (fields: Partial<WatchRows> & Pick<WatchRows, 'status'>) =>
+      reply(asker, {
+        type: 'watchRows',
+        id,
+        incomplete: true,
+        last: NOTHING,
+        rows: [],
+        state: NOTHING,
+        ...fields,
+      })
+    const isStale = () => !sameDigest(ring, membership.ring.digest)
+    const refuseStale = () => answer({ status: ReplicaStatus.stale, state: membership.encoded })
+    if (isStale()) return refuseStale()
+    const start = after.length > 0 ? { after } : {}
+    guard.scanIndex(
+      { bucket, prefix, ...start, maxRows: limits.watchPageKeys },
+      ({ keys, next, ...page }) => {
+        // A page that goes on but shows no key does not tell how far it reaches.
+        if (page.failed || (next !== undefined && keys.length === 0))
+          return answer({ status: ReplicaStatus.unavailable })
+        const rowKeys = keys.map((key) => makeRowKey(bucket, key))
+        const rows: WatchRows['rows'][number][] = []
+        let [read, bytes, incomplete] = [0, 0, page.damaged]
+        readEach(this.#deps, rowKeys, {
+          kind: 'scan',
+          each: ({ object, known, ...row }, index) => {
+            if (object !== undefined) rows.push({ rowKey: rowKeys[index]!, object })
+            incomplete ||= row.incomplete || !known
+            read++
+            bytes += object?.length ?? 0
+            return bytes < Math.min(maxBytes, limits.watchPageBytes)
+          },
+          done: () => {
+            // Under a newer ring, rows may have been dropped meanwhile.
+            if (isStale()) return refuseStale()
+            const last = read < keys.length || next !== undefined ? keys[read - 1]! : NOTHING
+            answer({
+              status: ReplicaStatus.ok,
+              incomplete: incomplete || membership.own.incomplete,
+              last,
+              rows,
+            })
+          },
+        })
+      },
+    )
+  }
+}
+
+/** With an allowance for the message itself. */
+function bytesOf(notices: readonly ChangeNotice[]): number {
+  return notices.reduce((sum, { rowKey, bytes }) => sum + rowKey.length + bytes.length, 64)
+}

@@ -1,0 +1,343 @@
+/**
+ * The reads that watches need: one key, a page of a prefix, and a page of the keys that have changed since a cursor.
+ * They are strict quorum reads. With a sloppy one, a fallback's "missing" would show a key as deleted, and no replica
+ * would ever correct that.
+ */
+import { Fifo } from '../../fifo.js'
+import { checkObject, makeRowKey, splitRowKey } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Scheduler } from '../../ports/scheduler.js'
+import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
+import type { Effect, Input } from '../../protocol/effects.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import type { Ring } from '../../protocol/membership/ring.js'
+import { joined } from '../../protocol/watch/changed-keys.js'
+import { nameOfRow } from '../../protocol/watch/ranges.js'
+import {
+  type KeyRange,
+  type LogPosition,
+  type Message,
+  ReplicaStatus,
+  type WatchReplayed,
+  type WatchRows,
+} from '../../wire/messages.js'
+import type { Conversations } from '../requests/conversations.js'
+import type { Coordinator } from '../requests/coordinator.js'
+import type { PeerUnavailable, Service } from '../service.js'
+
+export interface ReaderDeps {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly membership: Membership
+  readonly coordinator: Coordinator
+  readonly conversations: Conversations
+  /** False if the member runs a build without watches. */
+  hasWatches(member: string): boolean
+  perform(effect: Effect & { kind: 'send' | 'learn' }): void
+}
+
+export interface KeyRead {
+  readonly object: Uint8Array | undefined
+  /** A majority of the owners has answered. */
+  readonly isQuorum: boolean
+}
+
+export interface Row {
+  readonly rowKey: Uint8Array
+  readonly object: Uint8Array | undefined
+}
+
+/** `failed`: too few members have answered. `lost`: one of them has forgotten what was asked. */
+export type Page<Item = Row> =
+  | { readonly status: 'failed' | 'lost' }
+  | {
+      readonly status: 'ok'
+      readonly items: readonly Item[]
+      /** Of a scan: the key after which the next page begins, if there is one. */
+      readonly next?: Uint8Array | undefined
+      /** Of a replay: how far it has come in each member's log. */
+      readonly upTo?: ReadonlyMap<string, LogPosition>
+    }
+
+interface Question {
+  readonly awaited: Set<string>
+  readonly answers: Map<string, Message>
+  readonly deadlineMs: number
+  readonly done: (answers: ReadonlyMap<string, Message>) => void
+}
+
+const FAILED: Page = { status: 'failed' }
+/** Keys that a replay reads at a time. The first step is smaller, because their size is unknown. */
+const FIRST_KEYS = 4
+const STEP_KEYS = 64
+
+export class WatchReader implements Service {
+  /** Quorum reads since the start. */
+  reads = 0
+  readonly #deps: ReaderDeps
+  readonly #questions = new Map<number, Question>()
+  readonly #keyJobs: Jobs
+  readonly #pageJobs: Jobs
+
+  constructor(deps: ReaderDeps) {
+    this.#deps = deps
+    this.#keyJobs = new Jobs(deps.scheduler, limits.bulkConcurrency)
+    this.#pageJobs = new Jobs(deps.scheduler, limits.watchPagesAtOnce)
+  }
+
+  /** Reads a key when its turn has come, if `begins` then returns true. */
+  key(rowKey: Uint8Array, begins: () => boolean, done: (read: KeyRead) => void): void {
+    this.#keyJobs.add(begins, (finish) => this.#readKey(rowKey, finish(done)))
+  }
+
+  /** The rows after the key `after`; an exact range has one page. `begins` is as for `key`. */
+  scan(range: KeyRange, after: Uint8Array, begins: () => boolean, done: (page: Page) => void): void {
+    if (!range.exact) return this.#pageJobs.add(begins, (finish) => this.#scan(range, after, finish(done)))
+    const rowKey = makeRowKey(range.bucket, range.prefix)
+    this.key(rowKey, begins, ({ object, isQuorum }) =>
+      done(isQuorum ? { status: 'ok', items: [{ rowKey, object }] } : FAILED),
+    )
+  }
+
+  /** The present states of keys that these members have changed after these positions. */
+  replay(
+    range: KeyRange,
+    from: ReadonlyMap<string, LogPosition>,
+    begins: () => boolean,
+    done: (page: Page) => void,
+  ): void {
+    this.#pageJobs.add(begins, (finish) =>
+      this.#ask(
+        [...from.keys()],
+        (id, member) => ({ type: 'watchReplay', id, range, from: from.get(member)! }),
+        (answers) => this.#readChanged(ofType(answers, 'watchReplayed'), finish(done)),
+      ),
+    )
+  }
+
+  owns(id: number): boolean {
+    return this.#questions.has(id)
+  }
+
+  step(id: number, input: Input): void {
+    if (input.kind === 'answer') this.#heard(id, input.from, input.message)
+    else if (input.kind === 'unsent') this.#heard(id, input.to, undefined)
+  }
+
+  away({ to }: PeerUnavailable): void {
+    for (const id of [...this.#questions.keys()]) this.#heard(id, to, undefined)
+  }
+
+  tick(nowMs: number): void {
+    for (const [id, { awaited, deadlineMs }] of [...this.#questions])
+      if (nowMs >= deadlineMs) for (const member of [...awaited]) this.#heard(id, member, undefined)
+  }
+
+  /**
+   * If the quorum read fails, all holders are asked for what they have. So they are while the partition moves: a
+   * write may have reached only the new owners, which reads do not ask yet, and those will not tell of it again.
+   */
+  #readKey(rowKey: Uint8Array, done: (read: KeyRead) => void): void {
+    const { clock, coordinator, conversations, membership } = this.#deps
+    const order = {
+      rowKey,
+      r: 'quorum',
+      sloppy: false,
+      deadlineMs: this.#deadlineMs,
+      forwarded: false,
+    } as const
+    this.reads++
+    coordinator.read(order, (outcome) => {
+      const isQuorum = outcome.status === 'ok'
+      const object = isQuorum ? outcome.object : undefined
+      const { ring, owners, holders = owners } = coordinator.placement(rowKey)
+      const isEnough = isQuorum ? holders.length === owners.length : outcome.code === 'OVERLOADED'
+      if (isEnough) return done({ object, isQuorum })
+      const all = { ring, owners: holders, beyond: [] }
+      const machine = new ExplainMachine(
+        conversations.nextId(),
+        membership.self,
+        rowKey,
+        all,
+        this.#deadlineMs,
+      )
+      conversations.begin(machine, clock.monotonicMs(), (answers) => {
+        const held = (answers as readonly ReplicaAnswer[]).map((answer) => answer.object)
+        done({ object: held.filter(isValid).reduce(joined, object), isQuorum })
+      })
+    })
+  }
+
+  /** Merges the rows of all members, up to where the shortest unfinished answer ends. */
+  #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
+    const { ring } = this.#deps.membership
+    const maxBytes = Math.ceil((limits.watchPageBytes * ring.n) / ring.members.length)
+    const question = (id: number) =>
+      ({ type: 'watchScan', id, ring: ring.digest, range, after, maxBytes }) as const
+    this.#ask(ring.members, question, (answers) => {
+      const pages = ofType(answers, 'watchRows')
+      for (const [from, { status, state }] of pages) {
+        if (status === ReplicaStatus.stale)
+          this.#deps.perform({ kind: 'learn', conversation: 0, from, state })
+        if (status !== ReplicaStatus.ok) pages.delete(from)
+      }
+      const hasQuorum = hasMajorities(ring, (member) => pages.get(member)?.incomplete === false)
+      done(hasQuorum ? mergePages([...pages.values()]) : FAILED)
+    })
+  }
+
+  /** Reads the keys in the order of their changes until the page is full. A log is covered up to its first unread key. */
+  #readChanged(logs: ReadonlyMap<string, WatchReplayed>, done: (page: Page) => void): void {
+    if (logs.size === 0) return done(FAILED)
+    if ([...logs.values()].some(({ isLost }) => isLost)) return done({ status: 'lost' })
+    const changed = [...logs.values()].flatMap(({ keys }) =>
+      keys.map(({ rowKey }, rank) => ({ rowKey, rank })),
+    )
+    changed.sort((one, other) => one.rank - other.rank)
+    const unread = new Map(changed.map(({ rowKey }) => [nameOfRow(rowKey), Buffer.from(rowKey)]))
+    const waiting = [...unread.values()]
+    const items: Row[] = []
+    let [bytes, hasFailed] = [0, false]
+    const step = (count: number): void => {
+      const rowKeys = bytes >= limits.watchPageBytes ? [] : waiting.splice(0, count)
+      if (rowKeys.length === 0) return done({ status: 'ok', items, upTo: covered(logs, unread) })
+      let left = rowKeys.length
+      for (const rowKey of rowKeys)
+        this.key(rowKey, always, ({ object, isQuorum }) => {
+          hasFailed ||= !isQuorum
+          unread.delete(nameOfRow(rowKey))
+          items.push({ rowKey, object })
+          bytes += object?.length ?? 0
+          if (--left > 0) return
+          if (hasFailed) return done(FAILED)
+          step(Math.min(STEP_KEYS, Math.ceil((limits.watchPageBytes * items.length) / Math.max(1, bytes))))
+        })
+    }
+    step(FIRST_KEYS)
+  }
+
+  get #deadlineMs(): number {
+    return this.#deps.clock.monotonicMs() + limits.defaultTimeoutMs
+  }
+
+  /** Calls `done` when each member has answered or cannot be expected to. */
+  #ask(
+    members: readonly string[],
+    make: (id: number, member: string) => Message,
+    done: Question['done'],
+  ): void {
+    const { conversations, hasWatches, perform } = this.#deps
+    const id = conversations.nextId()
+    this.#questions.set(id, {
+      awaited: new Set(members),
+      answers: new Map(),
+      deadlineMs: this.#deadlineMs,
+      done,
+    })
+    for (const to of members) {
+      if (hasWatches(to)) perform({ kind: 'send', conversation: id, to, message: make(id, to) })
+      else this.#heard(id, to, undefined)
+    }
+  }
+
+  #heard(id: number, member: string, answer: Message | undefined): void {
+    const question = this.#questions.get(id)
+    if (!question?.awaited.delete(member)) return
+    if (answer !== undefined) question.answers.set(member, answer)
+    if (question.awaited.size > 0) return
+    this.#questions.delete(id)
+    question.done(question.answers)
+  }
+}
+
+/** True if a majority of the owners of every partition is there. */
+export function hasMajorities({ members, owners }: Ring, isThere: (member: string) => boolean): boolean {
+  return members.every(isThere) || owners.every((list) => list.filter(isThere).length >= quorum(list.length))
+}
+
+function always(): boolean {
+  return true
+}
+
+function isValid(object: Uint8Array | undefined): boolean {
+  return object !== undefined && checkObject(object) === 0
+}
+
+function ofType<Type extends Message['type']>(answers: ReadonlyMap<string, Message>, type: Type) {
+  return new Map([...answers].filter(([, answer]) => answer.type === type)) as Map<
+    string,
+    Message & { type: Type }
+  >
+}
+
+function mergePages(pages: readonly WatchRows[]): Page {
+  const [end] = pages.flatMap(({ last }) => (last.length > 0 ? [last] : [])).sort(Buffer.compare)
+  const rows = new Map<string, Row>()
+  for (const { rowKey, object } of pages.flatMap((page) => page.rows)) {
+    if (end !== undefined && Buffer.compare(splitRowKey(rowKey).key, end) > 0) continue
+    const name = nameOfRow(rowKey)
+    const known = rows.get(name)
+    if (known !== undefined) rows.set(name, { rowKey: known.rowKey, object: joined(known.object, object) })
+    // Copies: a view would keep a whole frame alive.
+    else if (isValid(object)) rows.set(name, { rowKey: Buffer.from(rowKey), object: Buffer.from(object) })
+  }
+  return {
+    status: 'ok',
+    items: [...rows.keys()].sort().map((name) => rows.get(name)!),
+    next: end && Buffer.from(end),
+  }
+}
+
+function covered(logs: ReadonlyMap<string, WatchReplayed>, unread: ReadonlyMap<string, unknown>) {
+  return new Map(
+    [...logs].map(([member, { upTo, keys }]) => {
+      const first = keys.find(({ rowKey }) => unread.has(nameOfRow(rowKey)))
+      return [member, first === undefined ? upTo : { log: upTo.log, seq: Math.max(0, first.seq - 1) }]
+    }),
+  )
+}
+
+/** Wraps a job's callback so that calling it frees the job's place. */
+type Finish = <Result>(done: (result: Result) => void) => (result: Result) => void
+
+/** Runs a few jobs at a time, in order, and never from within `add`. Watches and their open keys bound the queue. */
+class Jobs {
+  readonly #scheduler: Scheduler
+  readonly #waiting = new Fifo<{ readonly begins: () => boolean; readonly run: (finish: Finish) => void }>()
+  #free: number
+  #isScheduled = false
+
+  constructor(scheduler: Scheduler, atOnce: number) {
+    this.#scheduler = scheduler
+    this.#free = atOnce
+  }
+
+  add(begins: () => boolean, run: (finish: Finish) => void): void {
+    this.#waiting.push({ begins, run })
+    this.#schedule()
+  }
+
+  readonly #finish: Finish = (done) => (result) => {
+    this.#free++
+    this.#schedule()
+    done(result)
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#free === 0 || this.#waiting.length === 0) return
+    this.#isScheduled = true
+    this.#scheduler.afterTurn(() => {
+      this.#isScheduled = false
+      // Counted first, because a job may finish at once.
+      for (let left = this.#free; left > 0 && this.#waiting.length > 0; ) {
+        const { begins, run } = this.#waiting.shift()!
+        if (!begins()) continue
+        left--
+        this.#free--
+        run(this.#finish)
+      }
+    })
+  }
+}

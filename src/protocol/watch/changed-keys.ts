@@ -1,0 +1,234 @@
+/**
+ * Turns the notices of replicas into states to show, for one watched range.
+ *
+ * A key is *open* from a notice with news until a state has been shown that rests on a majority of its owners:
+ *
+ *     a majority has sent small objects   show their merge, which is a quorum read already
+ *     anything else, or it takes long     read at quorum, and show that merged with what was sent
+ *     the read finds no majority          show what there is, stay open, and read again later
+ *
+ * One replica's object is not enough: it may be older than a state that was shown and forgotten. With a majority the
+ * last state shown is the newest. Each of those owners holds the newest state already, or will commit it and tell.
+ *
+ * A key is remembered until all its holders have told the state that was shown, or for a second. That keeps the
+ * notice of the last replica from showing it again.
+ */
+import { digestOf, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import type { ChangeNotice } from '../../wire/messages.js'
+import { quorum } from '../coordinator/quorum.js'
+import type { Placement } from '../effects.js'
+import { nameOfRow } from './ranges.js'
+
+/** How long a notice waits for those of other owners. */
+const GATHER_MS = 50
+const RETRY_MS = 500
+const REMEMBER_MS = 1_000
+const CLOSED = Number.POSITIVE_INFINITY
+
+export interface ChangedKey {
+  readonly name: string
+  readonly rowKey: Uint8Array
+  /** The merge of all that was sent and read. */
+  object: Uint8Array | undefined
+  /** Owners that have sent a notice since the last state was shown. */
+  tellers: string[]
+  /** How many replicas have told exactly `object`. */
+  agreeing: number
+  /** Digests of objects that were told and are not known here. An empty one matches none. */
+  unknown: Uint8Array[]
+  /** The round of its oldest notice that is not shown yet, or CLOSED. */
+  round: number
+  /** The read under way: the round in which it began, and how many of `unknown` it covers. */
+  reading: { readonly round: number; readonly covers: number } | undefined
+  /** A replica has written it since it was last shown. Otherwise only time has passed. */
+  isWritten: boolean
+  /** When to read it if it is open, else when to forget it. */
+  dueMs: number
+  /** For the caller: the state that it showed last. */
+  shown: Uint8Array | undefined
+}
+
+export interface ChangedKeyEffect {
+  readonly kind: 'show' | 'read'
+  readonly key: ChangedKey
+  /** For `show`: see `ChangedKey.isWritten`. */
+  readonly isWritten: boolean
+}
+
+/** A notice and its circumstances. */
+export interface Told {
+  /** The replica, or '' if it does not count towards a quorum. */
+  readonly by: string
+  readonly notice: ChangeNotice
+  readonly placement: Placement
+}
+
+export class ChangedKeys {
+  readonly #keys = new Map<string, ChangedKey>()
+  #round = 0
+
+  get size(): number {
+    return this.#keys.size
+  }
+
+  /** Ends the current round of notices and returns its number. */
+  endRound(): number {
+    return this.#round++
+  }
+
+  /** True if all notices up to the end of this round have been shown. */
+  hasShown(round: number): boolean {
+    for (const key of this.#keys.values()) if (key.round <= round) return false
+    return true
+  }
+
+  /** False if the key was forgotten since an effect named it. */
+  has(key: ChangedKey): boolean {
+    return this.#keys.get(key.name) === key
+  }
+
+  /** What is remembered of this key. Notices that it covers are not shown again, so a new reader must be given it. */
+  objectOf(name: string): Uint8Array | undefined {
+    return this.#keys.get(name)?.object
+  }
+
+  tell({ by, notice, placement }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
+    const key = this.#keyOf(notice.rowKey)
+    const isNews =
+      notice.kind === 'object' ? this.#merge(key, notice.bytes, 1) : this.#compare(key, notice.bytes)
+    if (isNews) {
+      key.isWritten ||= notice.kind !== 'expired'
+      key.dueMs = key.round === CLOSED ? nowMs + GATHER_MS : Math.min(key.dueMs, nowMs + GATHER_MS)
+      key.round = Math.min(key.round, this.#round)
+    }
+    if (key.round !== CLOSED && key.reading === undefined) {
+      if (placement.owners.includes(by) && !key.tellers.includes(by)) key.tellers.push(by)
+      const hasQuorum = key.tellers.length >= quorum(placement.owners.length)
+      if (hasQuorum && key.unknown.length === 0) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
+      else if (hasQuorum || notice.kind === 'expired') this.#read(key, out)
+    }
+    const holders = placement.holders ?? placement.owners
+    if (key.round === CLOSED && key.agreeing >= holders.length) this.#keys.delete(key.name)
+  }
+
+  /** Takes the result of a `read` effect. `isQuorum`: a majority of the owners has answered. */
+  wasRead(
+    key: ChangedKey,
+    { object, isQuorum }: { readonly object: Uint8Array | undefined; readonly isQuorum: boolean },
+    nowMs: number,
+    out: ChangedKeyEffect[],
+  ): void {
+    const { reading, unknown } = key
+    if (reading === undefined || !this.has(key)) return
+    key.reading = undefined
+    if (object !== undefined) this.#merge(key, object, 0)
+    if (!isQuorum) {
+      key.dueMs = nowMs + RETRY_MS
+      if (key.object !== undefined) this.#show(key, key.round, key.dueMs, out)
+      return
+    }
+    const digest = unknown.length > 0 && key.object !== undefined ? digestOf(key.object) : undefined
+    const differs = (told: Uint8Array) => digest === undefined || Buffer.compare(told, digest) !== 0
+    key.agreeing += unknown.length - unknown.filter(differs).length
+    key.unknown = unknown.slice(reading.covers).filter(differs)
+    if (key.unknown.length === 0) return this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
+    this.#show(key, reading.round, nowMs, out)
+    this.#read(key, out)
+  }
+
+  /** Reads the keys that have waited too long, and forgets old ones. */
+  tick(nowMs: number, out: ChangedKeyEffect[]): void {
+    for (const key of this.#keys.values()) {
+      if (nowMs < key.dueMs || key.reading !== undefined) continue
+      if (key.round === CLOSED) this.#keys.delete(key.name)
+      else this.#read(key, out)
+    }
+  }
+
+  /** Forgets all objects, because a replica may have lost them. Open keys are read afresh. */
+  distrust(): void {
+    for (const { name, rowKey, round } of [...this.#keys.values()]) {
+      this.#keys.delete(name)
+      if (round !== CLOSED)
+        Object.assign(this.#keyOf(rowKey), { round, unknown: [NO_DIGEST], isWritten: true })
+    }
+  }
+
+  clear(): void {
+    this.#keys.clear()
+  }
+
+  #keyOf(rowKey: Uint8Array): ChangedKey {
+    const name = nameOfRow(rowKey)
+    const known = this.#keys.get(name)
+    if (known !== undefined) return known
+    const key: ChangedKey = {
+      name,
+      // Copies, here and below: a view would keep a whole frame alive.
+      rowKey: Buffer.from(rowKey),
+      object: undefined,
+      tellers: [],
+      agreeing: 0,
+      unknown: [],
+      round: CLOSED,
+      reading: undefined,
+      isWritten: false,
+      dueMs: 0,
+      shown: undefined,
+    }
+    this.#keys.set(name, key)
+    return key
+  }
+
+  /** True if the object adds something. `holders`: how many replicas it stands for. */
+  #merge(key: ChangedKey, object: Uint8Array, holders: number): boolean {
+    const before = key.object
+    if (before !== undefined && Buffer.compare(before, object) === 0) {
+      key.agreeing += holders
+      return false
+    }
+    const merged = before === undefined ? Buffer.from(object) : joined(before, object)!
+    if (before !== undefined && Buffer.compare(before, merged) === 0) return false
+    key.object = merged
+    key.agreeing = before === undefined || Buffer.compare(merged, object) === 0 ? holders : 0
+    return true
+  }
+
+  /** True unless the digest is that of the known object. */
+  #compare(key: ChangedKey, digest: Uint8Array): boolean {
+    if (digest.length > 0 && key.object !== undefined && Buffer.compare(digestOf(key.object), digest) === 0) {
+      key.agreeing++
+      return false
+    }
+    // Beyond a few, one that matches nothing stands for all.
+    if (key.unknown.length < MAX_UNKNOWN + (key.reading?.covers ?? 0)) key.unknown.push(Buffer.from(digest))
+    else key.unknown[key.unknown.length - 1] = NO_DIGEST
+    return true
+  }
+
+  #read(key: ChangedKey, out: ChangedKeyEffect[]): void {
+    key.unknown = key.unknown.slice(-MAX_UNKNOWN)
+    key.reading = { round: this.#round, covers: key.unknown.length }
+    out.push({ kind: 'read', key, isWritten: false })
+  }
+
+  #show(key: ChangedKey, round: number, dueMs: number, out: ChangedKeyEffect[]): void {
+    out.push({ kind: 'show', key, isWritten: key.isWritten })
+    key.round = round
+    key.dueMs = dueMs
+    key.tellers = []
+    if (round === CLOSED) key.isWritten = false
+  }
+}
+
+const MAX_UNKNOWN = 16
+const NO_DIGEST = new Uint8Array(0)
+
+/** The merge of two objects that may be absent. A malformed second one is left out. */
+export function joined(one: Uint8Array | undefined, other: Uint8Array | undefined): Uint8Array | undefined {
+  if (one === undefined || other === undefined) return one ?? other
+  if (Buffer.compare(one, other) === 0) return one
+  const out = Buffer.allocUnsafe(mergeObjectsBound(one, other))
+  const length = mergeObjects(one, other, out)
+  return length > 0 ? out.subarray(0, length) : one
+}

@@ -1,0 +1,82 @@
+/**
+ * Cursors of watches as bytes. The server signs them and binds them to their range.
+ *
+ *   one key   1 │ digest of the state that was shown (16)
+ *   prefix    2 │ settings (1) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
+ *
+ * A cursor travels in a header, so members are named by a hash of their id.
+ */
+import { DIGEST_BYTES, digestOf, liveCount } from '../../kernel/index.js'
+import type { LogPosition } from '../../wire/messages.js'
+
+const OF_KEY = 1
+const OF_PREFIX = 2
+const HEAD_BYTES = 4
+const NUMBER_BYTES = 6
+const MEMBER_BYTES = 3 * NUMBER_BYTES
+
+const NOT_FOUND = new Uint8Array(DIGEST_BYTES)
+
+/** All states without a value have the same cursor. */
+export function keyCursor(visible: Uint8Array | undefined): Buffer {
+  const digest = visible === undefined || liveCount(visible) === 0 ? NOT_FOUND : digestOf(visible)
+  return Buffer.concat([Buffer.of(OF_KEY), digest])
+}
+
+export function isKeyCursor(bytes: Uint8Array): boolean {
+  return bytes.length === 1 + DIGEST_BYTES && bytes[0] === OF_KEY
+}
+
+/** What a watch of a prefix has shown. */
+export interface Progress {
+  /** See `settingsOf`. */
+  readonly settings: number
+  /** By member: all its changes up to here were shown. A member that is not named starts at its beginning. */
+  readonly marks: Map<string, LogPosition>
+  /** While the first listing goes on: its last key so far, or empty. */
+  scannedTo: Uint8Array | undefined
+}
+
+/** The settings that change what a read shows, without any write. */
+export function settingsOf(copies: number, newest: boolean): number {
+  return copies * 2 + (newest ? 1 : 0)
+}
+
+export function encodeProgress({ settings, marks, scannedTo }: Progress): Buffer {
+  const bytes = Buffer.allocUnsafe(HEAD_BYTES + marks.size * MEMBER_BYTES + 1 + (scannedTo?.length ?? 0))
+  bytes[0] = OF_PREFIX
+  bytes[1] = settings
+  let at = bytes.writeUInt16BE(marks.size, 2)
+  for (const [member, { log, seq }] of marks)
+    for (const number of [tagOf(member), log, seq]) at = bytes.writeUIntBE(number, at, NUMBER_BYTES)
+  bytes[at] = scannedTo === undefined ? 0 : 1
+  if (scannedTo !== undefined) bytes.set(scannedTo, at + 1)
+  return bytes
+}
+
+/** Undefined if the bytes are no such cursor, or name a node that is not one of `members`. */
+export function decodeProgress(cursor: Uint8Array, members: readonly string[]): Progress | undefined {
+  const bytes = Buffer.from(cursor)
+  if (bytes.length <= HEAD_BYTES || bytes[0] !== OF_PREFIX) return undefined
+  const end = HEAD_BYTES + bytes.readUInt16BE(2) * MEMBER_BYTES
+  if (end >= bytes.length) return undefined
+  const byTag = new Map(members.map((member) => [tagOf(member), member]))
+  const marks = new Map<string, LogPosition>()
+  for (let at = HEAD_BYTES; at < end; at += MEMBER_BYTES) {
+    const number = (index: number) => bytes.readUIntBE(at + index * NUMBER_BYTES, NUMBER_BYTES)
+    const member = byTag.get(number(0))
+    if (member === undefined) return undefined
+    marks.set(member, { log: number(1), seq: number(2) })
+  }
+  return { settings: bytes[1]!, marks, scannedTo: bytes[end] === 0 ? undefined : bytes.subarray(end + 1) }
+}
+
+/** A 48-bit hash of a text, never 0. */
+export function tagOf(text: string): number {
+  let [high, low] = [0x811c9dc5, 0x9e3779b9]
+  for (let at = 0; at < text.length; at++) {
+    high = Math.imul(high ^ text.charCodeAt(at), 0x01000193)
+    low = Math.imul(low ^ (low >>> 15) ^ text.charCodeAt(at), 0x85ebca6b)
+  }
+  return (high >>> 16) * 2 ** 32 + (low >>> 0) || 1
+}

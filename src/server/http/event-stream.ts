@@ -1,0 +1,122 @@
+/** Responses that are streams of server-sent events (HTML standard, section 9.2). */
+import type { ErrorCode } from '../../errors.js'
+import { limits } from '../../limits.js'
+import { clearInterval, setInterval } from '../../real-timers.js'
+import { allowsOrigin } from '../access.js'
+import type { Exchange } from './exchange.js'
+import { preferenceFor } from './representation.js'
+import type { HeadFields } from './request.js'
+import type { HeaderList } from './types.js'
+
+export const EVENT_STREAM = 'text/event-stream'
+
+/** How soon an `EventSource` connects again. */
+const RETRY_MS = 1_000
+
+/** True if a GET asks for events by name. A wildcard does not. */
+export function asksForEvents(method: string | undefined, { accept }: HeadFields): boolean {
+  if (accept === undefined || method !== 'GET' || !/event-stream/i.test(accept)) return false
+  const { quality, precision } = preferenceFor(accept, EVENT_STREAM)
+  return quality > 0 && precision === 3
+}
+
+/** One event. JSON has no line breaks, so a user's text cannot begin another. */
+export function eventText(name: string, data: unknown, id?: string): string {
+  return `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data)}\n\n`
+}
+
+export interface EventSource {
+  /** The client has taken what was written. */
+  drained(): void
+  /** Called once, whoever has ended the stream. */
+  closed(): void
+}
+
+export class EventStream {
+  readonly #exchange: Exchange
+  readonly #source: EventSource
+  readonly #pings: NodeJS.Timeout
+  /** Bytes that the socket has not sent yet. They count against the server's limit. */
+  #unsent = 0
+  #stalledSinceMs = 0
+  #isOpen = true
+
+  /** Sends the head. The stream ends with an `error` event when the node stops. */
+  constructor(exchange: Exchange, source: EventSource) {
+    const { server, request, nodeResponse: response } = exchange
+    this.#exchange = exchange
+    this.#source = source
+    // No request can follow on this connection.
+    response.shouldKeepAlive = false
+    exchange.beginEvents(headersOf(exchange), `retry: ${RETRY_MS}\n\n`)
+    this.#pings = setInterval(() => this.#ping(), limits.eventStreamPingMs).unref()
+    server.eventStreams.add(this)
+    // A client that leaves may only half-close the connection, which the server allows.
+    request.socket.once('end', () => this.end(''))
+    request.socket.once('close', () => this.#close())
+  }
+
+  /** False while the client is behind. Wait for `drained` then. */
+  get hasRoom(): boolean {
+    return this.#isOpen && this.#exchange.server.hasRoomForChanges(this.#unsent)
+  }
+
+  write(text: string): void {
+    if (!this.#isOpen) return
+    const { server, nodeResponse: response } = this.#exchange
+    if (this.#unsent === 0) this.#stalledSinceMs = server.clock.monotonicMs()
+    this.#count(text.length)
+    response.write(text, () => {
+      if (!this.#isOpen) return
+      this.#count(-text.length)
+      this.#stalledSinceMs = server.clock.monotonicMs()
+      this.#source.drained()
+    })
+  }
+
+  /** Ends the stream with an `error` event. */
+  fail({ code, message }: { readonly code: ErrorCode; readonly message: string }): void {
+    this.end(eventText('error', { type: 'error', code, message }))
+  }
+
+  end(last: string): void {
+    if (!this.#isOpen) return
+    const isBehind = this.#unsent > limits.responseBytesCounted
+    this.#close()
+    // A client that does not read would hold the connection, and a stopping node with it.
+    if (isBehind) this.#exchange.response.destroy()
+    else this.#exchange.response.end(last)
+  }
+
+  #ping(): void {
+    const stalledMs = this.#exchange.server.clock.monotonicMs() - this.#stalledSinceMs
+    if (this.#unsent === 0) this.write(':\n\n')
+    else if (stalledMs >= limits.socketUnreadMs) this.#exchange.response.destroy()
+  }
+
+  #count(bytes: number): void {
+    this.#unsent += bytes
+    this.#exchange.server.responseBytes += bytes
+  }
+
+  #close(): void {
+    if (!this.#isOpen) return
+    this.#isOpen = false
+    this.#count(-this.#unsent)
+    clearInterval(this.#pings)
+    this.#exchange.server.eventStreams.delete(this)
+    this.#source.closed()
+  }
+}
+
+/** The pages that may open a WebSocket may read events too. */
+function headersOf({ server, request }: Exchange): HeaderList {
+  const { origin, host } = request.fields
+  const isAllowed = origin !== undefined && allowsOrigin(server.allowedOrigins, origin, host, request.socket)
+  return [
+    ...['Content-Type', EVENT_STREAM, 'X-Content-Type-Options', 'nosniff', 'Vary', 'Accept, Origin'],
+    // Proxies that compress would hold events back.
+    ...['Cache-Control', 'no-store, no-transform'],
+    ...(isAllowed ? ['Access-Control-Allow-Origin', origin] : []),
+  ]
+}

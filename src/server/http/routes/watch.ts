@@ -1,0 +1,154 @@
+/** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
+import { isUtf8 } from 'node:buffer'
+import { ERRORS, type ErrorCode, RotundaError } from '../../../errors.js'
+import { setImmediate } from '../../../real-timers.js'
+import { Caller } from '../../access.js'
+import { ServedWatch, type WatchQuery } from '../../watches.js'
+import { type Answer, thrown } from '../../websocket/answers.js'
+import { withBase64 } from '../../websocket/formats.js'
+import { asksForEvents, EVENT_STREAM, EventStream, eventText } from '../event-stream.js'
+import { type Exchange, refuseBody } from '../exchange.js'
+import type { Route } from '../route.js'
+import { type Json, TEXT } from '../schema.js'
+import type { ClientSocket } from '../types.js'
+import { bucketOf, keyOf, Query, rawText, word } from '../url.js'
+import { prefixIn } from './buckets.js'
+
+const PARAMETERS = {
+  initial: word('Of a watch. false: do not show what is there first.', ['true', 'false'], 'true'),
+  cursor: rawText('Of a watch: the id of an event, after which it goes on.'),
+}
+const OF_KEY = new Query(PARAMETERS)
+const OF_PREFIX = new Query({ ...PARAMETERS, prefix: rawText('') })
+
+const EVENTS: Json = {
+  schema: {
+    ...TEXT,
+    description:
+      'With Accept: text/event-stream, a watch: the events restart, change, ready, cursor and error, each with JSON as its data.',
+  },
+}
+
+/** Text written at a time. The event loop turns between two writes. */
+const WRITE_CHARS = 256 * 1024
+/** Larger cursors, of many members, are not repeated with every change. */
+const REPEATED_CURSOR_CHARS = 256
+
+/** The route, which also serves a watch of what it reads. */
+export function withWatch(route: Route, exact: boolean): Route {
+  const { query, headers, answers } = route
+  const lastId = { description: 'Of a watch: as the parameter cursor, and before it.', schema: TEXT }
+  return {
+    ...route,
+    // For the OpenAPI document. Each kind of request refuses the parameters of the other.
+    query: new Query({ ...PARAMETERS, ...query?.parameters }),
+    headers: { ...headers, 'Last-Event-ID': lastId },
+    answers: {
+      ...answers,
+      200: { ...answers[200], content: { ...(answers[200]?.content as Json), [EVENT_STREAM]: EVENTS } },
+    },
+    answer: (exchange) =>
+      asksForEvents(exchange.request.method, exchange.request.fields)
+        ? watch(exchange, exact)
+        : route.answer(exchange),
+  }
+}
+
+function watch(exchange: Exchange, exact: boolean): void {
+  const { request, target } = exchange
+  const bucket = bucketOf(target)
+  const {
+    initial,
+    cursor,
+    prefix = '',
+  } = exact ? { ...OF_KEY.read(target), prefix: '' } : OF_PREFIX.read(target)
+  refuseBody(exchange)
+  const lastId = request.fields['last-event-id']
+  const range = { bucket, prefix: exact ? keyOf(target) : prefixIn(prefix, target.base64), exact }
+  try {
+    new StreamedWatch(exchange, { ...range, initial: initial === 'true', cursor: lastId || cursor })
+  } catch (error) {
+    // An EventSource gives up at any status but 200, and one that reconnects often meets a node that is starting.
+    if (!lastId || !(error instanceof RotundaError) || !ERRORS[error.code].retry) throw error
+    new EventStream(exchange, { drained: () => {}, closed: () => {} }).fail(error)
+  }
+}
+
+class StreamedWatch {
+  readonly #exchange: Exchange
+  readonly #watch: ServedWatch
+  readonly #stream: EventStream
+  #cursor: string | undefined
+  #isScheduled = false
+
+  constructor(exchange: Exchange, query: WatchQuery) {
+    const { server, request } = exchange
+    if (server.closing) throw new RotundaError('NOT_READY', 'This node is stopping.')
+    const caller = exchange.caller ?? new Caller((request.socket as ClientSocket).certificate)
+    this.#exchange = exchange
+    this.#watch = new ServedWatch(server, caller, query, () => this.#send())
+    this.#stream = new EventStream(exchange, {
+      drained: () => this.#sendLater(),
+      closed: () => this.#watch.close(),
+    })
+    this.#send()
+  }
+
+  #sendLater(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    let text = ''
+    while (text.length < WRITE_CHARS && (this.#stream.hasRoom || this.#watch.hasFailed)) {
+      const answer = this.#next()
+      if (answer === undefined) break
+      if (answer.status === 'error') {
+        if (text !== '') this.#stream.write(text)
+        return this.#stream.fail(answer as Answer & { code: ErrorCode; message: string })
+      }
+      text += this.#eventOf(answer)
+    }
+    if (text !== '') this.#stream.write(text)
+  }
+
+  #next(): Answer | undefined {
+    try {
+      return this.#watch.next()
+    } catch (error) {
+      return thrown(this.#exchange.server, 'watch', error)
+    }
+  }
+
+  #eventOf(answer: Answer): string {
+    const { status: type, cursor, versions, ...fields } = withBase64(answer) as Answer
+    if (typeof cursor === 'string') this.#cursor = cursor
+    const isShort = (this.#cursor?.length ?? 0) <= REPEATED_CURSOR_CHARS
+    const raw = answer.versions as readonly Json[] | undefined
+    const shown = (versions as readonly Json[] | undefined)?.map((one, at) => ({
+      text: textOf(raw![at]!),
+      ...one,
+    }))
+    return eventText(
+      type,
+      { type, ...fields, versions: shown },
+      cursor !== undefined || isShort ? this.#cursor : undefined,
+    )
+  }
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: they mark a value as binary
+const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/
+
+/** A version's value, if it is plain text. */
+function textOf({ value, contentEncoding }: Json): string | undefined {
+  const { buffer, byteOffset, length } = value as Uint8Array
+  const bytes = Buffer.from(buffer, byteOffset, length)
+  const text = contentEncoding === undefined && isUtf8(bytes) ? bytes.toString('utf8') : undefined
+  return text === undefined || CONTROL.test(text) ? undefined : text
+}

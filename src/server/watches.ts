@@ -1,0 +1,131 @@
+/** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
+import { type Failure, RotundaError } from '../errors.js'
+import type { Watch, WatchEvent } from '../node/requests.js'
+import { clearInterval, setInterval } from '../real-timers.js'
+import type { KeyRange } from '../wire/messages.js'
+import type { Caller } from './access.js'
+import type { ServerState } from './state.js'
+import { type Answer, errorAnswer, textOrBytes, versionsAnswer } from './websocket/answers.js'
+
+export interface WatchQuery extends KeyRange {
+  readonly initial: boolean
+  readonly cursor: string | undefined
+}
+
+/** Like any text that is no cursor, it leads to a `restart`. An empty one would count as absent. */
+const START_AGAIN = '0'
+const NO_CURSOR = new Uint8Array(0)
+const CHECK_ACCESS_MS = 500
+
+/** Answers to changes that other watches have still to show. */
+const shared = new WeakMap<WatchEvent, Answer>()
+
+export class ServedWatch {
+  readonly #server: ServerState
+  readonly #caller: Caller
+  readonly #range: KeyRange
+  readonly #watch: Watch
+  readonly #wake: () => void
+  readonly #timer: NodeJS.Timeout | undefined
+  /** No tokens existed. Otherwise the watch ends with its token, even if that was the last one. */
+  readonly #beganOpen: boolean
+  #failure: Omit<Failure, 'status'> | undefined
+
+  /** The caller must be authorized. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
+  constructor(server: ServerState, caller: Caller, query: WatchQuery, wake: () => void) {
+    const { initial, exact } = query
+    // Copies: the watch outlives the request's frame.
+    const range = { bucket: Buffer.from(query.bucket), prefix: Buffer.from(query.prefix), exact }
+    const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
+    const cursor = query.cursor ? (opened ? opened.payload : NO_CURSOR) : undefined
+    const watch = server.database.watch({ ...range, initial, cursor }, wake)
+    if (watch.status === 'error') throw new RotundaError(watch.code, watch.message, watch.numbers)
+    this.#server = server
+    this.#caller = caller
+    this.#range = range
+    this.#watch = watch
+    this.#wake = wake
+    this.#beganOpen = server.access.isOpenTo(caller.certificate)
+    // A quiet watch must end too when its token is revoked.
+    if (!caller.isOwner) this.#timer = setInterval(() => this.#checkQuietly(), CHECK_ACCESS_MS).unref()
+  }
+
+  /** True if the next answer is the error that ends it. */
+  get hasFailed(): boolean {
+    return this.#failure !== undefined
+  }
+
+  /** The next answer, or undefined until `wake`. After an error the watch is closed. */
+  next(): Answer | undefined {
+    this.#checkAccess()
+    if (this.#failure !== undefined) return errorAnswer('watch', this.#failure)
+    const event = this.#watch.next()
+    switch (event?.type) {
+      case undefined:
+        return undefined
+      case 'restart':
+        return { status: 'restart', cursor: START_AGAIN }
+      case 'change':
+        return this.#change(event)
+      case 'ready':
+      case 'cursor':
+        return { status: event.type, cursor: this.#seal(event.cursor) }
+      case 'isolated':
+        return { status: 'cursor', isolated: true }
+      case 'error':
+        this.close()
+        return errorAnswer('watch', event.failure)
+    }
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+    this.#watch.close()
+  }
+
+  #change(event: WatchEvent & { type: 'change' }): Answer {
+    const known = shared.get(event)
+    if (known !== undefined) return known
+    const { key, object, holders } = event
+    const { context, etag, versions } = versionsAnswer(
+      this.#server,
+      this.#range.bucket,
+      key,
+      object,
+      '',
+      true,
+    )
+    const answer = {
+      status: 'change',
+      key: textOrBytes(key),
+      found: versions !== undefined,
+      context,
+      etag,
+      versions,
+      cursor: event.cursor && this.#seal(event.cursor),
+    }
+    if (holders > 0) shared.set(event, answer)
+    return answer
+  }
+
+  #seal(cursor: Uint8Array): string {
+    return this.#server.tokens.seal('watch', this.#range.bucket, this.#range.prefix, '', cursor)
+  }
+
+  #checkAccess(): void {
+    const { access } = this.#server
+    if (this.#failure !== undefined || (this.#beganOpen && access.isOpenTo(this.#caller.certificate))) return
+    try {
+      access.authorize(this.#caller, 'read', this.#range.bucket)
+    } catch (error) {
+      if (!(error instanceof RotundaError)) throw error
+      this.#failure = error
+      this.close()
+    }
+  }
+
+  #checkQuietly(): void {
+    this.#checkAccess()
+    if (this.hasFailed) this.#wake()
+  }
+}

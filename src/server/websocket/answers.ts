@@ -1,0 +1,90 @@
+/** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
+import { isUtf8 } from 'node:buffer'
+import { ERRORS, type Failure, RotundaError } from '../../errors.js'
+import { DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import { digestText } from '../http/representation.js'
+import { asText } from '../http/request.js'
+import type { ServerState } from '../state.js'
+import { attributesOf, expiresAt, versionsOf } from '../values.js'
+
+/** Undefined fields are left out when it is encoded. */
+export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
+
+export function isWrite(op: unknown): boolean {
+  return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
+}
+
+/** An error answer. A failed write says whether it may have happened. */
+export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
+  const { sentence, mayBeWritten } = ERRORS[code]
+  const written = isWrite(op) ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
+  return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
+}
+
+/** The answer for an exception. One that is no RotundaError is a bug, and is logged. */
+export function thrown(server: ServerState, op: unknown, error: unknown): Answer {
+  if (error instanceof RotundaError) return errorAnswer(op, error)
+  const requestId = server.requestId()
+  const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  server.log.error('request-failed', { requestId, operation: String(op), reason })
+  return { ...errorAnswer(op, { code: 'INTERNAL' }), requestId }
+}
+
+/** Live versions with the context that covers them. */
+export function versionsAnswer(
+  server: ServerState,
+  bucket: Uint8Array,
+  key: Uint8Array,
+  object: Uint8Array | undefined,
+  fastest: string,
+  showsValues: boolean,
+): Answer {
+  if (object === undefined || object.length === 0) return { status: 'missing' }
+  const { live, context: seen } = versionsOf(object)
+  const context = server.tokens.seal('context', bucket, key, fastest, seen)
+  if (live.length === 0) return { status: 'missing', context }
+  const status = live.length === 1 ? 'value' : 'siblings'
+  const etag = digestText(object)
+  return showsValues ? { status, context, etag, versions: live.map(versionOf) } : { status, context, etag }
+}
+
+function versionOf(sibling: Sibling): Record<string, unknown> {
+  const { contentType, contentEncoding, meta } = attributesOf(sibling)
+  return {
+    value: sibling.value,
+    contentType: contentType === '' ? DEFAULT_CONTENT_TYPE : asText(contentType),
+    contentEncoding: contentEncoding === '' ? undefined : asText(contentEncoding),
+    meta: Object.fromEntries(meta.map(([name, text]) => [name, asText(text)])),
+    writtenAt: isoTime(sibling.wallMs),
+    expiresAt: expiresAt(sibling.expiryMs),
+  }
+}
+
+let lastWallMs = Number.NaN
+let lastTime = ''
+
+/**
+ * Caches the last result, because values that are read together were often written together, and keys are read
+ * repeatedly.
+ */
+function isoTime(wallMs: number): string {
+  if (wallMs !== lastWallMs) {
+    lastTime = new Date(wallMs).toISOString()
+    lastWallMs = wallMs
+  }
+  return lastTime
+}
+
+/** Text where the key is UTF-8. */
+export function textOrBytes(key: Uint8Array): string | Uint8Array {
+  const buffer = Buffer.from(key.buffer, key.byteOffset, key.length)
+  return isUtf8(buffer) ? buffer.toString('utf8') : key
+}
+
+/** The bytes of an answer's values, plus `overhead` for each. */
+export function valueBytesOf({ versions }: Readonly<Record<string, unknown>>, overhead = 0): number {
+  let bytes = 0
+  if (Array.isArray(versions))
+    for (const { value } of versions) bytes += (value as Uint8Array).length + overhead
+  return bytes
+}
