@@ -31,13 +31,14 @@ export interface ErrorFacts {
   readonly numbers: Readonly<Record<string, number>>
 }
 
+// Fields that a constructor sets are only declared, which makes the browser bundle smaller.
 export class RotundaError extends Error {
   override readonly name: string = 'RotundaError'
-  readonly code: ClientErrorCode
-  readonly isRetryable: boolean
-  readonly isIndeterminate: boolean
-  readonly attempts: readonly Attempt[]
-  readonly numbers: Readonly<Record<string, number>>
+  declare readonly code: ClientErrorCode
+  declare readonly isRetryable: boolean
+  declare readonly isIndeterminate: boolean
+  declare readonly attempts: readonly Attempt[]
+  declare readonly numbers: Readonly<Record<string, number>>
 
   constructor(facts: Partial<ErrorFacts> & Pick<ErrorFacts, 'code' | 'message'>, options?: ErrorOptions) {
     super(facts.message, options)
@@ -63,8 +64,8 @@ export interface Version<Value> {
 /** A read found siblings. To resolve them, write the merged value with `context`. */
 export class SiblingsError<Value = unknown> extends RotundaError {
   override readonly name = 'SiblingsError'
-  readonly versions: readonly Version<Value>[]
-  readonly context: string
+  declare readonly versions: readonly Version<Value>[]
+  declare readonly context: string
   constructor(key: string, versions: readonly Version<Value>[], context: string) {
     super({
       code: 'SIBLINGS',
@@ -79,9 +80,9 @@ export class SiblingsError<Value = unknown> extends RotundaError {
 export class CodecError extends RotundaError {
   override readonly name = 'CodecError'
   /** The stored bytes. Undefined for a write. */
-  readonly bytes: Uint8Array | undefined
+  declare readonly bytes: Uint8Array | undefined
   /** The schema's issues (https://standardschema.dev). */
-  readonly issues: readonly unknown[]
+  declare readonly issues: readonly unknown[]
   constructor(message: string, bytes?: Uint8Array, issues: readonly unknown[] = [], cause?: unknown) {
     super({ code: 'CODEC', message }, cause === undefined ? undefined : { cause })
     this.bytes = bytes

@@ -6,7 +6,7 @@ import type { ErrorCode } from '../errors.js'
 import { encoder } from '../msgpack.js'
 import { answerTimer } from './deadline.js'
 import { md5Top32 } from './md5.js'
-import type { Platform, Timer } from './platform.js'
+import type { Platform } from './platform.js'
 import {
   creditFor,
   type Fields,
@@ -26,6 +26,7 @@ const NOT_FOUND = 404
 const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
+const LINE_FEED = 10
 const META = 'rotunda-meta-'
 /** Each request in flight takes a connection, and a process has a limit on those. */
 const MAX_FETCHES = 256
@@ -124,11 +125,13 @@ function lostBy({ message, cause }: Error): Lost {
 
 /** Converts a server-sent event to the reply format of the WebSocket protocol. Undefined for a comment. */
 function replyIn(event: string): Reply | undefined {
-  const field = (name: string): string | undefined => new RegExp(`(^|\n)${name}: ([^\n]*)`).exec(event)?.[2]
-  const data = JSON.parse(field('data') ?? 'null')
+  const lines = event.split('\n')
+  const field = (start: string): string | undefined =>
+    lines.find((line) => line.startsWith(start))?.slice(start.length)
+  const data = JSON.parse(field('data: ') ?? 'null')
   if (data === null) return undefined
   const key = data.key64 ? fromBase64(data.key64) : data.key
-  return { ...data, status: data.type, cursor: field('id'), key, versions: versionsIn(data) }
+  return { ...data, status: data.type, cursor: field('id: '), key, versions: versionsIn(data) }
 }
 
 /** Converts an HTTP response to the reply format of the WebSocket protocol. */
@@ -240,18 +243,21 @@ class HttpTarget implements Target {
     let resume: (() => void) | undefined
     let silentPings = 0
     let isClosed = false
-    let timer: Timer
+    let isAnswered = true
     let forgetPing: (() => void) | undefined
-    const pingLater = (): void => {
-      timer = this.#platform.later(PING_MS, () => {
-        if (windowBytes > 0) silentPings++
-        forgetPing = this.ask({ op: 'ping' }, ({ status }) => {
-          if (silentPings > (status === 'lost' ? 0 : MAX_SILENT_PINGS))
-            aborter.abort(new Error('it has fallen silent'))
-          else pingLater()
-        })
+    const ping = (): void => {
+      if (windowBytes > 0 && ++silentPings > (isAnswered ? MAX_SILENT_PINGS : 1)) {
+        send(lostBy(new Error('it has fallen silent')))
+        return
+      }
+      isAnswered = false
+      forgetPing?.()
+      forgetPing = this.ask({ op: 'ping' }, ({ status }) => {
+        isAnswered = status !== 'lost'
       })
+      timer = this.#platform.later(PING_MS, ping)
     }
+    let timer = this.#platform.later(PING_MS, ping)
     const read = async (): Promise<Reply> => {
       const response = await this.#request(fields, aborter.signal)
       if (!response.ok) return errorOf(response, fields.op, undefined)
@@ -266,7 +272,10 @@ class HttpTarget implements Target {
         const { done, value } = await reader.read()
         if (done) throw new Error('the connection was closed')
         silentPings = 0
-        const events = (rest + utf8.decode(value, { stream: true })).split('\n\n')
+        rest += utf8.decode(value, { stream: true })
+        // A large value must not be searched again for each of its parts.
+        if (!value.includes(LINE_FEED)) continue
+        const events = rest.split('\n\n')
         rest = events.pop()!
         for (const reply of events.map(replyIn)) {
           if (reply?.status === 'change') windowBytes -= creditFor(reply)
@@ -274,7 +283,6 @@ class HttpTarget implements Target {
         }
       }
     }
-    pingLater()
     void read()
       .catch(lostBy)
       .then((last) => isClosed || send(last))

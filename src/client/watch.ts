@@ -72,6 +72,8 @@ export interface WatchHost {
 
 /** Bytes of changes that a node may send ahead of the program. */
 const WINDOW_BYTES = 262_144
+/** Each new connection is a new target, so their number has no bound of its own. */
+const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
 
@@ -91,9 +93,9 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   #isEnded = false
   #hasRun = false
   #isReady = false
-  /** The targets that have failed since the last `ready`, and those that have refused a token since then. */
+  /** The targets that have failed since the last `ready`, and the addresses that have refused a token since then. */
   #tried: Target[] = []
-  #renewed: Target[] = []
+  #renewed: string[] = []
   #backoffMs = FIRST_BACKOFF_MS
   /** Cancels the stream, the backoff, or the wait for a target. */
   #cancel: (() => void) | undefined
@@ -137,12 +139,11 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         const target = this.#choose(this.#tried)
         if (target === undefined) this.#cancel = targets.wait(this.#wake)
         else {
-          if (this.#tried.includes(target)) this.#tried = []
           const sinceMs = platform.monotonicMs()
           const reason = yield* this.#streamFrom(target)
           if (reason === undefined) break
           this.#cancel!()
-          this.#tried.push(target)
+          this.#tried = this.#tried.includes(target) ? [target] : [...this.#tried.slice(-MAX_TRIED), target]
           this.#cancel = platform.later(this.#backoffMs * (0.5 + platform.random()), this.#wake).cancel
           this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
           const ms = Math.round(platform.monotonicMs() - sinceMs)
@@ -183,7 +184,6 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       if (reply.isolated && (this.#choose([target]) ?? target) !== target)
         return 'it is cut off from the other nodes'
       this.#hasRun = true
-      this.cursor = cursor ?? this.cursor
       if (status === 'change') {
         takenBytes += creditFor(reply)
         if (takenBytes > WINDOW_BYTES / 2) {
@@ -191,8 +191,14 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           takenBytes = 0
         }
         const change = await this.#changeOf(reply, this.cursor)
-        if (!this.#isEnded) yield change
-      } else if (this.#isNews(status)) yield { type: status, cursor }
+        if (this.#isEnded) break
+        // The change of a single key carries the cursor that covers it.
+        this.cursor = cursor ?? this.cursor
+        yield change
+      } else {
+        this.cursor = cursor ?? this.cursor
+        if (this.#isNews(status)) yield { type: status, cursor }
+      }
     }
     return undefined
   }
@@ -210,9 +216,9 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   }
 
   /** Throws if a retry would get the same error. */
-  #reasonToRetry({ code, message }: ErrorReply, target: Target): string {
-    if (code === 'UNAUTHENTICATED' && this.#host.hasToken && !this.#renewed.includes(target))
-      this.#renewed.push(target)
+  #reasonToRetry({ code, message }: ErrorReply, { address }: Target): string {
+    if (code === 'UNAUTHENTICATED' && this.#host.hasToken && !this.#renewed.includes(address))
+      this.#renewed.push(address)
     // A node without watches refuses with BAD_PARAM. The fields are not at fault if another node has taken them.
     else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun))
       throw new RotundaError({ code, message })

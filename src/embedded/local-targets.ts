@@ -16,16 +16,14 @@ function copyReply(answer: Reply): Reply {
   return { ...answer, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
 }
 
-type ApiWatch = (fields: Fields, send: (answer: Reply) => void) => Stream
-
 export class LocalTargets implements Transport, Target {
   readonly address = 'this process'
   readonly connectErrors = []
   readonly #perform: Api['perform']
-  readonly #watch: ApiWatch | undefined
+  readonly #watch: Api['watch'] | undefined
 
   /** Without `watch`, watches are refused. */
-  constructor(perform: Api['perform'], watch?: ApiWatch) {
+  constructor(perform: Api['perform'], watch?: Api['watch']) {
     this.#perform = perform
     this.#watch = watch
   }
@@ -49,8 +47,7 @@ export class LocalTargets implements Transport, Target {
     if (this.#watch === undefined)
       throw new RotundaError({ code: 'BAD_PARAM', message: 'this node serves no watches' })
     // The watch copies the values as they arrive.
-    const stream = this.#watch(fields, (answer) => send({ ...answer, key: copyBytes(answer.key) }))
-    return { credit: (bytes) => stream.credit(bytes), close: () => stream.close() }
+    return this.#watch(fields, (answer) => send({ ...answer, key: copyBytes(answer.key) }))
   }
 
   ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {

@@ -127,7 +127,11 @@ export async function startNode(
       const config = await withPorts(wanted)
       try {
         const composed = await startServing(config, secret, log, settings.signal, makeNode)
-        const client = new clientClass(nodePlatform, new LocalTargets(composed.api.perform), {})
+        const client = new clientClass(
+          nodePlatform,
+          new LocalTargets(composed.api.perform, composed.api.watch),
+          {},
+        )
         return new StartedNode(config, composed, client, remove)
       } catch (error) {
         // The port is advertised, so it is picked before the node listens. Another process may take it in between.

@@ -17,7 +17,7 @@ const CHROMIUM = (process.env.PATH ?? '')
 
 /** The page's script. It sends its result to the server that it came from. */
 const SCRIPT = `
-const { connect, union } = await import('/client.js')
+const { connect, open, union } = await import('/client.js')
 const urls = await (await fetch('/nodes')).json()
 const say = (result) => fetch('/result', { method: 'POST', body: JSON.stringify(result) })
 try {
@@ -25,6 +25,10 @@ try {
   const carts = db.bucket('carts', { merge: union })
   await carts.set('alice', ['milk'])
   await carts.update('alice', (cart) => [...cart, 'bread'])
+  // With the same URLs in each order, one watch by HTTP is on the node that is killed.
+  const others = urls.map((_, turn) => open([...urls.slice(turn), ...urls.slice(0, turn)], { transport: 'http' }))
+  const watches = [db, ...others].map((client) => client.bucket('numbers').watch({ initial: false }))
+  await Promise.all(watches.map((watch) => watch.next()))
   await fetch('/kill', { method: 'POST' })
   const numbers = Array.from({ length: 200 }, (_, index) => 'k' + index)
   await Promise.all(numbers.map((key) => db.bucket('numbers').set(key, key)))
@@ -32,8 +36,13 @@ try {
   const keys = []
   for await (const key of db.bucket('numbers').keys()) keys.push(key)
   const { value } = await carts.get('alice')
+  const watched = await Promise.all(watches.map(async (watch) => {
+    const seen = new Set()
+    for await (const { key, value } of watch) if (value && value === key && seen.add(key).size === 200) break
+    return seen.size
+  }))
   await db.close()
-  await say({ value, read: read.filter(({ value }, index) => value === numbers[index]).length, keys: keys.length })
+  await say({ value, watched, read: read.filter(({ value }, index) => value === numbers[index]).length, keys: keys.length })
 } catch (error) {
   await say({ code: error.code, message: error.message, stack: error.stack })
 }`
@@ -81,7 +90,7 @@ class Page {
 const inChromium = CHROMIUM === undefined ? test.skip : test.serial
 
 inChromium(
-  'pages of allowed origins use a cluster, also when a node is killed; others may not (needs Chromium)',
+  'pages of allowed origins use and watch a cluster, also when a node is killed; others may not (needs Chromium)',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'rotunda-page-'))
     t.teardown(() => rmSync(folder, { recursive: true, force: true }))
@@ -103,6 +112,7 @@ inChromium(
     t.like(await page.result(t, `http://other.localhost:${port}`), { code: 'UNREACHABLE' })
     t.deepEqual(await page.result(t, `http://shop.localhost:${port}`), {
       value: ['milk', 'bread'],
+      watched: [200, 200, 200, 200],
       read: 200,
       keys: 200,
     })

@@ -89,6 +89,18 @@ test('the cursor covers no event that waits, and advances while the loop does', 
   t.is(streams.length, 1, 'it stays with an isolated node if there is no other')
 })
 
+test('the cursor within a change counts once that change is yielded', async (t) => {
+  const aborter = new AbortController()
+  const changes = ['2', '3'].map((cursor) => ({ ...change('a', cursor), cursor }))
+  const { db } = played(t, [[mark('ready', '1'), ...changes]])
+  const decode = (bytes: Uint8Array) => String.fromCharCode(...bytes) === '3' && aborter.abort()
+  const codec = { contentType: 'text/plain', encode: () => new Uint8Array(), decode }
+  const watch = db.bucket('b', { codec }).watch({ key: 'a', signal: aborter.signal })
+  t.deepEqual(await take(watch, 2), ['ready 1', 'change 1'])
+  await t.throwsAsync(watch.next(), { any: true })
+  t.is(watch.cursor, '2')
+})
+
 test('a node gets credit only for changes that the program has taken', async (t) => {
   const changes = ['a', 'b', 'c'].map((key) => change(key, 'x'.repeat(100_000)))
   const { bucket, streams } = played(t, [[mark('ready', '1'), ...changes]])

@@ -31,7 +31,7 @@ test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
   t.deepEqual(
     pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(),
-    [...CART_PAGES, 'docs/redis.md'].sort(),
+    [...CART_PAGES, 'docs/client.md', 'docs/redis.md'].sort(),
   )
 })
 
@@ -62,6 +62,24 @@ for (const path of CART_PAGES) {
     }
   })
 }
+
+test('docs/client.md: the list of who is online shows who comes and goes', async (t) => {
+  const program = `import { connect, newest } from 'rotunda/client'
+    const db = await connect(${JSON.stringify(cluster.urls)})
+    const [myId, myName] = ['1', 'Ada']
+    const wanted = ['Ada', 'Ada,Bob', 'Ada']
+    const console = {
+      log(names) {
+        if (names.sort().join() !== wanted[0]) return
+        wanted.shift()
+        if (wanted.length === 2) db.bucket('online').set('2', 'Bob', { ttlMs: 1_000 })
+        if (wanted.length === 0) process.exit(7)
+      },
+    }
+    ${mergesIn(page('docs/client.md'))[1]}`
+  const folder = application(t, { 'online.mjs': (await transform(program, { loader: 'ts' })).code })
+  t.deepEqual(await runNode(folder, 'online.mjs'), { ending: 7, output: '' })
+})
 
 test('docs/redis.md: the counter counts every increment of two processes, also after a conflict', async (t) => {
   const program = `export default (db, maximum) => {\n${mergesIn(page('docs/redis.md'))[0]}\nreturn { self, increment, total } }`

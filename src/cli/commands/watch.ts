@@ -28,8 +28,13 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
     settings.json ? jsonLine(changeJson(reply, cursor, settings.key64)) : changeLines(reply, settings.key64),
   )
   const markLine = (mark: WatchMark): string => (settings.json ? jsonLine(mark) : mark.type)
+  let isPrinting = false
   const printAll = async (): Promise<void> => {
-    for await (const event of events) await printLine(typeof event === 'string' ? event : markLine(event))
+    for await (const event of events) {
+      isPrinting = true
+      await printLine(typeof event === 'string' ? event : markLine(event))
+      isPrinting = false
+    }
   }
   try {
     // A signal must not wait for a reader that has stopped reading.
@@ -39,7 +44,8 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   } finally {
     await client.close()
   }
-  if (process.stderr.isTTY && events.cursor !== undefined)
+  // The cursor may cover a line that was never written.
+  if (process.stderr.isTTY && !isPrinting && events.cursor !== undefined)
     printError(`to go on from here: --cursor=${events.cursor}`)
   return 0
 }
