@@ -181,3 +181,23 @@ export interface RingJson extends Pick<ClusterJson, 'q' | 'n' | 'ringDigest'> {
   /** Each partition's owners in order, as indices into `members`. */
   readonly partitions: readonly (readonly number[])[]
 }
+
+/** An event of `GET /v1/cluster` as a stream. Times are on the wall clock of the node that sends it. */
+export interface ClusterEventJson {
+  readonly type: 'cluster'
+  readonly atMs: number
+  readonly cluster: ClusterJson
+  /** An event with a ring is complete. Any other one adds to the event before it. */
+  readonly ring?: RingJson
+  /** The views of other members, by id. Null: it is away, or did not answer. */
+  readonly views: Readonly<Record<string, ViewJson | null>>
+  /** The requests at each process of this member, by its number. */
+  readonly requests: Readonly<Record<string, KeyRequestsJson>>
+}
+
+/** A member's own answer to `GET /v1/cluster`, timed by the wall clock of whoever asked. */
+export interface ViewJson {
+  readonly cluster: ClusterJson
+  readonly askedMs: number
+  readonly answeredMs: number
+}

@@ -431,6 +431,8 @@ export const limits = {
   watchUnsentBytes: 512 * KiB,
   /** A comment is sent this often on a stream of events. Common proxies close a silent one after 60 s. */
   eventStreamPingMs: 15_000,
+  /** Streams of the cluster's state. Each may hold one complete state unsent, megabytes in a large cluster. */
+  clusterViewers: 256,
   /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
   /**

@@ -12,8 +12,8 @@ import type {
   RingJson,
 } from '../../../cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
-import type { ClusterView } from '../../../node/cluster-view.js'
-import { BUCKETS_SECONDS, type Operation } from '../../request-metrics.js'
+import type { ClusterView, RingView } from '../../../node/cluster-view.js'
+import { BUCKETS_SECONDS, type Labels, type MetricFamily, type Operation } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
 import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
@@ -107,6 +107,8 @@ const CONDITION = new NamedSchema(
 const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
 const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
 const FAILED = 500
+const TOTALS = /_(http|websocket)_requests_total$/
+const DURATIONS = /_(http|websocket)_request_duration_seconds$/
 
 const KEY_REQUESTS = new NamedSchema(
   'KeyRequests',
@@ -119,7 +121,7 @@ const KEY_REQUESTS = new NamedSchema(
   }),
 )
 
-function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
+export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
   for (const transport of [measurements, socketMetrics]) {
@@ -134,6 +136,28 @@ function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJ
         for (const [index, count] of ofOperation.entries()) counts[index]! += count
   }
   return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
+}
+
+/** The same for another process of this member, of which only the metrics are known. */
+export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJson {
+  const sum = (name: RegExp, counts: (labels: Labels) => boolean) =>
+    families
+      .filter((family) => name.test(family.name))
+      .flatMap(({ values }) => values)
+      .reduce((total, { labels, value }) => total + (counts(labels) ? value : 0), 0)
+  const isRead = ({ operation }: Labels) => READS.has(operation as Operation)
+  const isWrite = ({ operation }: Labels) => WRITES.has(operation as Operation)
+  const isOfKey = (labels: Labels) => isRead(labels) || isWrite(labels)
+  const upTo = [...BUCKETS_SECONDS, '+Inf'].map((le) =>
+    sum(DURATIONS, (labels) => isOfKey(labels) && labels.le === le),
+  )
+  return {
+    reads: sum(TOTALS, isRead),
+    writes: sum(TOTALS, isWrite),
+    failures: sum(TOTALS, (labels) => isOfKey(labels) && Number(labels.status) >= FAILED),
+    limitsSeconds: BUCKETS_SECONDS,
+    counts: upTo.map((count, index) => count - (upTo[index - 1] ?? 0)),
+  }
 }
 
 // GET /v1/cluster
@@ -282,7 +306,7 @@ const CLUSTER = new NamedSchema(
   }),
 )
 
-function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): unknown {
+export function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): ClusterJson {
   const { partitions: q, move, condition } = view
   const members = view.members.map(({ speaks: { wire, storage }, ...member }) => {
     return { ...member, speaks: { wire: [wire.min, wire.max], storage: [storage.min, storage.max] } }
@@ -295,7 +319,7 @@ function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): unkno
     members,
     condition: condition && project(CONDITION, condition),
     requests,
-  })
+  }) as ClusterJson
 }
 
 export const showCluster = defineRoute({
@@ -341,6 +365,10 @@ const RING = new NamedSchema(
   }),
 )
 
+export function ringJson({ partitions: q, owners: partitions, ...ring }: RingView): RingJson {
+  return project(RING, { ...ring, q, partitions, hashRule: HASH_RULE }) as RingJson
+}
+
 export const showRing = defineRoute({
   method: 'GET',
   operation: 'cluster',
@@ -348,7 +376,6 @@ export const showRing = defineRoute({
   summary: 'Which nodes own which partition, and how a key finds its partition',
   answers: { 200: { content: inJson(RING) } },
   work({ exchange }) {
-    const { partitions: q, owners: partitions, ...ring } = exchange.server.database.ring()
-    sendJson(exchange, project(RING, { ...ring, q, partitions, hashRule: HASH_RULE }))
+    sendJson(exchange, ringJson(exchange.server.database.ring()))
   },
 })

@@ -17,8 +17,9 @@ import {
 } from '../url.js'
 import { readBackupPage, restoreRows } from './backup.js'
 import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
-import { showCluster, showRing } from './cluster.js'
+import { showRing } from './cluster.js'
 import { copies, leave, remove, replace, showPlan, split, weight, zone } from './cluster-changes.js'
+import { showOrFollowCluster } from './cluster-events.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady } from './health.js'
 import { showMetrics } from './metrics.js'
@@ -69,7 +70,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
   [CLEAR_PATH]: [clearBucket],
   [CLEAR64_PATH]: [clearBucket],
-  '/v1/cluster': [showCluster],
+  '/v1/cluster': [showOrFollowCluster],
   '/v1/cluster/ring': [showRing],
   '/v1/cluster/plan': [showPlan],
   '/v1/cluster/leave': [leave],

@@ -1,0 +1,92 @@
+/** The cluster's state as server-sent events: `GET /v1/cluster` with `Accept: text/event-stream`. */
+import { ERRORS, RotundaError } from '../../../errors.js'
+import { limits } from '../../../limits.js'
+import { Caller } from '../../access.js'
+import type { ServerState } from '../../state.js'
+import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
+import { asksForEvents, EVENT_STREAM, EventStream } from '../event-stream.js'
+import { type Exchange, refuseBody } from '../exchange.js'
+import type { Route } from '../route.js'
+import { type Json, TEXT } from '../schema.js'
+import type { ClientSocket } from '../types.js'
+import { Query } from '../url.js'
+import { clusterJson, keyRequests, keyRequestsIn, ringJson, showCluster } from './cluster.js'
+
+const NO_PARAMETERS = new Query({})
+
+const EVENTS: Json = {
+  schema: {
+    ...TEXT,
+    description:
+      'With Accept: text/event-stream and no parameters: an event cluster every two seconds and at changes of members, with JSON as its data.',
+  },
+}
+
+const feeds = new WeakMap<ServerState, ClusterFeed>()
+
+const shown = showCluster.answers[200]!
+
+export const showOrFollowCluster: Route = {
+  ...showCluster,
+  answers: { 200: { ...shown, content: { ...(shown.content as Json), [EVENT_STREAM]: EVENTS } } },
+  errors: [...(showCluster.errors ?? []), 'OVERLOADED'],
+  answer: (exchange) =>
+    asksForEvents(exchange.request.method, exchange.request.fields)
+      ? follow(exchange)
+      : showCluster.answer(exchange),
+}
+
+function follow(exchange: Exchange): void {
+  const { server, request, target } = exchange
+  NO_PARAMETERS.read(target)
+  refuseBody(exchange)
+  if (server.closing) throw new RotundaError('NOT_READY', 'This node is stopping.')
+  const feed = feeds.get(server) ?? new ClusterFeed(server, sourceOf(server))
+  if (feed.viewers >= limits.clusterViewers)
+    throw new RotundaError(
+      'OVERLOADED',
+      `This node sends its state to ${limits.clusterViewers} viewers already.`,
+    )
+  feeds.set(server, feed)
+  const caller = exchange.caller ?? new Caller((request.socket as ClientSocket).certificate)
+  const stream = new EventStream(exchange, {
+    // The next round is soon enough.
+    drained() {},
+    closed() {
+      feed.remove(viewer)
+      if (feed.viewers === 0) feeds.delete(server)
+    },
+  })
+  const viewer: Viewer = {
+    get hasRoom() {
+      return stream.hasRoom
+    },
+    write: (text) => stream.write(text),
+    checkAccess() {
+      try {
+        if (!server.access.isOpenTo(caller.certificate)) server.access.authorize(caller, 'status')
+      } catch (error) {
+        if (!(error instanceof RotundaError)) throw error
+        stream.fail(error)
+      }
+    },
+    abort: () => stream.fail({ code: 'INTERNAL', message: ERRORS.INTERNAL.sentence }),
+  }
+  feed.add(viewer)
+}
+
+function sourceOf(server: ServerState): FeedSource {
+  const { database, sharing } = server
+  return {
+    cluster: () => clusterJson(database.cluster(), keyRequests(server)),
+    ring: () => ringJson(database.ring()),
+    viewOf: (peer) => clusterJson(peer, null),
+    async requests() {
+      const others = (await sharing?.metricsOfOthers?.()) ?? []
+      return Object.fromEntries([
+        [sharing?.number ?? 1, keyRequests(server)],
+        ...others.map(({ core, families }) => [core, keyRequestsIn(families)]),
+      ])
+    },
+  }
+}
