@@ -2,6 +2,9 @@
 
 const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
+const EVENT_STREAM = 'text/event-stream'
+const NO_NODE = 'what answers there is no node of Rotunda'
+const OLDER_BUILD = 'it runs an older build than this page. Reload to get the page of that build.'
 
 /** The node answered with an error. */
 export class ApiError extends Error {
@@ -18,12 +21,16 @@ export class ApiError extends Error {
 /** The node did not answer, or the answer did not come from a node. */
 export class NoAnswerError extends Error {}
 
+/** The node answered a request for events with a single state, as earlier builds do. */
+export class NoStreamError extends Error {}
+
 interface RequestOptions {
   readonly method?: 'GET' | 'POST' | 'PUT'
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string | Uint8Array<ArrayBuffer>
   readonly withinMs?: number
+  readonly signal?: AbortSignal
 }
 
 /** The API token. It is kept for this tab only, until the tab closes. */
@@ -43,33 +50,59 @@ export async function ask<Answer>(path: string, question: RequestOptions = {}): 
   try {
     return JSON.parse(text) as Answer
   } catch {
-    throw new NoAnswerError('what answers there is no node of Rotunda')
+    throw new NoAnswerError(NO_NODE)
   }
 }
 
 export async function askText(path: string, question: RequestOptions = {}): Promise<string> {
-  const { method = 'GET', query = {}, body, headers: given, withinMs = TIMEOUT_MS } = question
+  const { withinMs = TIMEOUT_MS, signal } = question
+  const late = AbortSignal.timeout(withinMs)
+  const response = await send(path, question, signal === undefined ? late : AbortSignal.any([late, signal]))
+  return await response.text().catch(noAnswer)
+}
+
+/** The data of server-sent events, as our nodes write them. It always ends with one of the errors above. */
+export async function* askEvents<Data>(path: string, signal: AbortSignal): AsyncGenerator<Data, never> {
+  const { headers, body } = await send(path, { headers: { Accept: EVENT_STREAM } }, signal)
+  if (body === null || headers.get('Content-Type')?.startsWith(EVENT_STREAM) !== true)
+    throw headers.has('Rotunda-Api') ? new NoStreamError(OLDER_BUILD) : new NoAnswerError(NO_NODE)
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
+  for (let begun = ''; ; ) {
+    const { value } = await reader.read().catch(noAnswer)
+    if (value === undefined) throw new NoAnswerError('it has closed the connection')
+    const lines = value.split('\n')
+    lines[0] = begun + lines[0]
+    begun = lines.pop()!
+    for (const line of lines) {
+      if (!line.startsWith('data:')) continue
+      const data = JSON.parse(line.slice('data:'.length))
+      if (data.type === 'error') throw new ApiError(200, data.code, data.message)
+      yield data
+    }
+  }
+}
+
+async function send(path: string, question: RequestOptions, signal: AbortSignal): Promise<Response> {
+  const { method = 'GET', query = {}, body, headers: given } = question
   const url = new URL(path, document.baseURI)
   for (const [name, value] of Object.entries(query))
     if (value !== undefined) url.searchParams.set(name, `${value}`)
   const headers: Record<string, string> = { Accept: 'application/json, text/plain', ...given }
   if (token.value !== undefined) headers.Authorization = `Bearer ${token.value}`
-  try {
-    const response = await fetch(url, {
-      method,
-      headers,
-      ...(body !== undefined && { body }),
-      cache: 'no-store',
-      redirect: 'error',
-      signal: AbortSignal.timeout(withinMs),
-    })
-    const text = await response.text()
-    if (response.ok) return text
-    throw parseApiError(response.status, text)
-  } catch (error) {
-    if (error instanceof ApiError) throw error
-    throw new NoAnswerError((error as Error).message)
-  }
+  const response = await fetch(url, {
+    method,
+    headers,
+    ...(body !== undefined && { body }),
+    cache: 'no-store',
+    redirect: 'error',
+    signal,
+  }).catch(noAnswer)
+  if (response.ok) return response
+  throw parseApiError(response.status, await response.text().catch(noAnswer))
+}
+
+function noAnswer(error: Error): never {
+  throw new NoAnswerError(error.message)
 }
 
 function parseApiError(status: number, text: string): ApiError {

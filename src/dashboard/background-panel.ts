@@ -1,8 +1,8 @@
 /** The state of background work: hints, rebalancing, anti-entropy, tombstones and free space. */
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import type { Report } from '../diagnostics/survey.js'
+import type { Snapshot } from './cluster-state.js'
 import { html } from './dom.js'
-import type { Snapshot } from './poller.js'
 
 export function backgroundPanel({ cluster, look }: Snapshot): Node {
   const reports = (look?.members ?? []).flatMap(({ name, report }) =>

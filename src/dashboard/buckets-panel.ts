@@ -1,7 +1,7 @@
 /** The buckets, and the keys in them that have conflicts. */
 
 import { count } from '../diagnostics/amounts.js'
-import { type Child, html } from './dom.js'
+import { button, type Child, html, timeText } from './dom.js'
 import { callNode, type Found, type Key, nameOf } from './keys.js'
 
 interface SearchedBucket {
@@ -189,11 +189,7 @@ export class BucketsPanel {
       this.#failure = (error as Error).message
     }
     this.#isSearching = false
-    this.#searchedAt = new Date().toLocaleTimeString('en-GB')
+    this.#searchedAt = timeText(Date.now())
     this.#changed()
   }
-}
-
-function button(text: string, onclick: () => void): Node {
-  return html('button', { type: 'button', class: 'quiet', onclick }, text)
 }

@@ -139,14 +139,11 @@ type Shown =
 
 export class ChangesPanel {
   readonly #changed: () => void
-  /** Called after a change has been applied. */
-  readonly #done: () => void
   #change = CHANGES[0]!
   #shown: Shown
 
-  constructor(changed: () => void, done: () => void) {
+  constructor(changed: () => void) {
     this.#changed = changed
-    this.#done = done
   }
 
   panel(cluster: ClusterJson): Child[] {
@@ -241,7 +238,6 @@ export class ChangesPanel {
         }),
       (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
     )
-    this.#done()
   }
 
   #show(shown: Shown): void {

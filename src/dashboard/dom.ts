@@ -55,26 +55,45 @@ export function svg<Tag extends keyof SVGElementTagNameMap>(
   return filled(document.createElementNS(SVG, tag) as SVGElementTagNameMap[Tag], attributes, children)
 }
 
-/** Makes `parent` hold these children. */
+export function button(text: string, onclick: () => void, style = 'quiet'): Node {
+  return html('button', { type: 'button', class: style, onclick }, text)
+}
+
+/** The time of day where the user is. */
+export function timeText(ms: number): string {
+  return new Date(ms).toLocaleTimeString('en-GB')
+}
+
+/** Makes `parent` hold these children. An element with an id stays in place while others come and go before it. */
 export function show(parent: Element, ...children: Children): void {
   const wanted = nodesOf(children).map((child) =>
     typeof child === 'string' ? document.createTextNode(child) : child,
   )
-  const present = [...parent.childNodes]
-  for (const [index, node] of wanted.entries()) {
-    const old = present[index]
-    if (old === undefined) parent.append(node)
-    else if (old === node) continue
-    else if (isAlike(old, node)) update(old, node)
-    else old.replaceWith(node)
+  const wantedIds = new Set(wanted.map(idOf).filter((id) => id !== ''))
+  const present: Node[] = [...parent.childNodes]
+  for (const node of wanted) {
+    const at = idOf(node) === '' ? -1 : present.findIndex((old) => idOf(old) === idOf(node))
+    if (at > 0) for (const surplus of present.splice(0, at)) parent.removeChild(surplus)
+    const [old] = present
+    if (old === undefined || (at === -1 && wantedIds.has(idOf(old)))) {
+      parent.insertBefore(node, old ?? null)
+      continue
+    }
+    present.shift()
+    if (old === node) continue
+    if (isAlike(old, node)) update(old, node)
+    else parent.replaceChild(node, old)
   }
-  for (const surplus of present.slice(wanted.length)) surplus.remove()
+  for (const surplus of present) parent.removeChild(surplus)
+}
+
+function idOf(node: Node): string {
+  return node instanceof Element ? node.id : ''
 }
 
 /** An element is never reused for one with a different id. */
 function isAlike(old: Node, node: Node): boolean {
-  if (old.nodeName !== node.nodeName) return false
-  return !(old instanceof Element && node instanceof Element) || old.id === node.id
+  return old.nodeName === node.nodeName && idOf(old) === idOf(node)
 }
 
 function update(old: Node, node: Node): void {

@@ -4,8 +4,8 @@
  */
 import type { MemberJson } from '../cluster-json.js'
 import { token } from './api.js'
+import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
-import type { Snapshot } from './poller.js'
 
 const TIMEOUT_MS = 2_000
 /** How long the user has to cancel the redirect. */
@@ -22,9 +22,9 @@ export class Failover {
     this.#changed = changed
   }
 
-  /** Called after each poll. */
-  consider({ isLost, cluster }: Snapshot): void {
-    if (!isLost) this.#forget()
+  /** Called whenever the page is drawn. */
+  consider({ isLost, isOlder, cluster }: Snapshot): void {
+    if (!isLost || isOlder) this.#forget()
     else if (this.#found === undefined)
       this.#search(cluster.members.filter(({ liveness }) => liveness === 'up'))
   }

@@ -1,7 +1,7 @@
 /** The top of the dashboard: the cluster's health, with a remedy for each problem. */
 import type { Finding } from '../diagnostics/finding.js'
+import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
-import type { Snapshot } from './poller.js'
 import { type Severity, verdictOf } from './verdict.js'
 
 const SIGNS = { well: '✓', soon: '!', now: '!' } as const

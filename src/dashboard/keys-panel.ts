@@ -1,71 +1,76 @@
-/** The key browser. It shows a key's siblings and the replicas that hold them, and lets the user resolve them. */
+/** The key browser. It shows a key's siblings and the replicas that hold them as they change, and lets the user resolve them. */
+import type { ClusterJson } from '../cluster-json.js'
 import { count } from '../diagnostics/amounts.js'
 import {
   answerText,
+  type Explained,
   lettered,
   lifeText,
   type Replica,
   verdict,
   versionText,
 } from '../diagnostics/replicas.js'
-import { type Child, html } from './dom.js'
-import {
-  type Found,
-  type Key,
-  type Keys,
-  listKeys,
-  lookUp,
-  nameOf,
-  remove,
-  replace,
-  type Version,
-} from './keys.js'
-import { compacted, isJson, readable, reindented, sizeText, textIn } from './value-text.js'
+import { button, type Child, html, timeText } from './dom.js'
+import { KeyFollower, ListFollower } from './followers.js'
+import { type Intent, KeyAction } from './key-action.js'
+import { type Found, type Key, type Keys, nameOf, type Version } from './keys.js'
+import { readable, sizeText, textIn } from './value-text.js'
 
-/** The content below the form. */
-type Shown =
-  | { readonly is: 'nothing' }
-  | { readonly is: 'busy'; readonly what: string }
-  | { readonly is: 'failed'; readonly why: string }
-  | { readonly is: 'keys'; readonly keys: Keys }
-  | { readonly is: 'found'; readonly found: Found; readonly asks: Asks; readonly note: Note | undefined }
-
-/** The outcome of the user's last action. */
-interface Note {
-  readonly mood: 'done' | 'refused'
-  readonly text: string
-}
-
-/** An action that waits for confirmation. */
-type Asks =
-  | undefined
-  | { readonly to: 'keep'; readonly version: Version }
-  | { readonly to: 'edit'; readonly version: Version; readonly why: string | undefined }
-  | { readonly to: 'delete' }
+/** What changes by itself is not read aloud; the summary above it is. */
+const QUIET = { 'aria-live': 'off' }
 
 export class KeysPanel {
   readonly #changed: (found: Found | undefined) => void
-  #shown: Shown = { is: 'nothing' }
-  #edits = 0
+  /** The content below the form. */
+  #shown: KeyFollower | ListFollower | undefined
+  #action: KeyAction | undefined
+  /** The outcome of the user's last action. */
+  #done: string | undefined
+  /** The key has had a value since it was looked up. */
+  #hadValue = false
+  /** Scrolls to the result once it is there. */
+  #scrolls = false
+  /** What the replicas and the watch depend on. Empty while the node does not answer. */
+  #cluster: string | undefined
+  readonly #resume = () => this.#shown?.start()
 
   constructor(changed: (found: Found | undefined) => void) {
     this.#changed = changed
+    document.addEventListener('visibilitychange', this.#resume)
     const [bucket, key] = location.hash.slice(1).split('/').map(decoded)
     // Deferred, because the caller has no reference to this panel yet.
-    if (bucket) queueMicrotask(() => void (key ? this.#lookUp(bucket, key) : this.#list(bucket, '')))
+    if (bucket) queueMicrotask(() => (key ? this.#lookUp(bucket, key) : this.#list(bucket)))
+  }
+
+  close(): void {
+    document.removeEventListener('visibilitychange', this.#resume)
+    this.#shown?.stop()
+    this.#shown = undefined
+  }
+
+  /** Called whenever the page is drawn. Undefined while the node does not answer. */
+  consider(cluster: ClusterJson | undefined): void {
+    const members = cluster?.members.map(({ id, liveness }) => `${id} ${liveness}`)
+    const now =
+      cluster === undefined
+        ? ''
+        : `${cluster.ringDigest} ${cluster.transfers > 0} ${cluster.features} ${members}`
+    if (now !== this.#cluster && cluster !== undefined) this.#shown?.clusterChanged()
+    this.#cluster = now
   }
 
   /** The partition of the displayed key. */
   get partition(): number | undefined {
-    return this.#shown.is === 'found' ? this.#shown.found.explained?.partition : undefined
+    return this.#shown instanceof KeyFollower ? this.#shown.explained?.partition : undefined
   }
 
   /** Shows a key, or the keys of a bucket, that was chosen elsewhere on the page. */
   open(bucket: string, key?: Key): void {
     document.querySelector<HTMLInputElement>('#look-up-bucket')!.value = bucket
     document.querySelector<HTMLInputElement>('#look-up-key')!.value = ''
-    const shown = key === undefined ? this.#list(bucket, '') : this.#lookUp(bucket, key)
-    void shown.then(() => document.querySelector('#keys')?.scrollIntoView({ block: 'nearest' }))
+    if (key === undefined) this.#list(bucket)
+    else this.#lookUp(bucket, key)
+    this.#scrolls = true
   }
 
   panel(): Child[] {
@@ -82,7 +87,8 @@ export class KeysPanel {
       event.preventDefault()
       const fields = new FormData(event.target as HTMLFormElement)
       const [inBucket, named] = [`${fields.get('bucket')}`, `${fields.get('key')}`]
-      void (named === '' ? this.#list(inBucket, '') : this.#lookUp(inBucket, named))
+      if (named === '') this.#list(inBucket)
+      else this.#lookUp(inBucket, named)
     }
     const input = (name: string, words: string, value: string | undefined, isRequired: boolean) =>
       html(
@@ -110,43 +116,53 @@ export class KeysPanel {
 
   #result(): Child[] {
     const shown = this.#shown
-    switch (shown.is) {
-      case 'nothing':
-        return []
-      case 'busy':
-        return [html('p', { class: 'note' }, shown.what)]
-      case 'failed':
-        return [html('p', { class: 'refused' }, shown.why)]
-      case 'keys':
-        return this.#keys(shown.keys)
-      case 'found':
-        return this.#found(shown.found, shown.asks, shown.note)
-      default:
-        return shown satisfies never
-    }
-  }
-
-  #keys({ bucket, prefix, keys, cursor }: Keys): Child[] {
-    if (keys.length === 0) return [html('p', { class: 'note' }, `Bucket ${bucket} has no keys.`)]
-    const button = (key: Key) =>
-      html(
-        'li',
-        {},
-        html(
-          'button',
-          { type: 'button', class: 'quiet', onclick: () => void this.#lookUp(bucket, key) },
-          nameOf(key),
-        ),
-      )
-    const more = () => void this.#list(bucket, prefix, cursor)
+    if (shown === undefined) return []
+    const content =
+      shown instanceof KeyFollower
+        ? shown.found && this.#found(shown.found, shown.explained)
+        : shown.keys && this.#keys(shown.bucket, shown.keys)
+    if (content !== undefined) return [...content, this.#liveness(shown)]
     return [
-      html('ul', { class: 'keys' }, keys.map(button)),
-      cursor != null && html('button', { type: 'button', class: 'quiet', onclick: more }, 'More keys'),
+      shown.failure === undefined
+        ? html('p', { class: 'note' }, 'Asking its owners …')
+        : html('p', { class: 'refused' }, shown.failure),
     ]
   }
 
-  #found(found: Found, asks: Asks, note: Note | undefined): Child[] {
-    const { bucket, key, versions, explained } = found
+  #liveness(shown: KeyFollower | ListFollower): Node {
+    const { isLive, failure } = shown
+    if (isLive && this.#cluster !== '')
+      return html(
+        'p',
+        { id: 'liveness', class: 'row note' },
+        html('span', { class: 'pulse', 'aria-hidden': 'true' }),
+        'Changes show here as they happen.',
+      )
+    return html(
+      'p',
+      { id: 'liveness', class: 'row note', ...QUIET },
+      failure === undefined ? 'Changes do not show here yet.' : `Changes do not show here now. ${failure}`,
+      button('Look again', () => shown.start()),
+    )
+  }
+
+  #keys(bucket: string, { keys, cursor }: Keys): Child[] {
+    const item = (key: Key) =>
+      html(
+        'li',
+        { id: `key-${nameOf(key)}` },
+        button(nameOf(key), () => this.#lookUp(bucket, key)),
+      )
+    return [
+      keys.length === 0
+        ? html('p', { class: 'note' }, `Bucket ${bucket} has no keys.`)
+        : html('ul', { class: 'keys', ...QUIET }, keys.map(item)),
+      cursor != null && button('More keys', () => this.#list(bucket, cursor)),
+    ]
+  }
+
+  #found(found: Found, explained: Explained | undefined): Child[] {
+    const { bucket, key, versions } = found
     const { versions: known, held } = lettered(explained?.replicas ?? [])
     const letters = versions.map((version) => {
       const alike = known.filter(
@@ -157,21 +173,23 @@ export class KeysPanel {
     })
     // Versions that a replica still holds, but that reads no longer return.
     const unshown = known.filter(({ letter }) => !letters.includes(letter))
-    const cards = versions.map((version, index) => this.#version(found, version, letters[index], asks))
+    const cards = versions.map((version, index) => this.#version(found, version, letters[index]))
+    const action = this.#action?.panel(found)
     return [
-      note !== undefined && html('p', { class: note.mood, role: 'status' }, note.text),
+      this.#done !== undefined && html('p', { class: 'done', role: 'status' }, this.#done),
       html(
         'p',
         { class: 'summary' },
         html('strong', {}, `${bucket}/${nameOf(key)} `),
-        summary(versions.length),
+        summary(versions.length, this.#hadValue),
       ),
-      cards.length > 0 && html('div', { class: 'versions' }, cards),
+      (action !== undefined || cards.length > 0) &&
+        html('div', { id: 'versions', class: 'versions', ...QUIET }, action, cards),
       explained !== undefined && replicas(explained.replicas, explained.preferenceList, held),
       unshown.length > 0 &&
         html(
           'ul',
-          { class: 'letters' },
+          { class: 'letters', ...QUIET },
           unshown.map(({ letter, version }) =>
             html('li', {}, html('b', { class: 'letter' }, letter), versionText(version)),
           ),
@@ -182,11 +200,17 @@ export class KeysPanel {
           { class: 'note' },
           `${verdict(explained.replicas, held)} Partition ${explained.partition}, marked in the ring.`,
         ),
-      versions.length > 0 && this.#deletion(found, asks),
+      versions.length > 0 &&
+        action === undefined &&
+        html(
+          'div',
+          { id: 'deletion', class: 'row' },
+          button('Delete the key …', () => this.#begin({ to: 'delete' }, found)),
+        ),
     ]
   }
 
-  #version(found: Found, version: Version, letter: string | undefined, asks: Asks): Node {
+  #version(found: Found, version: Version, letter: string | undefined): Node {
     const { value, contentType, contentEncoding, meta } = version
     const { kind, text, isCut } = readable(value, contentType, contentEncoding)
     const marks = [
@@ -195,7 +219,10 @@ export class KeysPanel {
       kind === 'bytes' && 'shown in hex',
       ...Object.entries(meta).map(([name, mark]) => `${name}: ${mark}`),
     ]
-    const isEdited = asks?.to === 'edit' && asks.version === version
+    const hasSiblings = found.versions.length > 1
+    const isText = contentEncoding === undefined && textIn(value) !== undefined
+    const begin = (words: string, to: 'keep' | 'edit') =>
+      this.#action === undefined && button(words, () => this.#begin({ to, version }, found))
     return html(
       'article',
       { class: 'version' },
@@ -206,164 +233,75 @@ export class KeysPanel {
         html('span', {}, `${sizeText(value)}, ${lifeText(version)}`),
       ),
       html('small', {}, marks.filter(Boolean).join(' · ')),
-      isEdited
-        ? this.#editor(found, version, asks.why)
-        : html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
-      isCut &&
-        !isEdited &&
-        html('p', { class: 'note' }, 'This is its beginning. Download it to see the rest.'),
-      !isEdited && this.#choices(found, version, asks),
-    )
-  }
-
-  #choices(found: Found, version: Version, asks: Asks): Node {
-    const button = (text: string, does: () => void) =>
-      html('button', { type: 'button', class: 'quiet', onclick: does }, text)
-    if (asks?.to === 'keep' && asks.version === version)
-      return html(
-        'div',
-        { class: 'row' },
-        html(
-          'span',
-          {},
-          `The other ${found.versions.length === 2 ? 'one goes' : `${found.versions.length - 1} go`}.`,
-        ),
-        html(
-          'button',
-          { type: 'button', class: 'main', onclick: () => void this.#write(found, version) },
-          'Keep this one',
-        ),
-        button('Cancel', () => this.#ask(undefined)),
-      )
-    const isText = version.contentEncoding === undefined && textIn(version.value) !== undefined
-    return html(
-      'div',
-      { class: 'row' },
-      found.versions.length > 1 && button('Keep this one …', () => this.#ask({ to: 'keep', version })),
-      isText &&
-        button(found.versions.length > 1 ? 'Merge by hand …' : 'Edit …', () =>
-          this.#ask({ to: 'edit', version, why: undefined }),
-        ),
-      button('Download', () => download(found.key, version)),
-    )
-  }
-
-  #editor(found: Found, version: Version, why: string | undefined): Node {
-    const text = textIn(version.value)!
-    const laidOut = reindented(text)
-    const submit = (event: SubmitEvent) => {
-      event.preventDefault()
-      const typed = `${new FormData(event.target as HTMLFormElement).get('value')}`.replaceAll('\r\n', '\n')
-      const wasJson = laidOut !== undefined
-      if (wasJson && !isJson(typed))
-        return this.#ask({
-          to: 'edit',
-          version,
-          why: 'This is no JSON any more, and it was. Nothing was written.',
-        })
-      // Single-line JSON is written back as a single line.
-      const written = wasJson && !text.includes('\n') ? compacted(typed) : typed
-      void this.#write(found, { ...version, value: new TextEncoder().encode(written) })
-    }
-    return html(
-      'form',
-      { onsubmit: submit },
-      html(
-        'textarea',
-        {
-          id: `edit-${this.#edits}`,
-          name: 'value',
-          rows: 12,
-          spellcheck: 'false',
-          'aria-label': 'The new value',
-        },
-        laidOut ?? text,
-      ),
-      why !== undefined && html('p', { class: 'refused', role: 'alert' }, why),
-      html(
-        'p',
-        { class: 'note' },
-        found.versions.length > 1
-          ? `It takes the place of all ${found.versions.length} versions.`
-          : 'It takes the place of this version.',
-      ),
+      html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
+      isCut && html('p', { class: 'note' }, 'This is its beginning. Download it to see the rest.'),
       html(
         'div',
         { class: 'row' },
-        html('button', { class: 'main' }, 'Write'),
-        html('button', { type: 'button', class: 'quiet', onclick: () => this.#ask(undefined) }, 'Cancel'),
+        hasSiblings && begin('Keep this one …', 'keep'),
+        isText && begin(hasSiblings ? 'Merge by hand …' : 'Edit …', 'edit'),
+        button('Download', () => download(found.key, version)),
       ),
     )
   }
 
-  #deletion(found: Found, asks: Asks): Node {
-    const button = (text: string, name: string, does: () => void) =>
-      html('button', { type: 'button', class: name, onclick: does }, text)
-    if (asks?.to !== 'delete')
-      return html(
-        'div',
-        { class: 'row' },
-        button('Delete the key …', 'quiet', () => this.#ask({ to: 'delete' })),
-      )
-    return html(
-      'div',
-      { class: 'row' },
-      html('span', {}, 'It is gone for all clients then.'),
-      button('Delete it', 'danger', () => void this.#do(found, 'Deleted.', () => remove(found))),
-      button('Cancel', 'quiet', () => this.#ask(undefined)),
-    )
+  #begin(intent: Intent, found: Found): void {
+    const action: KeyAction = new KeyAction(intent, found, {
+      changed: () => this.#draw(),
+      outdated: () => this.#shown?.start(),
+      ended: (done) => {
+        if (this.#action !== action) return
+        this.#action = undefined
+        // With the time, because later changes by others show below it.
+        this.#done = done && `${done} at ${timeText(Date.now())}.`
+        // Also where the key cannot be watched.
+        if (done !== undefined) this.#shown?.start()
+        this.#draw()
+      },
+    })
+    this.#action = action
+    this.#done = undefined
+    this.#draw()
+    document.querySelector<HTMLElement>('.action textarea, .action .quiet')?.focus()
   }
 
-  #ask(asks: Asks): void {
-    if (this.#shown.is !== 'found') return
-    if (asks?.to === 'edit' && asks.why === undefined) this.#edits++
-    this.#show({ ...this.#shown, asks, note: undefined })
-  }
-
-  #write(found: Found, version: Version): Promise<void> {
-    return this.#do(found, 'Written.', () => replace(found, version))
-  }
-
-  async #do(found: Found, done: string, what: () => Promise<void>): Promise<void> {
-    try {
-      await what()
-      this.#show({
-        is: 'found',
-        found: await lookUp(found.bucket, found.key),
-        asks: undefined,
-        note: { mood: 'done', text: done },
-      })
-    } catch (error) {
-      // Keeps the user's input.
-      if (this.#shown.is === 'found')
-        this.#show({ ...this.#shown, note: { mood: 'refused', text: (error as Error).message } })
-    }
-  }
-
-  async #lookUp(bucket: string, key: Key): Promise<void> {
+  #lookUp(bucket: string, key: Key): void {
     if (typeof key === 'string')
       history.replaceState(null, '', `#${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`)
     // It may have been chosen from a list.
     const field = document.querySelector<HTMLInputElement>('#look-up-key')
     if (field !== null) field.value = nameOf(key)
-    this.#show({ is: 'busy', what: 'Asking its owners …' })
-    await lookUp(bucket, key).then(
-      (found) => this.#show({ is: 'found', found, asks: undefined, note: undefined }),
-      (error: Error) => this.#show({ is: 'failed', why: error.message }),
-    )
+    this.#follow(new KeyFollower(bucket, key, () => this.#arrived()))
   }
 
-  async #list(bucket: string, prefix: string, cursor?: string): Promise<void> {
+  #list(bucket: string, cursor?: string): void {
     history.replaceState(null, '', `#${encodeURIComponent(bucket)}`)
-    await listKeys(bucket, prefix, cursor).then(
-      (keys) => this.#show({ is: 'keys', keys }),
-      (error: Error) => this.#show({ is: 'failed', why: error.message }),
-    )
+    this.#follow(new ListFollower(bucket, cursor, () => this.#arrived()))
   }
 
-  #show(shown: Shown): void {
-    this.#shown = shown
-    this.#changed(shown.is === 'found' ? shown.found : undefined)
+  #follow(follower: KeyFollower | ListFollower): void {
+    this.#shown?.stop()
+    this.#shown = follower
+    this.#action = undefined
+    this.#done = undefined
+    this.#hadValue = false
+    follower.start()
+    this.#draw()
+  }
+
+  #arrived(): void {
+    this.#hadValue ||= (this.#state?.versions.length ?? 0) > 0
+    this.#draw()
+    if (this.#scrolls) document.querySelector('#keys')?.scrollIntoView({ block: 'nearest' })
+    this.#scrolls = false
+  }
+
+  get #state(): Found | undefined {
+    return this.#shown instanceof KeyFollower ? this.#shown.found : undefined
+  }
+
+  #draw(): void {
+    this.#changed(this.#state)
   }
 }
 
@@ -375,8 +313,9 @@ function decoded(text: string): string {
   }
 }
 
-function summary(versions: number): string {
-  if (versions === 0) return 'holds nothing.'
+function summary(versions: number, hadValue: boolean): string {
+  if (versions === 0)
+    return hadValue ? 'holds nothing any more: it was deleted or has expired.' : 'holds nothing.'
   if (versions === 1) return 'has one value.'
   return `has ${count(versions, 'sibling')} that nobody has merged yet. Keep one, or write what they amount to.`
 }
@@ -404,7 +343,7 @@ function replicas(
     )
   return html(
     'table',
-    { class: 'replicas' },
+    { class: 'replicas', ...QUIET },
     html('thead', {}, html('tr', {}, head('Replica'), head('As'), head('Holds'))),
     html('tbody', {}, all.map(row)),
   )

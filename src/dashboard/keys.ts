@@ -1,4 +1,4 @@
-/** Reads and writes keys with their content type, encoding and meta. */
+/** Reads, watches and writes keys with their content type, encoding and meta. */
 import { type Client, open } from '../client/browser.js'
 import type { Fields, Reply } from '../client/target.js'
 import type { Explained } from '../diagnostics/replicas.js'
@@ -22,13 +22,9 @@ export interface Found {
   readonly versions: readonly Version[]
   /** Covers all versions. Undefined if the key is unknown. */
   readonly context: string | undefined
-  /** Undefined for keys that cannot be put into a URL path, which takes only text. */
-  readonly explained: Explained | undefined
 }
 
 export interface Keys {
-  readonly bucket: string
-  readonly prefix: string
   readonly keys: readonly Key[]
   readonly cursor: string | undefined
 }
@@ -60,23 +56,63 @@ export function callNode(fields: Fields): Promise<Reply> {
   return database().call(fields, false, database().deadline({}))
 }
 
-export async function lookUp(bucket: string, key: Key): Promise<Found> {
-  const path =
-    typeof key === 'string' && !/^\.\.?$/.test(key)
-      ? `v1/explain/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
-      : undefined
-  const [reply, explained] = await Promise.all([
-    callNode({ op: 'get', bucket, key }),
-    path === undefined ? undefined : ask<Explained>(path),
-  ])
-  const { versions = [], context } = reply as { versions?: Version[]; context?: string }
-  return { bucket, key, versions, context, explained }
+export async function read(bucket: string, key: Key): Promise<Found> {
+  return foundIn(await callNode({ op: 'get', bucket, key }), bucket, key)
 }
 
-export async function listKeys(bucket: string, prefix: string, cursor?: string): Promise<Keys> {
-  const fields = { op: 'list', bucket, prefix: prefix || undefined, limit: KEYS_PER_PAGE, cursor }
-  const reply = await callNode(fields)
-  return { bucket, prefix, ...(reply as unknown as { keys: Key[]; cursor: string | undefined }) }
+function foundIn(reply: object, bucket: string, key: Key): Found {
+  const { versions = [], context } = reply as { versions?: Version[]; context?: string }
+  return { bucket, key, versions, context }
+}
+
+/** Undefined for keys that cannot be put into a URL path, which takes only text. */
+export async function explain(bucket: string, key: Key, signal: AbortSignal): Promise<Explained | undefined> {
+  if (typeof key !== 'string' || /^\.\.?$/.test(key)) return undefined
+  const path = `v1/explain/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
+  return await ask<Explained>(path, { signal })
+}
+
+export async function listKeys(bucket: string, cursor: string | undefined): Promise<Keys> {
+  return (await callNode({ op: 'list', bucket, limit: KEYS_PER_PAGE, cursor })) as unknown as Keys
+}
+
+/** The state of a key now and after each change. Unlike a bucket's own `watch`, it leaves values as they are stored. */
+export async function* watchKey(bucket: string, key: Key, signal: AbortSignal): AsyncGenerator<Found> {
+  const changeOf = (reply: Reply) => ({ type: 'change', found: foundIn(reply, bucket, key) }) as const
+  const nothing = foundIn({}, bucket, key)
+  let [found, isReady] = [nothing, false]
+  for await (const event of database().watch({ bucket, key }, { signal }, changeOf)) {
+    if (event.type === 'change') found = event.found
+    else isReady = event.type === 'ready'
+    if (event.type === 'restart') found = nothing
+    if (isReady) yield found
+  }
+}
+
+/** Resolves once the watch has begun. `changed` resolves at the first sign of a change, which ends the watch. */
+export async function watchBucket(
+  bucket: string,
+  signal: AbortSignal,
+): Promise<{ readonly changed: Promise<unknown> }> {
+  const watch = database().watch({ bucket, initial: false }, { signal }, () => undefined)
+  const first = await watch.next()
+  // After a `restart` the whole bucket would follow.
+  const sign = first.value?.type === 'ready' ? watch.next() : Promise.resolve()
+  const changed = sign.finally(() => watch.return())
+  // The caller looks at it later, or never if it fails itself.
+  changed.catch(() => {})
+  return { changed }
+}
+
+/** True if both show the same versions. Their contexts may differ all the same. */
+export function isSame({ versions }: Found, { versions: others }: Found): boolean {
+  const isAmong = (version: Version) => others.some((other) => isSameVersion(version, other))
+  return versions.length === others.length && versions.every(isAmong)
+}
+
+function isSameVersion({ value, writtenAt, expiresAt }: Version, other: Version): boolean {
+  if (writtenAt !== other.writtenAt || expiresAt !== other.expiresAt) return false
+  return value.length === other.value.length && value.every((byte, index) => byte === other.value[index])
 }
 
 /** Replaces exactly the versions that were read. Uses HTTP, because the client library would drop their metadata. */

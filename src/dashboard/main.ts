@@ -1,28 +1,27 @@
-/** The operators' dashboard. It polls one node and renders the panels. */
+/** The operators' dashboard. It listens to one node and renders the panels. */
 
 import { token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
 import { BucketsPanel } from './buckets-panel.js'
 import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
-import { type Child, html, show } from './dom.js'
+import { ClusterState, type Snapshot, type State } from './cluster-state.js'
+import { ClusterStream } from './cluster-stream.js'
+import { type Child, html, show, timeText } from './dom.js'
 import { Failover } from './failover.js'
 import { healthPanel, sentence } from './health-panel.js'
 import { groupByHost } from './hosts.js'
 import { KeysPanel } from './keys-panel.js'
 import { loginPanel } from './login-panel.js'
 import { membersPanel } from './members-panel.js'
-import { Poller, type Snapshot, type State } from './poller.js'
 import { rebalancePanel } from './rebalance-panel.js'
 import { RingPanel } from './ring-panel.js'
 
-const poller = new Poller(draw)
-const failover = new Failover(() => draw(poller.state))
+const known = new ClusterState(draw)
+const stream = new ClusterStream(known)
+const failover = new Failover(() => draw(known.state))
 const ringPanel = new RingPanel(point)
-const changesPanel = new ChangesPanel(
-  () => draw(poller.state),
-  () => poller.pollNow(),
-)
+const changesPanel = new ChangesPanel(() => draw(known.state))
 /** The ids of the hovered and the selected member. */
 let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, undefined]
 /** Created once the node has answered, so users without a token see nothing. */
@@ -31,12 +30,12 @@ let bucketsPanel: BucketsPanel | undefined
 
 function point(id: string | undefined): void {
   pointed = id
-  draw(poller.state)
+  draw(known.state)
 }
 
 function press(id: string): void {
   pressed = pressed === id ? undefined : id
-  draw(poller.state)
+  draw(known.state)
 }
 
 function draw(state: State): void {
@@ -82,10 +81,6 @@ function bar(state: State): Node {
   )
 }
 
-export function timeText(ms: number): string {
-  return new Date(ms).toLocaleTimeString('en-GB')
-}
-
 function forget(): void {
   token.value = undefined
   location.reload()
@@ -96,9 +91,10 @@ function content(state: State): Child[] {
     case 'asking':
       return [html('p', { class: 'asking', role: 'status' }, 'Asking the node …')]
     case 'locked':
+      keysPanel?.close()
       keysPanel = undefined
       bucketsPanel = undefined
-      return [loginPanel(state.refused, () => poller.pollNow())]
+      return [loginPanel(state.refused, () => stream.open())]
     case 'silent':
       return [
         sentence({
@@ -119,13 +115,14 @@ function overview(seen: Snapshot): Child[] {
   if (seen.cluster.members.length === 0) return healthPanel(seen)
   keysPanel ??= new KeysPanel((found) => {
     if (found !== undefined) bucketsPanel?.lookedUp(found)
-    draw(poller.state)
+    draw(known.state)
   })
   bucketsPanel ??= new BucketsPanel(
-    () => draw(poller.state),
+    () => draw(known.state),
     (bucket, key) => keysPanel?.open(bucket, key),
     seen.findings.some(({ urgency }) => urgency === 'now'),
   )
+  keysPanel.consider(seen.isLost ? undefined : seen.cluster)
   const hosts = groupByHost(seen.cluster, seen.ring)
   ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, keysPanel.partition)
   return [
@@ -156,9 +153,21 @@ function overview(seen: Snapshot): Child[] {
 }
 
 function lost(seen: Snapshot): Child {
+  if (seen.isOlder) {
+    const reload = html(
+      'button',
+      { type: 'button', class: 'main', onclick: () => location.reload() },
+      'Reload',
+    )
+    return sentence({
+      mood: 'soon',
+      sentence: 'The node runs an older build than this page.',
+      meaning: [`What you see is from ${timeText(seen.answeredMs)}.`, html('span', { class: 'row' }, reload)],
+    })
+  }
   const text = `${selfOf(seen)} has not answered since ${timeText(seen.answeredMs)}.`
   return sentence({ mood: 'now', sentence: text, meaning: failover.panel() })
 }
 
-draw(poller.state)
-await poller.run()
+draw(known.state)
+stream.open()

@@ -3,9 +3,9 @@
 import type { MemberJson, RingJson } from '../cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
+import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
 import type { Host, HostView } from './hosts.js'
-import type { Snapshot } from './poller.js'
 
 /** The hovered or selected member, which the ring highlights. */
 interface Choice {

@@ -5,8 +5,8 @@
 
 import type { ClusterJson } from '../cluster-json.js'
 import { barText, shareMoved } from '../diagnostics/rebalance.js'
+import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
-import type { Snapshot } from './poller.js'
 
 export function rebalancePanel({ move, members }: ClusterJson, arrived: Snapshot['arrived']): Child {
   if (move == null) return undefined

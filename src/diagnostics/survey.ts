@@ -1,8 +1,8 @@
 /**
  * The input of the checks: one node's view of the cluster, and each member's report on itself, fetched through that
- * node. The caller supplies the transport: Node's HTTP for the command, the browser's for the dashboard.
+ * node. The caller supplies them: the command asks by HTTP, and the dashboard has them pushed.
  */
-import type { ClusterJson, ConditionJson, GcBlocker, MemberJson, RefusedNode } from '../cluster-json.js'
+import type { ConditionJson, GcBlocker, MemberJson, RefusedNode, ViewJson } from '../cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 
 /** A member's report on itself. */
@@ -31,11 +31,7 @@ export interface Survey {
 }
 
 /** A member's response, timed by the local wall clock. */
-export interface View {
-  readonly cluster: ClusterJson
-  readonly askedMs: number
-  readonly answeredMs: number
-}
+export type View = ViewJson
 
 /** Fetches GET /v1/cluster from the member with this id, or from the asked node. Undefined on timeout. */
 type Ask = (member: string | undefined) => Promise<View | undefined>

@@ -67,17 +67,8 @@ inChromium(
     node.launch()
     await node.untilReady()
     const secret = join(directory, 'secret')
-    const made = await rotunda([
-      'token',
-      'create',
-      'root',
-      '--scope',
-      'admin',
-      '--secret-file',
-      secret,
-      '--url',
-      node.url,
-    ])
+    const asOwner = ['--secret-file', secret, '--url', node.url]
+    const made = await rotunda(['token', 'create', 'root', '--scope', 'admin', ...asOwner])
     const token = made.stdout.toString().trim()
     const headers = {
       authorization: `Bearer ${token}`,
@@ -116,7 +107,7 @@ inChromium(
     await untilText(page, '#keys', /This is no JSON any more/)
     await type(page, 'textarea', '{ "milk": 10000000000000000001, "note": "" }')
     await press(page, 'Write')
-    await untilText(page, '#keys', /Written\.[\s\S]*has one value/)
+    await untilText(page, '#keys', /Written at [\s\S]*has one value/)
     await untilText(page, '#buckets', /No conflicts\./)
     const merged = await node.request('GET', path, { headers })
     t.is(merged.body.toString(), '{"milk":10000000000000000001,"note":""}')
@@ -130,6 +121,10 @@ inChromium(
     await press(page, 'Give n1 the weight 2')
     await untilText(page, '#changes', /Recorded/)
     await untilText(page, '.members', /weight 2/)
+
+    await node.request('POST', '/v1/tokens/revoke', { headers, body: '{"token":"root"}' })
+    await untilText(page, 'h1', /^Sign in/)
+    t.is(await page.run("document.querySelectorAll('section').length"), 0)
   },
 )
 
@@ -153,9 +148,109 @@ inChromium(
     await untilText(page, '.members tbody', /^n1[\s\S]*up\s+256/)
     t.is(await page.run("document.querySelectorAll('.members tbody tr').length"), 1)
 
+    await until('it counts the reads at the second process', async () => {
+      await node.request('GET', '/2/v1/kv/carts/alice')
+      return /reads\s+[1-9]/.test(await page.run("document.querySelector('#traffic').innerText"))
+    })
+
     process.kill(second(), 'SIGSTOP')
     await untilText(page, '.members tbody', /^n1[\s\S]*n1\/2 (silent|away) for \d+ s/)
     process.kill(second(), 'SIGCONT')
     await untilText(page, 'h1', /^All is well/)
+  },
+)
+
+/** Collects what the page sends from now on: the URLs of requests, and the frames of its WebSocket. */
+async function sentBy(page: Page): Promise<string[]> {
+  const sent: string[] = []
+  page.on<{ request: { url: string } }>('Network.requestWillBeSent', ({ request }) => sent.push(request.url))
+  page.on<{ response: { payloadData: string } }>('Network.webSocketFrameSent', ({ response }) =>
+    sent.push(Buffer.from(response.payloadData, 'base64').toString('latin1')),
+  )
+  await page.send('Network.enable')
+  return sent
+}
+
+inChromium('keys change on screen without polling, and an edit survives that (needs Chromium)', async (t) => {
+  const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+  const node = nodes[0]!
+  const path = '/v1/kv/carts/alice'
+  const write = async (method: 'PUT' | 'DELETE', body = '', query = '') => {
+    const context = (await node.request('GET', path)).headers['rotunda-context']
+    const headers = context === undefined ? {} : { 'rotunda-context': `${context}` }
+    t.is((await node.request(method, path + query, { headers, ...(body && { body }) })).status, 204)
+  }
+  const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
+  const page = await browser.open(`${node.url}/#carts`)
+  const sent = await sentBy(page)
+  await untilText(page, '#keys', /has no keys[\s\S]*as they happen/)
+  await write('PUT', 'milk')
+  await press(page, 'alice')
+  await untilText(page, '#keys', /has one value[\s\S]*milk[\s\S]*as they happen/)
+
+  await press(page, 'Edit')
+  await type(page, 'textarea', 'milk, tea')
+  await node.request('PUT', path, { body: 'eggs' })
+  await untilText(page, '#keys', /has 2 siblings[\s\S]*has changed since you began[\s\S]*eggs/)
+  await untilText(page, '.replicas', /n1\s+owner\s+A\s*B/)
+  t.true(await page.run("document.querySelector('.action .main').disabled"))
+  await write('DELETE')
+  await untilText(page, '#keys', /holds nothing any more[\s\S]*was deleted or has expired since you began/)
+  await write('PUT', 'rice')
+  await untilText(page, '#keys', /has one value[\s\S]*rice/)
+  t.true(await page.run("document.activeElement.value === 'milk, tea'"))
+  await press(page, 'Go on from')
+  await press(page, 'Write')
+  await untilText(page, '#keys', /Written at[\s\S]*has one value[\s\S]*milk, tea/)
+  await write('PUT', 'fish', '?ttl=2')
+  await untilText(page, '#keys', /fish/)
+  await untilText(page, '#keys', /holds nothing any more/)
+
+  const tick = async () => {
+    const time = "document.querySelector('.time').innerText"
+    const before = await page.run(time)
+    await until('the node pushes its state', async () => (await page.run(time)) !== before)
+  }
+  await tick()
+  sent.length = 0
+  await tick()
+  await tick()
+  t.deepEqual(
+    sent.filter((what) => !what.includes('ping')),
+    [],
+  )
+})
+
+inChromium(
+  'seven windows share a stream, a hidden tab has none, and a silent node shows (needs Chromium)',
+  async (t) => {
+    const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+    const node = nodes[0]!
+    const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
+    const pages: Page[] = []
+    while (pages.length < 7) {
+      const page = await browser.open(node.url)
+      // Keeps a tab visible behind others.
+      await page.send('Emulation.setFocusEmulationEnabled', { enabled: true })
+      await untilText(page, 'h1', /^All is well/)
+      pages.push(page)
+    }
+    const [first, last] = [pages[0]!, pages.at(-1)!]
+    t.false(await first.run('document.hidden'))
+
+    // The last one holds the stream.
+    await last.send('Emulation.setFocusEmulationEnabled', { enabled: false })
+    await browser.open('about:blank')
+    await until('it is hidden', () => last.run('document.hidden'))
+    await node.request('POST', '/v1/cluster/weight', { body: '{"member":"n1","weight":2}' })
+    for (const page of pages.slice(0, -1)) await untilText(page, '.members', /weight 2/)
+    t.notRegex(await last.run("document.querySelector('.members').textContent"), /weight 2/)
+    await last.send('Page.bringToFront')
+    await untilText(last, '.members', /weight 2/)
+
+    process.kill(node.pid, 'SIGSTOP')
+    await untilText(first, 'h1', /^n1 has not answered since/)
+    process.kill(node.pid, 'SIGCONT')
+    await untilText(first, 'h1', /^All is well/)
   },
 )

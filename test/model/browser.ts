@@ -23,6 +23,8 @@ const FLAGS = [
 
 interface Message {
   readonly id?: number
+  readonly method?: string
+  readonly params?: unknown
   readonly result?: unknown
   readonly error?: { readonly message: string }
 }
@@ -41,6 +43,14 @@ export class Page {
     socket.on('message', (text) => {
       const message = JSON.parse(String(text)) as Message
       this.#waiting.get(message.id ?? -1)?.(message)
+    })
+  }
+
+  /** Calls `listener` for each DevTools event of this name. Its domain must be enabled. */
+  on<Params>(method: string, listener: (params: Params) => void): void {
+    this.#socket.on('message', (text) => {
+      const message = JSON.parse(String(text)) as Message
+      if (message.method === method) listener(message.params as Params)
     })
   }
 
@@ -98,6 +108,7 @@ export class Browser {
     throw new Error(`${name} ended at once`)
   }
 
+  /** Opens a tab, which hides the one before it. */
   async open(url: string): Promise<Page> {
     const response = await fetch(`http://${this.#address}/json/new?${encodeURIComponent(url)}`, {
       method: 'PUT',

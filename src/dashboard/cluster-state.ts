@@ -1,0 +1,151 @@
+/** What the page knows of the cluster, put together from the events that its node pushes. */
+
+import type { ClusterEventJson, ClusterJson, RingJson } from '../cluster-json.js'
+import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
+import type { Finding } from '../diagnostics/finding.js'
+import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/rebalance.js'
+import { type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
+import { ApiError, NoStreamError } from './api.js'
+import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
+
+export interface Snapshot {
+  readonly cluster: ClusterJson
+  readonly ring: RingJson
+  readonly look: Survey | undefined
+  readonly findings: readonly Finding[]
+  /** The progress of rebalancing. Undefined if no partition moves, or if it is unknown. */
+  readonly arrived: TransferProgress | undefined
+  /** Oldest first. */
+  readonly traffic: readonly Traffic[]
+  /** When the node answered last. */
+  readonly answeredMs: number
+  /** True if the node has stopped answering. */
+  readonly isLost: boolean
+  /** True if a build without the stream answers in its place. */
+  readonly isOlder: boolean
+}
+
+export type State =
+  | { readonly is: 'asking' }
+  /** `refused`: the node's reason for rejecting the token. */
+  | { readonly is: 'locked'; readonly refused: string | undefined }
+  | { readonly is: 'silent'; readonly sinceMs: number; readonly reason: string }
+  | ({ readonly is: 'seen' } & Snapshot)
+
+/** Every second event. Rates over shorter intervals would be noisy. */
+const READING_MS = 3_500
+/** The node counts as down after this many failures in a row, since one may be that of a proxy or of another window. */
+const MISSED = 2
+
+export class ClusterState {
+  readonly #changed: (state: State) => void
+  #state: State = { is: 'asking' }
+  #ring: RingJson | undefined
+  #reading: Reading | undefined
+  #traffic: readonly Traffic[] = []
+  /** The latest view of each other member, by id. */
+  readonly #views = new Map<string, View>()
+  #arrivals = new TransferMeter()
+  #missed = 0
+
+  constructor(changed: (state: State) => void) {
+    this.#changed = changed
+  }
+
+  get state(): State {
+    return this.#state
+  }
+
+  async take(event: ClusterEventJson): Promise<void> {
+    const { cluster, atMs, ring = this.#ring } = event
+    if (ring === undefined) return
+    this.#ring = ring
+    this.#missed = 0
+    this.#takeViews(event)
+    this.#read(event)
+    const own = { cluster, askedMs: atMs, answeredMs: atMs }
+    const look = await surveyMembers(own, async (id) => aged(this.#views.get(id!), atMs))
+    this.#set({
+      is: 'seen',
+      cluster,
+      ring,
+      look: typeof look === 'string' ? undefined : look,
+      findings: typeof look === 'string' ? [notJoinedFinding(look)] : findingsOf(look),
+      arrived: this.#arrived(cluster),
+      traffic: this.#traffic,
+      answeredMs: Date.now(),
+      isLost: false,
+      isOlder: false,
+    })
+  }
+
+  fail(error: Error): void {
+    const state = this.#state
+    if (error instanceof ApiError && error.code === 'UNAUTHENTICATED') {
+      this.#forget()
+      this.#set({ is: 'locked', refused: error.message })
+    } else if (state.is === 'seen') {
+      const isLost = ++this.#missed >= MISSED
+      this.#set({ ...state, isLost, isOlder: error instanceof NoStreamError })
+    } else {
+      const sinceMs = state.is === 'silent' ? state.sinceMs : Date.now()
+      this.#set({ is: 'silent', sinceMs, reason: error.message })
+    }
+  }
+
+  #set(state: State): void {
+    this.#state = state
+    this.#changed(state)
+  }
+
+  /** Clears the cached state, so that a user without a token does not see earlier data. */
+  #forget(): void {
+    this.#ring = undefined
+    this.#reading = undefined
+    this.#traffic = []
+    this.#views.clear()
+  }
+
+  #takeViews({ ring, views }: ClusterEventJson): void {
+    if (ring !== undefined) this.#views.clear()
+    for (const [id, view] of Object.entries(views)) {
+      if (view === null) this.#views.delete(id)
+      else this.#views.set(id, view)
+    }
+  }
+
+  #read({ atMs, cluster, requests }: ClusterEventJson): void {
+    if (this.#reading !== undefined && Math.abs(atMs - this.#reading.atMs) < READING_MS) return
+    // Behind a balancer the next stream may come from another member.
+    const processes = Object.entries(requests).map(
+      ([core, counted]) => [`${cluster.self}/${core}`, counted] as const,
+    )
+    const reading = readingOf(atMs, new Map(processes))
+    const traffic = this.#reading && trafficBetween(this.#reading, reading)
+    this.#reading = reading
+    if (traffic === undefined) return
+    const recent = this.#traffic.filter((earlier) => earlier.atMs > atMs - SHOWN_MS && earlier.atMs < atMs)
+    this.#traffic = [...recent, traffic]
+  }
+
+  /** Only a new owner knows which partitions it has received. */
+  #arrived({ move }: ClusterJson): TransferProgress | undefined {
+    if (move == null) this.#arrivals = new TransferMeter()
+    const others = [...this.#views.values()].map(({ cluster }) => (cluster as ClusterJson).move)
+    this.#arrivals.look(performance.now(), bytesToArrive(move, others))
+    return this.#arrivals.arrived
+  }
+}
+
+/** Adds the age of a cached view to the silence times in it. */
+function aged(view: View | undefined, nowMs: number): View | undefined {
+  if (view === undefined) return undefined
+  const seconds = Math.round((nowMs - view.answeredMs) / 1_000)
+  const members = view.cluster.members.map((member) => {
+    const { silentSeconds } = member
+    return silentSeconds == null || member.liveness === 'up'
+      ? member
+      : { ...member, silentSeconds: silentSeconds + seconds }
+  })
+  return { ...view, cluster: { ...view.cluster, members } }
+}
