@@ -25,7 +25,9 @@ export async function packageOf(name: string, version: string): Promise<unknown>
   const folder = resolve('target', 'bench-clients')
   if (!existsSync(join(folder, 'node_modules', name))) {
     mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'package.json'), '{"private":true}')
+    // It lists the packages that are there already. Without it npm would remove them.
+    const manifest = join(folder, 'package.json')
+    if (!existsSync(manifest)) writeFileSync(manifest, '{"private":true}')
     const wanted = `${name}@${version}`
     execFileSync(
       'npm',
