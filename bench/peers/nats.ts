@@ -16,8 +16,12 @@ const STEADFAST = {
 const INSTALL = 'go install github.com/nats-io/nats-server/v2@v2.15.2'
 
 interface Store {
+  readonly js: { readonly consumers: { getPushConsumer(stream: string, config: object): Promise<unknown> } }
   put(key: string, value: Uint8Array): Promise<number>
   get(key: string): Promise<{ readonly value: Uint8Array } | null>
+  watch(options: {
+    key?: string
+  }): Promise<AsyncIterable<{ readonly key: string; readonly value: Uint8Array }>>
   status(): Promise<{ readonly streamInfo: { readonly cluster?: { readonly leader?: string } } }>
 }
 interface Connection {
@@ -35,12 +39,22 @@ interface Buckets {
   }
 }
 
+/** Throws Missing where it is not installed. */
+export function programOfNats(): string {
+  return programOf('nats-server', INSTALL)
+}
+
+export async function natsClient(): Promise<Transport & Buckets> {
+  const { connect } = (await packageOf('@nats-io/transport-node', CLIENT_VERSION)) as Transport
+  const { Kvm } = (await packageOf('@nats-io/kv', CLIENT_VERSION)) as Buckets
+  return { connect, Kvm }
+}
+
 /** `syncs`: every write is on the disk before it is acknowledged. By default NATS syncs every two minutes. */
 export async function startNats(name: string, syncs: boolean, plan: PeerPlan): Promise<Peer> {
   const { directory, ports, told = ports } = plan
-  const server = programOf('nats-server', INSTALL)
-  const { connect } = (await packageOf('@nats-io/transport-node', CLIENT_VERSION)) as Transport
-  const { Kvm } = (await packageOf('@nats-io/kv', CLIENT_VERSION)) as Buckets
+  const server = programOfNats()
+  const { connect, Kvm } = await natsClient()
   const routes = told.slice(3).map((port) => `nats://127.0.0.1:${port}`)
   const programs = new Programs()
   for (const [number, port] of ports.slice(0, 3).entries()) {

@@ -75,7 +75,7 @@ export function peersOptions(args: readonly string[]): Options {
   }
 }
 
-function known<Name extends string>(
+export function known<Name extends string>(
   given: readonly string[],
   names: readonly Name[],
   option: string,
@@ -87,7 +87,7 @@ function known<Name extends string>(
   })
 }
 
-function whole(text: string, name: string): number {
+export function whole(text: string, name: string): number {
   if (!/^[1-9]\d{0,8}$/.test(text)) throw new RangeError(`--${name}: a whole number from 1, not ${text}`)
   return Number(text)
 }

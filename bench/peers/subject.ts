@@ -52,8 +52,8 @@ export class Subject {
     this.#keys = keys
   }
 
-  async run(row: Row, ms: number): Promise<Window> {
-    const { inFlight, rate } = this.#options
+  async run(row: Row, ms: number, rate = this.#options.rate): Promise<Window> {
+    const { inFlight } = this.#options
     const latencies = new Histogram()
     const before = cpuTime(this.peer.pids).totalUs
     const pace = new Pace(rate, ms)
