@@ -44,11 +44,13 @@ export abstract class Watcher implements Watch, TopicListener {
   protected readonly backlog: Backlog
   protected readonly host: WatcherHost
   /** `restart` is the next event. Until the reader takes it, the watch holds nothing and reads nothing. */
-  protected owesRestart = false
+  protected owesRestart: boolean
   protected owesReady = true
   /** The cursor has moved since the last batch began. */
   protected hasMoved = false
   readonly #wake: () => void
+  /** `ready` is the first event. A change before it would have no cursor from which its key could be followed. */
+  #beginsWithReady: boolean
   #isAsleep = false
   #isClosed = false
   /** Comes before all other events. */
@@ -60,10 +62,12 @@ export abstract class Watcher implements Watch, TopicListener {
   #waitsFor: 'batch' | 'tick' | undefined
   #stuckSinceMs: number | undefined
 
-  constructor(host: WatcherHost, topic: Topic, wake: () => void) {
+  constructor(host: WatcherHost, topic: Topic, { cursor, initial }: WatchRequest, wake: () => void) {
     this.host = host
     this.topic = topic
     this.backlog = new Backlog(host.memory)
+    this.owesRestart = cursor === undefined && initial
+    this.#beginsWithReady = cursor === undefined && !initial
     this.#wake = () => {
       if (!this.#isClosed || this.#urgent !== undefined) wake()
     }
@@ -185,6 +189,7 @@ export abstract class Watcher implements Watch, TopicListener {
     if (!this.owesRestart) return this.#fromBatch() ?? this.#beginBatch()
     this.owesRestart = false
     this.owesReady = true
+    this.#beginsWithReady = false
     this.reset()
     return RESTART
   }
@@ -201,11 +206,13 @@ export abstract class Watcher implements Watch, TopicListener {
     const hadPage = this.#waitsFor === 'batch'
     if (hadPage) this.#waitsFor = undefined
     const isReady = (hadPage || this.owesReady) && this.#isIdle && this.catchUp() && this.owesReady
+    if (this.#beginsWithReady && !isReady) return undefined
     const cursor = isReady || this.hasMoved ? this.cursor() : undefined
     if (cursor !== undefined) this.#afterBatch = { type: isReady ? 'ready' : 'cursor', cursor }
     if (isReady) this.owesReady = false
     this.hasMoved = false
-    if (this.backlog.waiting > 0) this.backlog.beginBatch()
+    if (this.backlog.waiting > 0 && !this.#beginsWithReady) this.backlog.beginBatch()
+    this.#beginsWithReady = false
     return this.#fromBatch()
   }
 
@@ -225,10 +232,11 @@ export class KeyWatcher extends Watcher {
   #cursor: Uint8Array | undefined
   #hasRead = false
 
-  constructor(host: WatcherHost, topic: Topic, { cursor, initial }: WatchRequest, wake: () => void) {
-    super(host, topic, wake)
-    if (cursor === undefined) this.owesRestart = initial
-    else if (!isKeyCursor(cursor)) this.restart('cursor')
+  constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
+    super(host, topic, request, wake)
+    const { cursor } = request
+    if (cursor === undefined) return
+    if (!isKeyCursor(cursor)) this.restart('cursor')
     // A missing key is shown again: its reader may have seen a value after this cursor, which has gone since.
     else this.#cursor = keyCursor(undefined).equals(cursor) ? NOTHING : Buffer.from(cursor)
   }
@@ -273,12 +281,12 @@ export class PrefixWatcher extends Watcher {
   /** What a page has added to the backlog, which does not count against a slow reader. */
   #allowance = { keys: 0, bytes: 0 }
 
-  constructor(host: WatcherHost, topic: Topic, { cursor, initial }: WatchRequest, wake: () => void) {
-    super(host, topic, wake)
+  constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
+    super(host, topic, request, wake)
     this.#liveAfter = topic.positions()
-    this.#progress = cursor && decodeProgress(cursor, [...topic.feeds.keys()])
-    if (cursor === undefined) this.owesRestart = initial
-    else if (this.#progress?.settings !== topic.settings) this.restart('cursor')
+    if (request.cursor === undefined) return
+    this.#progress = decodeProgress(request.cursor, [...topic.feeds.keys()])
+    if (this.#progress?.settings !== topic.settings) this.restart('cursor')
   }
 
   override feedChanged(member: string, position: LogPosition | undefined): void {
