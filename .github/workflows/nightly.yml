@@ -24,7 +24,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: seeds, command: 'npm run sim -- --seeds 20000 --from $((11000000 + DAY * 20000))' }
+          - { name: seeds, command: 'npm run sim -- --seeds 20000 --from $((12000000 + DAY * 20000))' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }

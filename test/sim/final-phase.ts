@@ -18,6 +18,7 @@ import { readFully } from './read-fully.js'
 import type { BackupScenario } from './scenarios/backups.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
+import type { WatchScenario } from './scenarios/watches.js'
 
 /** Deadlines of the steps after healing. */
 const WHOLE_MS = 180_000
@@ -53,9 +54,10 @@ export class FinalPhase {
     this.#final = new FinalCheck(deps.ledger, deps.book, deps.violations)
   }
 
-  run(sessions: ExpiryScenario | undefined): void {
-    this.#heal()
+  run(sessions: ExpiryScenario | undefined, watches: WatchScenario | undefined): void {
+    this.#heal(watches === undefined)
     const steps = [
+      () => watches === undefined || this.#checkWatchers(watches),
       () => this.#awaitHealthy(),
       () => this.#awaitIdle(),
       () => this.#serve(),
@@ -66,6 +68,7 @@ export class FinalPhase {
       () => this.#awaitTombstoneGc(),
       () => this.#restore(),
       () => this.#awaitPruning(),
+      () => watches?.finish(this.#runUntil) ?? true,
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
@@ -73,14 +76,27 @@ export class FinalPhase {
     if (steps.every((step) => step() && !this.#deps.violations.any)) this.#judge()
   }
 
-  #heal(): void {
+  #heal(restartsDamaged: boolean): void {
     const { world } = this.#deps
     world.timeline.trace.act(world.timeline.nowMs, 'all faults end')
     world.fabric.calm()
     world.faultsAreOver()
-    // Restart with a cold cache, so that damage under cached rows is noticed.
-    for (const host of world.hosts) if (host.disk.damaged.size > 0) host.crash(false)
+    if (restartsDamaged) this.#killDamaged()
     world.heal(this.#prng)
+  }
+
+  /** They restart with a cold cache, so that damage under cached rows is noticed. */
+  #killDamaged(): void {
+    for (const host of this.#deps.world.hosts) if (host.disk.damaged.size > 0) host.crash(false)
+  }
+
+  /** Comes first: any read, write or kill of the later steps could show a watcher what it has missed. */
+  #checkWatchers(watches: WatchScenario): boolean {
+    if (!(this.#awaitHealthy() && this.#awaitIdle() && this.#awaitHintReplay())) return false
+    if (!watches.check(this.#runUntil)) return false
+    this.#killDamaged()
+    this.#deps.world.heal(this.#prng)
+    return true
   }
 
   /** A removed node that has also lost its membership calls no member, and none calls it. It serves nothing until it is switched off. */

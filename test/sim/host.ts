@@ -73,6 +73,8 @@ export class SimHost {
   #hasOldCopy = false
   /** How often a node has come up here. */
   ups = 0
+  /** Virtual time of the last clean stop. */
+  stoppedAtMs = Number.NEGATIVE_INFINITY
   /** Virtual time at which this disk last lost something durable. */
   lostSomethingAtMs = Number.NEGATIVE_INFINITY
   /** Virtual time at which the process last stood still or came to life: it cannot have answered anything before. */
@@ -170,6 +172,7 @@ export class SimHost {
       running.node.stop(() => {
         if (this.#running !== running) return
         this.#abandon(running, false)
+        this.stoppedAtMs = this.#fabric.timeline.nowMs
         ended()
       })
     })

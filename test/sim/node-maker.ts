@@ -37,8 +37,13 @@ export function makeNode(config: Config): NodeMaker {
       unusedEntries: config.unusedEntries,
       pruneAfterMs: config.gcAfterMs,
       ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
+      resumesChangeLog: config.watchers > 0,
+      changeLogBytes: config.changeLogBytes,
+      watchQueueKeys: config.watchQueueKeys,
       speaks:
-        config.sessions || config.insists + config.cores > 0 || (config.mixed && builds.chance(0.6))
+        config.sessions ||
+        config.insists + config.cores + config.watchers > 0 ||
+        (config.mixed && builds.chance(0.6))
           ? SPEAKS
           : FIRST,
       prunableAfterMs: config.prunableAfterMs,

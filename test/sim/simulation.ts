@@ -34,6 +34,7 @@ import { JoinLeaveScenario } from './scenarios/join-leave.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
+import { WatchScenario } from './scenarios/watches.js'
 import { type Config, DISASTERS } from './swarm.js'
 import { Timeline } from './timeline.js'
 import { Trace } from './trace.js'
@@ -70,6 +71,7 @@ export class Simulation {
   readonly #backupScenario: BackupScenario
   readonly #prng: Prng
   readonly #sessions: ExpiryScenario | undefined
+  readonly #watches: WatchScenario | undefined
 
   constructor(config: Config, make: NodeMaker, keepTranscript = false) {
     this.#config = config
@@ -111,6 +113,10 @@ export class Simulation {
     this.#sessions = config.sessions
       ? new ExpiryScenario(this.#deps, this.#prng.split('sessions'))
       : undefined
+    this.#watches =
+      config.watchers > 0
+        ? new WatchScenario(this.#deps, this.#prng.split('watches'), this.#sessions?.histories ?? [])
+        : undefined
   }
 
   run(): Verdict {
@@ -118,7 +124,7 @@ export class Simulation {
     if (this.#form() && this.#safety())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run(this.#sessions)
+      ).run(this.#sessions, this.#watches)
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
     return this.#verdict()
@@ -168,6 +174,7 @@ export class Simulation {
     for (const client of clients) client.start()
     const mover = new AddressChangeScenario(this.#world, this.#prng.split('mover'), this.#counters)
     const divider = new CoresScenario(this.#world, this.#prng.split('divider'), this.#counters)
+    const lasting = [sessions, this.#watches].filter((scenario) => scenario !== undefined)
     const others = [
       nemesis,
       operator,
@@ -178,10 +185,13 @@ export class Simulation {
       mover,
       divider,
       this.#backupScenario,
-      ...(sessions === undefined ? [] : [sessions]),
+      ...lasting,
     ]
     for (const other of others) other.start()
-    this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !mayWrite() && sessions?.isDone !== false)
+    this.#runUntil(
+      this.#timeline.nowMs + SAFETY_MS,
+      () => !mayWrite() && lasting.every(({ isDone }) => isDone),
+    )
     this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
     for (const other of others) other.stop()
     for (const client of clients) client.stop()
@@ -296,5 +306,9 @@ function describe(config: Config): string {
   const divided = cores === 0 ? '' : `, ${cores} come to use several cores`
   const taken = `${divided}${backups === 0 ? '' : `, ${backups} backups`}`
   const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart` : ''
-  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${sessions}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  const watchers =
+    config.watchers === 0
+      ? ''
+      : `, ${config.watchers} watchers (logs of ${config.changeLogBytes} bytes, queues of ${config.watchQueueKeys} keys)`
+  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${sessions}${watchers}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

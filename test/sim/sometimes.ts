@@ -49,9 +49,20 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'log waiting-to-join': 'a node had to wait to be let in',
 }
 
+/** Expected only where seeds have watchers. */
+const OF_WATCHERS: Readonly<Record<string, string>> = {
+  'watches resumed without a restart': 'a watch went on from a cursor',
+  'watches resumed with a restart': 'a cursor could not be used',
+  'running watches restarted': 'a running watch restarted',
+  'watches that outlasted a clean restart': 'a member restarted cleanly, and a watch did not',
+  'watchers that left in a snapshot': 'a watcher left between restart and ready',
+  'watchers that lost their node': 'a watcher lost its node',
+  'watch event isolated': 'a node told a watcher that it was cut off',
+  'watch event error': 'a node ended a watch',
+}
+
 /** Those that never happened, in words. */
 export function neverHappened(counts: ReadonlyMap<string, number>): readonly string[] {
-  return Object.keys(EXPECTED)
-    .filter((name) => (counts.get(name) ?? 0) === 0)
-    .map((name) => EXPECTED[name] as string)
+  const expected = counts.has('watch event ready') ? { ...EXPECTED, ...OF_WATCHERS } : EXPECTED
+  return Object.entries(expected).flatMap(([name, words]) => (counts.get(name) ? [] : [words]))
 }

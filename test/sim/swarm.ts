@@ -136,6 +136,13 @@ export interface Config {
   /** Extra clients write and touch expiring values, on wall clocks that start `clocksApartMs` apart. */
   readonly sessions: boolean
   readonly clocksApartMs: number
+  /** The number of clients that watch. */
+  readonly watchers: number
+  /** Each member's log of changed keys, and a slow reader's queue. Small ones force restarts. */
+  readonly changeLogBytes: number
+  readonly watchQueueKeys: number
+  /** How often a watched bucket's `resolve` changes. */
+  readonly resolveChanges: number
 }
 
 /** Think time in seeds with minute-long pauses. Faster clients would finish before the pause ends. */
@@ -210,8 +217,9 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     cores: coresOf(seed),
     clogsAll: clogsAllOf(seed),
     ...sessionsOf(seed, drawn),
+    ...NO_WATCHERS,
   }
-  return apply(config, overrides)
+  return apply({ ...config, ...watchersOf(config) }, overrides)
 }
 
 /** Turns off newer options for canaries and kept seeds, so that they run as they were recorded. */
@@ -369,6 +377,40 @@ function sessionsOf(
     mixed: false,
     death: false,
   }
+}
+
+/** Recorded seeds below this one are older than watches, and stay what they were. */
+const WATCHERS_FROM = 11_000_000
+
+const NO_WATCHERS = {
+  watchers: 0,
+  changeLogBytes: 8 * 1024 * 1024,
+  watchQueueKeys: 16_384,
+  resolveChanges: 0,
+}
+
+/** Faults after which a watch restarts. */
+const RESTARTING: readonly Fault[] = ['kill', 'power-cut', 'blackout', 'io-error', 'full-disk', ...DISASTERS]
+
+function watchersOf({ seed, faults, sessions }: Config): Partial<Config> {
+  // Beyond their own million every third seed has watchers, since they need anti-entropy and the present build.
+  if (seed < WATCHERS_FROM || (seed >= WATCHERS_FROM + 1_000_000 && seed % 3 !== 0)) return {}
+  const prng = new Prng(`seed ${seed}`).split('watchers')
+  const watched = {
+    watchers: prng.whole(2, 10),
+    changeLogBytes: prng.chance(0.2) ? prng.pick([200, 1_000]) : NO_WATCHERS.changeLogBytes,
+    watchQueueKeys: prng.chance(0.3) ? prng.pick([2, 16]) : NO_WATCHERS.watchQueueKeys,
+    resolveChanges: prng.pick([0, 0, 0, 0, 1, 2]),
+    exchangeEveryMs: prng.pick([500, 2_000, 10_000]),
+    changes: prng.pick([0, 0, 1, 2]),
+    mixed: false,
+    ...(sessions ? {} : { cores: prng.pick([0, 0, 1, 2]) }),
+  }
+  if (prng.chance(0.5)) return watched
+  // A restart hides all that a watch has missed, so half of the seeds give few reasons for one.
+  const gentle = [...faults, 'clean-restart' as const].filter((fault) => !RESTARTING.includes(fault))
+  const calm = { cores: 0, copies: [], death: false, islands: false, unbudgeted: false }
+  return { ...watched, ...calm, faults: new Set(gentle) }
 }
 
 /** Of a stream of its own, too. */

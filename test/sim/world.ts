@@ -14,6 +14,7 @@ import { Fabric, type FabricSizes } from './fabric.js'
 import { type HostWatcher, type NodeMaker, SimHost } from './host.js'
 import type { LogLine } from './node-ports.js'
 import type { Prng } from './prng.js'
+import { isQuiet } from './quiet-keys.js'
 import { ReplicationFactors } from './replication-factors.js'
 import type { Config } from './swarm.js'
 import type { Timeline } from './timeline.js'
@@ -402,6 +403,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
+        if (isQuiet(change.key)) continue
         if (isExpiring(change.key)) {
           world.onExpiringRow(host, change.key, row, change.value)
           continue

@@ -16,6 +16,7 @@ export const INVARIANTS = {
   reaping: 'tombstones were not let go of, though the cluster was whole',
   histories: 'a member does not remember that a value of a backup may have been deleted since',
   expiry: 'a value ended too early or too late, or stayed on a disk',
+  watch: 'a watcher does not know the newest state of a key, or got events out of order',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const

@@ -10,6 +10,7 @@ import type { GcHistoryCheck } from '../check/gc-history-check.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
+import { isQuiet } from '../quiet-keys.js'
 import type { World } from '../world.js'
 import { ScenarioScheduler } from './scheduler.js'
 
@@ -110,9 +111,9 @@ export class BackupScenario {
       if (outcome?.status !== 'ok') return done(undefined)
       const page = decodePage(outcome.page)
       if (page.incomplete || page.ring !== ring) return done(undefined)
-      const own = page.rows.map(({ rowKey, object }) =>
-        backupRow(Uint8Array.from(rowKey), Uint8Array.from(object)),
-      )
+      const own = page.rows
+        .filter(({ rowKey }) => !isQuiet(Buffer.from(rowKey).toString('latin1')))
+        .map(({ rowKey, object }) => backupRow(Uint8Array.from(rowKey), Uint8Array.from(object)))
       const rows = [...before, ...own]
       if (page.next.length === 0) done(rows)
       else this.#pages(host, of, ring, Uint8Array.from(page.next), rows, done)

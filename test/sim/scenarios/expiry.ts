@@ -2,6 +2,7 @@
 import type { Found, WriteRequest, Written } from '../../../src/node/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { CACHE, ExpiryCheck, SESSIONS, Session } from '../check/expiry-check.js'
+import type { WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
@@ -27,6 +28,8 @@ export class ExpiryScenario {
   readonly #caller: Caller
   readonly #check: ExpiryCheck
   readonly #sessions: Session[] = []
+  /** The number of each put, by bucket, key and value. */
+  readonly #puts = new Map<string, number>()
   #left = REQUESTS
 
   constructor(deps: ClientWorld, prng: Prng) {
@@ -39,6 +42,19 @@ export class ExpiryScenario {
 
   get isDone(): boolean {
     return this.#left <= 0
+  }
+
+  /** What was written, for the checker of watches. */
+  get histories(): WriteHistory[] {
+    const puts = this.#puts
+    return [SESSIONS, CACHE].map((bucket) => ({
+      bucket,
+      get begun() {
+        return puts.size
+      },
+      numberOf: (key, { value }) => puts.get(`${bucket}/${key}/${Buffer.from(value)}`),
+      liveKeys: () => [],
+    }))
   }
 
   /** Sets the clocks, and `resolve: newest` on every member. */
@@ -123,6 +139,7 @@ export class ExpiryScenario {
     const mayBeReplaced = session.removers > 0 || (session.bucket === CACHE && session.values.length > 0)
     const removed = session.bucket === CACHE ? this.#removing(turn) : undefined
     const value = this.#check.put(session, expiryMs || Number.POSITIVE_INFINITY, mayBeReplaced)
+    this.#puts.set(`${session.bucket}/${session.key}/${value.name}`, this.#puts.size + 1)
     // A long name pushes the end out of the bytes that hash trees see of a version.
     const operation = Buffer.from(value.name.padEnd(this.#prng.pick([0, 64]), '.'))
     this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, () => {
