@@ -12,9 +12,10 @@ import { empty } from '../../fifo.js'
 import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
-import type { KeyCommit } from '../../protocol/replica/key-queues.js'
+import type { KeyCommit, KeyOperation } from '../../protocol/replica/key-queues.js'
 import { ChangeLog } from '../../protocol/watch/change-log.js'
 import { tagOf } from '../../protocol/watch/cursor.js'
 import { RangeIndex } from '../../protocol/watch/ranges.js'
@@ -106,9 +107,10 @@ export class Publisher implements Service {
 
   /** Called with rows that reads can see now. */
   committed(commits: readonly KeyCommit[]): void {
-    for (const { rowKey, row, endMs } of commits) {
+    for (const commit of commits) {
+      const { rowKey, row, endMs } = commit
       if (row === undefined) continue
-      this.#changed(rowKey, row)
+      if (!this.#isFilling(commit)) this.#changed(rowKey, row)
       this.#expiry?.committed(rowKey, endMs)
     }
     this.#flush()
@@ -167,6 +169,23 @@ export class Publisher implements Service {
       if (error instanceof WireError) return undefined
       throw error
     }
+  }
+
+  /**
+   * True if the commit only fills a replica that reads do not count on yet. Telling it would show every key of a
+   * partition again whenever a member joins or a disk is refilled.
+   *
+   * A refill copies rows that other owners have told of. A pending owner may be alone with a write, but if most of its
+   * list are owners already, one of them gets that write by anti-entropy or by the next transfer, and tells.
+   */
+  #isFilling({ rowKey, operations }: KeyCommit): boolean {
+    const { ring, self, own } = this.#deps.membership
+    if (own.incomplete && operations.every(isFetched)) return true
+    if (ring.moving.size === 0) return false
+    const { owners, others = [] } = ring.placementOf(rowKey)
+    const mostlyStays = (list: readonly string[]) =>
+      list.filter((member) => owners.includes(member)).length >= quorum(list.length)
+    return others.length > 0 && !owners.includes(self) && others.every(mostlyStays)
   }
 
   /** Without a row, a value of the key has expired. */
@@ -296,6 +315,11 @@ export class Publisher implements Service {
       },
     )
   }
+}
+
+/** True for a merge that this node has asked for itself. */
+function isFetched(operation: KeyOperation): boolean {
+  return operation.kind === 'merge' && operation.peer === '' && operation.durable !== true
 }
 
 /** With an allowance for the message itself. */

@@ -13,6 +13,7 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import { removed } from '../../protocol/membership/state.js'
 import {
   type ChangedKey,
   type ChangedKeyEffect,
@@ -43,6 +44,8 @@ export interface TopicListener {
   feedChanged(member: string, position: LogPosition | undefined): void
   /** All that the live feeds told up to these positions has been passed to `changed`. */
   checkpoint(positions: ReadonlyMap<string, LogPosition>): void
+  /** A member has left in good order: its feed was live until others had all its rows. */
+  left(member: string): void
   /** The members or the settings may have changed. */
   adopted(): void
   /** Notices were dropped. */
@@ -147,6 +150,8 @@ export class Topic {
     const hasChanged = settings !== this.#settings || surplus.length > 0
     this.#settings = settings
     for (const feed of surplus) {
+      if (feed.position !== undefined && !removed(membership.state).includes(feed.member))
+        for (const listener of this.listeners) listener.left(feed.member)
       unsubscribe(feed)
       this.feeds.delete(feed.member)
     }
@@ -195,6 +200,8 @@ export class Topic {
     this.#hasMoved = true
     const nowMs = this.#deps.clock.monotonicMs()
     for (const notice of notices) this.#tell(incomplete ? '' : feed.member, notice, nowMs)
+    if (this.#keys.size <= 2 * limits.watchOpenKeys) return
+    this.#keys.forgetShown()
     if (this.#keys.size <= limits.watchOpenKeys) return
     this.#keys.clear()
     for (const listener of [...this.listeners]) listener.overflowed()

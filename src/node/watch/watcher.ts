@@ -144,6 +144,8 @@ export abstract class Watcher implements Watch, TopicListener {
 
   checkpoint(_positions: ReadonlyMap<string, LogPosition>): void {}
 
+  left(_member: string): void {}
+
   adopted(): void {}
 
   protected wake(): void {
@@ -307,7 +309,15 @@ export class PrefixWatcher extends Watcher {
     if (this.hasMoved) this.wake()
   }
 
-  /** Nobody can tell what a member that is gone had changed last, or what only it held. */
+  override left(member: string): void {
+    const marks = this.#progress?.marks
+    if (!this.#follows(member, marks?.get(member) ?? BEGINNING)) return
+    marks?.delete(member)
+    this.hasMoved = true
+    this.wake()
+  }
+
+  /** Nobody can tell what any other member that is gone had changed last, or what only it held. */
   override adopted(): void {
     const { feeds, settings } = this.topic
     for (const member of this.#liveAfter.keys()) if (!feeds.has(member)) this.#liveAfter.delete(member)

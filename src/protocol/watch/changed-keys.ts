@@ -154,6 +154,11 @@ export class ChangedKeys {
     }
   }
 
+  /** Forgets the keys that are not open, which at worst shows them again. */
+  forgetShown(): void {
+    for (const { name, round } of this.#keys.values()) if (round === CLOSED) this.#keys.delete(name)
+  }
+
   clear(): void {
     this.#keys.clear()
   }
