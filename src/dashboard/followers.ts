@@ -5,8 +5,19 @@
  * Both close their watch while changes come faster than anybody could read them, and open it again after a pause. So
  * the cost depends neither on the size of the bucket nor on the rate of writes.
  */
+import { RotundaError } from '../client/errors.js'
 import { type Explained, lettered } from '../diagnostics/replicas.js'
-import { explain, type Found, type Key, type Keys, listKeys, read, watchBucket, watchKey } from './keys.js'
+import {
+  explain,
+  type Found,
+  isSame,
+  type Key,
+  type Keys,
+  listKeys,
+  read,
+  watchBucket,
+  watchKey,
+} from './keys.js'
 
 /** A key is shown anew at most this often, after a first quick change. */
 const KEY_PAUSE_MS = 500
@@ -17,6 +28,9 @@ const SETTLE_MS = [250, 1_000, 4_000]
 /** The least time between two listings. A slow one is followed by a pause of so many times its duration. */
 const LIST_PAUSE_MS = 2_000
 const LIST_PAUSE_FACTOR = 10
+/** A watch that is started anew counts as live for this long, so that the page does not flicker. */
+const GRACE_MS = 2_000
+const RETRY_MS = 5_000
 
 export abstract class Follower {
   /** True while changes show by themselves. */
@@ -25,6 +39,8 @@ export abstract class Follower {
   failure: string | undefined
   protected readonly changed: () => void
   #running: AbortController | undefined
+  /** Waits for the watch to begin, or for the next try. */
+  #timer: ReturnType<typeof setTimeout> | undefined
 
   constructor(changed: () => void) {
     this.changed = changed
@@ -36,31 +52,37 @@ export abstract class Follower {
     if (document.hidden) return
     this.#running = new AbortController()
     const { signal } = this.#running
+    this.#timer = setTimeout(() => this.#stalled(), GRACE_MS)
     this.follow(signal).catch((error: Error) => {
       if (signal.aborted) return
       this.#running?.abort()
-      this.isLive = false
+      clearTimeout(this.#timer)
+      if (error instanceof RotundaError && error.isRetryable)
+        this.#timer = setTimeout(() => this.start(), RETRY_MS)
       this.failure = error.message
-      this.changed()
+      this.#stalled()
     })
   }
 
   stop(): void {
     this.#running?.abort()
+    clearTimeout(this.#timer)
   }
 
-  /** Members have come or gone, partitions have moved, or the cluster has new features. */
-  clusterChanged(): void {
-    if (!this.isLive) this.start()
+  #stalled(): void {
+    this.isLive = false
+    this.changed()
   }
 
   protected abstract follow(signal: AbortSignal): Promise<void>
 
   /** Call it before taking a result. Throws if the follower was stopped meanwhile. */
-  protected succeeded(signal: AbortSignal, isLive: boolean): void {
+  protected succeeded(signal: AbortSignal, isWatching: boolean): void {
     signal.throwIfAborted()
-    this.isLive = isLive
     this.failure = undefined
+    if (!isWatching) return
+    clearTimeout(this.#timer)
+    this.isLive = true
   }
 }
 
@@ -79,18 +101,13 @@ export class KeyFollower extends Follower {
     this.key = key
   }
 
-  /** The replicas may be others now. */
-  override clusterChanged(): void {
-    this.start()
-  }
-
   override stop(): void {
     super.stop()
     this.#explaining?.abort()
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
-    await this.#show(await read(this.bucket, this.key), signal, this.isLive)
+    await this.#show(await read(this.bucket, this.key), signal, false)
     for (;;) {
       let shownMs = Number.NEGATIVE_INFINITY
       for await (const found of watchKey(this.bucket, this.key, signal)) {
@@ -103,17 +120,18 @@ export class KeyFollower extends Follower {
     }
   }
 
-  async #show(found: Found, signal: AbortSignal, isLive: boolean): Promise<void> {
+  async #show(found: Found, signal: AbortSignal, isWatching: boolean): Promise<void> {
     signal.throwIfAborted()
     this.#explaining?.abort()
     this.#explaining = new AbortController()
     const explaining = this.#explaining.signal
     const first = explain(this.bucket, this.key, explaining).catch(() => undefined)
     const explained = await Promise.race([first, pause(EXPLAIN_WAIT_MS, signal)])
-    this.succeeded(signal, isLive)
+    this.succeeded(signal, isWatching)
+    // The view of an earlier state would contradict the value.
+    const isNew = this.found === undefined || !isSame(found, this.found)
+    this.explained = explained ?? (isNew ? undefined : this.explained)
     this.found = found
-    // An earlier view would contradict the value.
-    this.explained = explained ?? undefined
     this.changed()
     // It fails when the next state comes, or the node is gone. What is shown stays then.
     this.#settle(first, explaining).catch(() => {})
@@ -149,7 +167,7 @@ export class ListFollower extends Follower {
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
-    await this.#list(signal, this.isLive)
+    await this.#list(signal, false)
     for (;;) {
       const { changed } = await watchBucket(this.bucket, signal)
       const startMs = performance.now()
@@ -159,9 +177,9 @@ export class ListFollower extends Follower {
     }
   }
 
-  async #list(signal: AbortSignal, isLive: boolean): Promise<void> {
+  async #list(signal: AbortSignal, isWatching: boolean): Promise<void> {
     const keys = await listKeys(this.bucket, this.#cursor)
-    this.succeeded(signal, isLive)
+    this.succeeded(signal, isWatching)
     this.keys = keys
     this.changed()
   }

@@ -31,6 +31,8 @@ export class KeyAction {
   #intent: Intent
   /** The state that is to be replaced. */
   #seen: Found
+  /** Restores the editor if the page had to show something else for a while. */
+  #typed: string | undefined
   #refusal: string | undefined
   #isWriting = false
 
@@ -78,7 +80,14 @@ export class KeyAction {
     if (intent.to === 'keep')
       return html('pre', { tabindex: 0, ...label }, readable(value, contentType, contentEncoding).text)
     const text = textIn(value)!
-    return html('textarea', { rows: 12, spellcheck: 'false', ...label }, reindented(text) ?? text)
+    const oninput = ({ target }: Event) => {
+      this.#typed = (target as HTMLTextAreaElement).value
+    }
+    return html(
+      'textarea',
+      { rows: 12, spellcheck: 'false', oninput, ...label },
+      this.#typed ?? reindented(text) ?? text,
+    )
   }
 
   #effect(): string {

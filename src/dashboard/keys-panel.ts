@@ -55,7 +55,7 @@ export class KeysPanel {
       cluster === undefined
         ? ''
         : `${cluster.ringDigest} ${cluster.transfers > 0} ${cluster.features} ${members}`
-    if (now !== this.#cluster && cluster !== undefined) this.#shown?.clusterChanged()
+    if (now !== this.#cluster && cluster !== undefined) this.#shown?.start()
     this.#cluster = now
   }
 
@@ -141,7 +141,7 @@ export class KeysPanel {
     return html(
       'p',
       { id: 'liveness', class: 'row note', ...QUIET },
-      failure === undefined ? 'Changes do not show here yet.' : `Changes do not show here now. ${failure}`,
+      `Changes do not show here now. ${failure ?? ''}`,
       button('Look again', () => shown.start()),
     )
   }

@@ -30,6 +30,8 @@ export interface Keys {
 }
 
 const KEYS_PER_PAGE = 60
+/** A silent replica is shown as such after this time, well before the request itself is given up. */
+const EXPLAIN_MS = 2_000
 
 let client: { readonly token: string | undefined; readonly opened: Client } | undefined
 
@@ -69,7 +71,7 @@ function foundIn(reply: object, bucket: string, key: Key): Found {
 export async function explain(bucket: string, key: Key, signal: AbortSignal): Promise<Explained | undefined> {
   if (typeof key !== 'string' || /^\.\.?$/.test(key)) return undefined
   const path = `v1/explain/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
-  return await ask<Explained>(path, { signal })
+  return await ask<Explained>(path, { query: { timeout: EXPLAIN_MS }, signal })
 }
 
 export async function listKeys(bucket: string, cursor: string | undefined): Promise<Keys> {

@@ -200,6 +200,16 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
   await untilText(page, '#keys', /has one value[\s\S]*rice/)
   t.true(await page.run("document.activeElement.value === 'milk, tea'"))
   await press(page, 'Go on from')
+
+  // A hidden tab does not watch, so only the read before the write can notice this.
+  await browser.open('about:blank')
+  await until('it is hidden', () => page.run('document.hidden'))
+  await write('PUT', 'salt')
+  await press(page, 'Write')
+  await untilText(page, '#keys', /Somebody else was quicker[\s\S]*rice/)
+  await page.send('Page.bringToFront')
+  await untilText(page, '#keys', /has one value[\s\S]*salt/)
+  await press(page, 'Go on from')
   await press(page, 'Write')
   await untilText(page, '#keys', /Written at[\s\S]*has one value[\s\S]*milk, tea/)
   await write('PUT', 'fish', '?ttl=2')
