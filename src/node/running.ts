@@ -263,7 +263,7 @@ export class RunningNode implements NodeServices {
     replica.onCommitted = (commits) => publisher.committed(commits)
     const hasWatches = (member: string) => member === membership.self || wireWith(member) >= WIRE_OF_WATCHES
     const watching = { clock, scheduler, membership, conversations, hasWatches }
-    const reader = new WatchReader({ ...watching, coordinator, perform })
+    const reader = new WatchReader({ ...watching, coordinator, perform, hasRoom: () => this.watches.hasRoom })
     this.watchReader = reader
     this.watches = new Watches({ ...watching, peers, reader, watchQueueKeys, reply })
 

@@ -4,7 +4,7 @@
  * The expiry index rounds ends up to a second, which is too late. So its entries are read a little ahead of time, and
  * their rows give the exact ends. Only the next second or two are in memory, however many values have an end.
  */
-import { earliestEndMs } from '../../kernel/index.js'
+import { decodeObject, earliestEndMs, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
@@ -20,6 +20,7 @@ export interface ExpiryNoticesDeps {
 
 /** The second by which the index rounds, and two ticks. */
 const AHEAD_MS = 1_500
+const LATER_ENDS_MS = 2 * limits.expiryGraceMs
 const PAGE_ROWS = 512
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
@@ -27,7 +28,7 @@ const NOTHING = new Uint8Array(0)
 export class ExpiryNotices {
   readonly #deps: ExpiryNoticesDeps
   /** The rows that end soon, by name. */
-  readonly #due = new Map<string, { readonly rowKey: Uint8Array; readonly endMs: number }>()
+  readonly #due = new Map<string, { readonly rowKey: Uint8Array; endsMs: number[] }>()
   /** The index is read from this key on. Ends up to `#sinceMs` are not told. */
   #from: Uint8Array = NOTHING
   #sinceMs = 0
@@ -50,22 +51,24 @@ export class ExpiryNotices {
   }
 
   /** A row was written whose first value ends at `endMs`; 0: never. */
-  committed(rowKey: Uint8Array, endMs: number): void {
+  committed(rowKey: Uint8Array, row: Uint8Array, endMs: number): void {
     if (this.#due.size > 0) this.#due.delete(nameOfRow(rowKey))
     if (endMs === 0) return
     if (indexedEndMs(endMs) > this.#horizonMs)
       this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
-    // The notice of the commit covers an end that has passed. Watches keep their own timers for ends as near as these.
-    else if (endMs > this.#deps.clock.wallMs() && this.#due.size < limits.watchExpiries)
-      this.#add(rowKey, endMs)
+    // The notice of the commit covers ends that have passed. Watches have timers for near ones, if there is no room.
+    else if (this.#due.size < limits.watchExpiries)
+      this.#add(rowKey, rowObject(row), this.#deps.clock.wallMs())
   }
 
   tick(tell: (rowKey: Uint8Array) => void): void {
     const wallMs = Math.floor(this.#deps.clock.wallMs())
-    for (const [name, { rowKey, endMs }] of this.#due) {
-      if (endMs > wallMs) continue
-      this.#due.delete(name)
-      tell(rowKey)
+    for (const [name, due] of this.#due) {
+      if (due.endsMs[0]! > wallMs) continue
+      due.endsMs = due.endsMs.filter((endMs) => endMs > wallMs)
+      // Later ends must leave room for the index to be read.
+      if (due.endsMs.length === 0 || this.#due.size > limits.watchExpiries / 2) this.#due.delete(name)
+      tell(due.rowKey)
     }
     if (this.#isReading) return
     // The clock was set back.
@@ -103,8 +106,9 @@ export class ExpiryNotices {
           kind: 'scan',
           each: ({ object }, index) => {
             const endMs = object === undefined ? 0 : earliestEndMs(object)
-            const isSoon = endMs > this.#sinceMs && endMs <= untilMs
-            if (isSoon && !this.#due.has(nameOfRow(rowKeys[index]!))) this.#add(rowKeys[index]!, endMs)
+            const isSoon = endMs > 0 && endMs <= untilMs
+            if (isSoon && !this.#due.has(nameOfRow(rowKeys[index]!)))
+              this.#add(rowKeys[index]!, object!, this.#sinceMs)
             return true
           },
           done: () => {
@@ -116,7 +120,17 @@ export class ExpiryNotices {
     )
   }
 
-  #add(rowKey: Uint8Array, endMs: number): void {
-    this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endMs })
+  /**
+   * Notes the ends after `sinceMs`. The index names only a row's first end. It names the next once the first value has
+   * left the disks, so ends much later than that are not kept.
+   */
+  #add(rowKey: Uint8Array, object: Uint8Array, sinceMs: number): void {
+    const untilMs = this.#horizonMs + LATER_ENDS_MS
+    const endsMs = decodeObject(object)
+      .siblings.flatMap(({ expiryMs = 0, tombstone }) =>
+        !tombstone && expiryMs > sinceMs && expiryMs <= untilMs ? [expiryMs] : [],
+      )
+      .sort((one, other) => one - other)
+    if (endsMs.length > 0) this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endsMs })
   }
 }

@@ -68,7 +68,7 @@ interface Subscriber {
 }
 
 /** How often subscriptions without changes learn how far the log has come, so that their cursors stay young. */
-const POSITIONS_EVERY_MS = 2_000
+const POSITIONS_EVERY_MS = 4_000
 const NOTHING = new Uint8Array(0)
 
 export class Publisher implements Service {
@@ -111,7 +111,7 @@ export class Publisher implements Service {
       const { rowKey, row, endMs } = commit
       if (row === undefined) continue
       if (!this.#isFilling(commit)) this.#changed(rowKey, row)
-      this.#expiry?.committed(rowKey, endMs)
+      this.#expiry?.committed(rowKey, row, endMs)
     }
     this.#flush()
   }

@@ -35,6 +35,8 @@ export interface ReaderDeps {
   readonly conversations: Conversations
   /** False if the member runs a build without watches. */
   hasWatches(member: string): boolean
+  /** False while the pages that were read wait in too much memory. */
+  hasRoom(): boolean
   perform(effect: Effect & { kind: 'send' | 'learn' }): void
 }
 
@@ -83,8 +85,8 @@ export class WatchReader implements Service {
 
   constructor(deps: ReaderDeps) {
     this.#deps = deps
-    this.#keyJobs = new Jobs(deps.scheduler, limits.bulkConcurrency)
-    this.#pageJobs = new Jobs(deps.scheduler, limits.watchPagesAtOnce)
+    this.#keyJobs = new Jobs(deps.scheduler, limits.bulkConcurrency, always)
+    this.#pageJobs = new Jobs(deps.scheduler, limits.watchPagesAtOnce, deps.hasRoom)
   }
 
   /** Reads a key when its turn has come, if `begins` then returns true. */
@@ -131,6 +133,7 @@ export class WatchReader implements Service {
   }
 
   tick(nowMs: number): void {
+    this.#pageJobs.schedule()
     for (const [id, { awaited, deadlineMs }] of [...this.#questions])
       if (nowMs >= deadlineMs) for (const member of [...awaited]) this.#heard(id, member, undefined)
   }
@@ -306,27 +309,30 @@ type Finish = <Result>(done: (result: Result) => void) => (result: Result) => vo
 class Jobs {
   readonly #scheduler: Scheduler
   readonly #waiting = new Fifo<{ readonly begins: () => boolean; readonly run: (finish: Finish) => void }>()
+  readonly #mayBegin: () => boolean
   #free: number
   #isScheduled = false
 
-  constructor(scheduler: Scheduler, atOnce: number) {
+  /** While `mayBegin` is false the jobs wait for a later `schedule`. */
+  constructor(scheduler: Scheduler, atOnce: number, mayBegin: () => boolean) {
+    this.#mayBegin = mayBegin
     this.#scheduler = scheduler
     this.#free = atOnce
   }
 
   add(begins: () => boolean, run: (finish: Finish) => void): void {
     this.#waiting.push({ begins, run })
-    this.#schedule()
+    this.schedule()
   }
 
   readonly #finish: Finish = (done) => (result) => {
     this.#free++
-    this.#schedule()
+    this.schedule()
     done(result)
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#free === 0 || this.#waiting.length === 0) return
+  schedule(): void {
+    if (this.#isScheduled || this.#free === 0 || this.#waiting.length === 0 || !this.#mayBegin()) return
     this.#isScheduled = true
     this.#scheduler.afterTurn(() => {
       this.#isScheduled = false

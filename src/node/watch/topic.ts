@@ -14,17 +14,12 @@ import type { Clock } from '../../ports/clock.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { removed } from '../../protocol/membership/state.js'
-import {
-  type ChangedKey,
-  type ChangedKeyEffect,
-  ChangedKeys,
-  joined,
-} from '../../protocol/watch/changed-keys.js'
+import { type ChangedKey, type ChangedKeyEffect, ChangedKeys } from '../../protocol/watch/changed-keys.js'
 import { keyCursor, settingsOf } from '../../protocol/watch/cursor.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
 import { keyText } from '../storage/format.js'
-import { hasMajorities, type Page, type WatchReader } from './reader.js'
+import { hasMajorities, type Page, type Row, type WatchReader } from './reader.js'
 
 /** A state to show. All watchers of the topic get the same one. */
 export interface Change {
@@ -51,6 +46,9 @@ export interface TopicListener {
   /** Notices were dropped. */
   overflowed(): void
 }
+
+type PageTaker = (page: Page<Change>) => void
+type PageRead = (begins: () => boolean, done: (page: Page) => void) => void
 
 /** The subscription to one member. */
 export interface Feed {
@@ -81,7 +79,11 @@ export interface TopicDeps {
 /** A member that has not answered a subscription by then is asked again, and nothing waits for it. */
 const ANSWER_MS = 2_000
 const RESUBSCRIBE_MS = 100
-const CHECKPOINT_EVERY_MS = 200
+/** Cursors follow changes soon. Positions that moved for other keys only keep cursors young, which has time. */
+const CHECKPOINT_MS = 200
+const QUIET_CHECKPOINT_MS = 4_000
+/** A checkpoint costs a position for each watcher and member. With many of both it comes less often. */
+const POSITIONS_PER_MS = 50
 /** Ends as near as this get a timer here, in case the replicas' clocks are ahead. */
 const NEAR_MS = 5_000
 const NOTHING = new Uint8Array(0)
@@ -95,14 +97,15 @@ export class Topic {
   readonly #rowKey: Uint8Array | undefined
   readonly #keys = new ChangedKeys()
   readonly #effects: ChangedKeyEffect[] = []
-  /** Pages that were asked for and have not begun. Whoever asks for the same one shares it. */
-  readonly #pages = new Map<string, ((page: Page<Change>) => void)[]>()
+  /** By the name of a page that is being read: who waits for a read of it to begin. */
+  readonly #pages = new Map<string, PageTaker[]>()
   /** Values that end at a time that no replica may tell, by name. */
   readonly #ends = new Map<string, { readonly rowKey: Uint8Array; readonly endMs: number }>()
   #nextEndMs = Number.POSITIVE_INFINITY
   #candidate: { readonly round: number; readonly positions: Map<string, LogPosition> } | undefined
   #hasMoved = false
-  #checkpointDueMs = 0
+  #hasNotices = false
+  #checkpointMs = Number.NEGATIVE_INFINITY
   #settings = 0
   #hasRead = false
   readonly #createdMs: number
@@ -130,6 +133,10 @@ export class Topic {
     if (this.#rowKey === undefined) return hasMajorities(membership.ring, isLive)
     const owners = membership.ring.ownersOf(this.#rowKey)
     return owners.filter(isLive).length >= quorum(owners.length)
+  }
+
+  isUp(member: string): boolean {
+    return this.#deps.isUp(member)
   }
 
   /** True if some key waits for a tick. */
@@ -198,6 +205,7 @@ export class Topic {
     feed.position = upTo
     if (number === 0) return this.#began(feed, upTo)
     this.#hasMoved = true
+    this.#hasNotices ||= notices.length > 0
     const nowMs = this.#deps.clock.monotonicMs()
     for (const notice of notices) this.#tell(incomplete ? '' : feed.member, notice, nowMs)
     if (this.#keys.size <= 2 * limits.watchOpenKeys) return
@@ -225,7 +233,7 @@ export class Topic {
   }
 
   /** The states after the key `after`, read from now on. */
-  scan(after: Uint8Array, done: (page: Page<Change>) => void): void {
+  scan(after: Uint8Array, done: PageTaker): void {
     this.#hasRead = true
     this.#page(`scan ${keyText(after)}`, done, (begins, read) =>
       this.#deps.reader.scan(this.range, after, begins, read),
@@ -233,29 +241,36 @@ export class Topic {
   }
 
   /** The states of the keys that have changed after these positions, read from now on. */
-  replay(from: ReadonlyMap<string, LogPosition>, done: (page: Page<Change>) => void): void {
+  replay(from: ReadonlyMap<string, LogPosition>, done: PageTaker): void {
     this.#page(JSON.stringify([...from]), done, (begins, read) =>
       this.#deps.reader.replay(this.range, from, begins, read),
     )
   }
 
-  #page(
-    name: string,
-    done: (page: Page<Change>) => void,
-    read: (begins: () => boolean, done: (page: Page) => void) => void,
-  ): void {
-    const waiting = this.#pages.get(name) ?? []
+  #page(name: string, done: PageTaker, read: PageRead): void {
+    const known = this.#pages.get(name)
+    if (known !== undefined) return void known.push(done)
+    const waiting = [done]
     this.#pages.set(name, waiting)
-    if (waiting.push(done) > 1) return
-    const begins = () => this.#pages.delete(name) && this.listeners.size > 0
+    this.#readPage(name, waiting, read)
+  }
+
+  /** A read serves those who asked before it began. Whoever asks meanwhile shares the next one. */
+  #readPage(name: string, waiting: PageTaker[], read: PageRead): void {
+    let served: PageTaker[] = []
+    const begins = (): boolean => {
+      served = waiting.splice(0)
+      return this.listeners.size > 0
+    }
     read(begins, (page) => {
-      const changeOf = (rowKey: Uint8Array, object: Uint8Array | undefined, key = nameOfRow(rowKey)) =>
-        this.#changeOf(key, rowKey, joined(object, this.#keys.objectOf(key)), false)
-      const shown =
-        page.status === 'ok'
-          ? { ...page, items: page.items.map(({ rowKey, object }) => changeOf(rowKey, object)) }
-          : page
-      for (const one of waiting) one(shown)
+      if (waiting.length > 0) this.#readPage(name, waiting, read)
+      else this.#pages.delete(name)
+      const changeOf = ({ rowKey, object }: Row): Change => {
+        const key = nameOfRow(rowKey)
+        return this.#changeOf(key, rowKey, this.#keys.withKnown(key, object), false)
+      }
+      const shown = page.status === 'ok' ? { ...page, items: page.items.map(changeOf) } : page
+      for (const take of served) take(shown)
     })
   }
 
@@ -303,15 +318,15 @@ export class Topic {
     const change = this.#changeOf(key.name, key.rowKey, key.object, !isWritten)
     const state = isFound(change) ? change.object! : NOTHING
     // By this node's clock nothing has ended yet. Its timer will tell.
-    if (!isWritten && state === key.object) return
+    if (!isWritten && state === key.object) return this.#keys.wasNotShown(key)
     if (key.shown !== undefined && Buffer.compare(key.shown, state) === 0) return
     key.shown = state
     for (const listener of this.listeners) listener.changed(change)
   }
 
   /**
-   * Hides what reads hide, and sets a timer where no replica's notice may come at the next end: replicas tell only the
-   * first end of a row, and by their own clocks. `isDue`: one has told it already.
+   * Hides what reads hide, and sets a timer where no replica's notice may come at the next end: replicas go by their
+   * own clocks, and may miss the ends after a row's first. `isDue`: one has told it already.
    */
   #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
     const wallMs = this.#deps.clock.wallMs()
@@ -338,9 +353,14 @@ export class Topic {
   }
 
   #checkpoint(nowMs: number): void {
-    if (this.#candidate === undefined && this.#hasMoved && nowMs >= this.#checkpointDueMs) {
+    const everyMs = Math.max(
+      this.#hasNotices ? CHECKPOINT_MS : QUIET_CHECKPOINT_MS,
+      (this.listeners.size * this.feeds.size) / POSITIONS_PER_MS,
+    )
+    if (this.#candidate === undefined && this.#hasMoved && nowMs >= this.#checkpointMs + everyMs) {
       this.#hasMoved = false
-      this.#checkpointDueMs = nowMs + CHECKPOINT_EVERY_MS
+      this.#hasNotices = false
+      this.#checkpointMs = nowMs
       this.#candidate = { round: this.#keys.endRound(), positions: this.positions() }
     }
     if (this.#candidate === undefined || !this.#keys.hasShown(this.#candidate.round)) return

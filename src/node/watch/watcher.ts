@@ -48,6 +48,11 @@ export abstract class Watcher implements Watch, TopicListener {
   protected owesReady = true
   /** The cursor has moved since the last batch began. */
   protected hasMoved = false
+  /** It lacks changes of a member that does not answer now. Every tick looks whether it does again. */
+  protected awaitsMember = false
+  /** When the reader last asked for an event, to the last tick. */
+  readAtMs = 0
+  #wasRead = true
   readonly #wake: () => void
   /** `ready` is the first event. A change before it would have no cursor from which its key could be followed. */
   #beginsWithReady: boolean
@@ -89,6 +94,7 @@ export abstract class Watcher implements Watch, TopicListener {
   next(): WatchEvent | undefined {
     const event = this.#next()
     this.#isAsleep = event === undefined
+    this.#wasRead = true
     if (event?.type === 'change') this.host.counts.changes++
     return event
   }
@@ -120,11 +126,13 @@ export abstract class Watcher implements Watch, TopicListener {
   }
 
   tick(nowMs: number): void {
+    if (this.#wasRead || this.#isAsleep) this.readAtMs = nowMs
+    this.#wasRead = false
     const isStuck = this.#waitsFor === 'tick' || (this.#isIdle && this.owesReady && !this.topic.isSubscribed)
     if (isStuck) this.#stuckSinceMs ??= nowMs
     if (isStuck && this.owesReady && nowMs - this.#stuckSinceMs! >= PATIENCE_MS) return this.end(NO_QUORUM)
     if (this.#waitsFor === 'tick') this.#waitsFor = undefined
-    if (isStuck || this.owesReady) this.advance()
+    if (isStuck || this.owesReady || this.awaitsMember) this.advance()
   }
 
   changed(change: Change): void {
@@ -342,9 +350,11 @@ export class PrefixWatcher extends Watcher {
     }
     const progress = this.#progress
     const { marks, scannedTo } = progress
-    const behind = [...this.#liveAfter.keys()]
+    const lagging = [...this.#liveAfter.keys()]
       .map((member) => [member, marks.get(member) ?? BEGINNING] as const)
       .filter(([member, mark]) => !this.#follows(member, mark))
+    const behind = lagging.filter(([member]) => topic.isUp(member))
+    this.awaitsMember = behind.length < lagging.length
     if (behind.length > 0)
       this.readPage(
         (done) => topic.replay(new Map(behind), done),

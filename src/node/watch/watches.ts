@@ -89,6 +89,11 @@ export class Watches implements Service, WatcherHost {
     return this.#busy.size > 0
   }
 
+  /** False while backlogs take so much memory that no further page may be read. */
+  get hasRoom(): boolean {
+    return this.memory.bytes < limits.watchBytesWaiting / 2
+  }
+
   begin(request: WatchRequest, wake: () => void): Watch | Failure {
     if (this.#watchers.size >= limits.watches) return TOO_MANY
     const { bucket, prefix, exact } = request
@@ -148,7 +153,11 @@ export class Watches implements Service, WatcherHost {
     if (this.memory.bytes > limits.watchBytesWaiting) this.#shed()
     if (!isSweep) return
     this.#sweepDueMs = nowMs + SWEEP_EVERY_MS
-    for (const watcher of this.#watchers) watcher.tick(nowMs)
+    for (const watcher of this.#watchers) {
+      watcher.tick(nowMs)
+      const isStalled = watcher.backlogBytes > 0 && nowMs - watcher.readAtMs > limits.socketStalledMs
+      if (isStalled && !this.hasRoom) watcher.restart('slow')
+    }
     this.#checkIsolation(nowMs)
   }
 

@@ -44,7 +44,7 @@ export interface ChangedKey {
   isWritten: boolean
   /** When to read it if it is open, else when to forget it. */
   dueMs: number
-  /** For the caller: the state that it showed last. */
+  /** For the caller: the state that it showed last, empty for one without a value. */
   shown: Uint8Array | undefined
 }
 
@@ -87,13 +87,27 @@ export class ChangedKeys {
     return this.#keys.get(key.name) === key
   }
 
-  /** What is remembered of this key. Notices that it covers are not shown again, so a new reader must be given it. */
-  objectOf(name: string): Uint8Array | undefined {
-    return this.#keys.get(name)?.object
+  /**
+   * Joins an object that was read for some watchers with what is known here. They must get all of that, because
+   * notices that it covers are not shown again. An open key takes the object too, or it might show them an older one.
+   */
+  withKnown(name: string, object: Uint8Array | undefined): Uint8Array | undefined {
+    const key = this.#keys.get(name)
+    if (key !== undefined && key.round !== CLOSED && object !== undefined && this.#merge(key, object, 0))
+      key.isWritten = true
+    return joined(object, key?.object)
+  }
+
+  /** The object of a `show` effect was not shown. It may be a write whose notices are still to come, and must count. */
+  wasNotShown(key: ChangedKey): void {
+    key.object = undefined
+    key.agreeing = 0
   }
 
   tell({ by, notice, placement }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
     const key = this.#keyOf(notice.rowKey)
+    // Each replica tells of the same end.
+    if (notice.kind === 'expired' && key.round === CLOSED && key.shown?.length === 0) return
     const isNews =
       notice.kind === 'object' ? this.#merge(key, notice.bytes, 1) : this.#compare(key, notice.bytes)
     if (isNews) {
