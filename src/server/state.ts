@@ -10,10 +10,13 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
+import { setTimeout } from '../real-timers.js'
 import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
 import { type MetricFamily, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
+
+const ROOM_RETRY_MS = 20
 
 /** Taken from `limits`. Tests override them. */
 export interface ServerLimits {
@@ -120,6 +123,7 @@ export class ServerState {
   responseBytes = 0
   /** The open streams of server-sent events. */
   readonly eventStreams = new Set<{ fail(error: RotundaError): void }>()
+  readonly #awaitingRoom = new Set<() => void>()
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
   #requests = 0
@@ -148,13 +152,27 @@ export class ServerState {
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
   }
 
+  /** True while unsent answers take half of their limit. Watches then yield to requests. */
+  get isShortOfRoom(): boolean {
+    return this.responseBytes >= this.bounds.responseBytesInFlight / 2
+  }
+
   /**
-   * True if a connection with this many unsent bytes of watches may be given more. Watches use at most half of the
-   * server's limit, so that stalled readers do not get other requests refused.
+   * True if a connection with this many unsent bytes of watches may be given more. One without any has no write to
+   * wait for, so if it is refused, `retry` is called a little later.
    */
-  hasRoomForChanges(unsentBytes: number): boolean {
-    if (unsentBytes === 0) return true
-    return unsentBytes < limits.watchUnsentBytes && this.responseBytes < this.bounds.responseBytesInFlight / 2
+  hasRoomForChanges(unsentBytes: number, retry: () => void): boolean {
+    if (unsentBytes > 0) return unsentBytes < limits.watchUnsentBytes && !this.isShortOfRoom
+    if (this.responseBytes < (this.bounds.responseBytesInFlight * 3) / 4) return true
+    if (this.#awaitingRoom.size === 0) setTimeout(() => this.#retryAll(), ROOM_RETRY_MS).unref()
+    this.#awaitingRoom.add(retry)
+    return false
+  }
+
+  #retryAll(): void {
+    const retries = [...this.#awaitingRoom]
+    this.#awaitingRoom.clear()
+    for (const retry of retries) retry()
   }
 
   /** Adds the listen address to the allowed hosts. */

@@ -243,7 +243,12 @@ test.serial(
     await told.until('touched=1')
     aheadMs += 25_000
     await told.until('two=long')
+    // This one begins between the two ends, so only the replicas know of the second.
+    await sleep(1_000)
+    const between = await watch(t, { bucket: 'd', prefix: 'tw', initial: false })
+    await between.until('ready')
     aheadMs += 25_000
+    await between.until('two gone')
     await told.until('two gone')
     await told.until('unseen gone')
     t.deepEqual(told.story.sort(), ['ready', 'touched=1', 'two gone', 'two=long', 'unseen gone'])
@@ -337,6 +342,29 @@ test.serial('a stream that nobody reads holds bounded memory, and delays no othe
   await until('the other has seen the last', () => told.all.some(({ found }) => found))
   t.true((await metric(nodes[1]!, 'watch_queued_bytes')) <= 16 * 1024 * 1024)
   t.is(await metric(nodes[1]!, 'watch_restarts_total{reason="slow"}'), 2)
+})
+
+test.serial('one large value for many stalled streams leaves room for requests', async (t) => {
+  const node = nodes[1]!
+  await until('earlier watches have ended', async () => (await metric(node, 'watches')) === 0)
+  const stalled = Array.from({ length: 80 }, () => connect(portOf(node), '127.0.0.1').on('error', () => {}))
+  const leave = () => {
+    for (const socket of stalled) socket.destroy()
+  }
+  t.teardown(leave)
+  for (const socket of stalled)
+    socket.write('GET /v1/kv/o/k HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n')
+  await until('all have begun', async () => (await metric(node, 'watches')) === stalled.length)
+  for (const letter of 'wxyz') await bucket('o').put('k', letter.repeat(1_000_000), { context: null })
+  const told = await watch(t, { bucket: 'o', key: 'other' })
+  const heldMiB = async () => (await metric(node, 'http_response_bytes_in_flight')) / 2 ** 20
+  await until('the sockets are full', async () => (await heldMiB()) > 128)
+  await sleep(500)
+  t.true((await heldMiB()) < 210)
+  t.like(await told.socket.ask({ id: 8, op: 'get', bucket: 'o', key: 'k' }), { status: 'siblings' })
+  leave()
+  await bucket('o').set('other', '1')
+  await told.until('other=1')
 })
 
 test.serial(

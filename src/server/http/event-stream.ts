@@ -21,13 +21,17 @@ export function asksForEvents(method: string | undefined, { accept }: HeadFields
 }
 
 /** One event. JSON has no line breaks, so a user's text cannot begin another. */
-export function eventText(name: string, data: unknown, id?: string): string {
-  return `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data)}\n\n`
+export function eventText(name: string, data: unknown): string {
+  return eventOfJson(name, JSON.stringify(data), undefined)
+}
+
+export function eventOfJson(name: string, json: string, id: string | undefined): string {
+  return `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${json}\n\n`
 }
 
 export interface EventSource {
-  /** The client has taken what was written. */
-  drained(): void
+  /** There may be room again. */
+  readonly drained: () => void
   /** Called once, whoever has ended the stream. */
   closed(): void
 }
@@ -58,7 +62,7 @@ export class EventStream {
 
   /** False while the client is behind. Wait for `drained` then. */
   get hasRoom(): boolean {
-    return this.#isOpen && this.#exchange.server.hasRoomForChanges(this.#unsent)
+    return this.#isOpen && this.#exchange.server.hasRoomForChanges(this.#unsent, this.#source.drained)
   }
 
   write(text: string): void {
@@ -89,9 +93,11 @@ export class EventStream {
   }
 
   #ping(): void {
-    const stalledMs = this.#exchange.server.clock.monotonicMs() - this.#stalledSinceMs
+    const { server } = this.#exchange
+    const stalledMs = server.clock.monotonicMs() - this.#stalledSinceMs
+    const patienceMs = server.isShortOfRoom ? limits.socketStalledMs : limits.socketUnreadMs
     if (this.#unsent === 0) this.write(':\n\n')
-    else if (stalledMs >= limits.socketUnreadMs) this.#exchange.response.destroy()
+    else if (stalledMs >= patienceMs) this.#exchange.response.destroy()
   }
 
   #count(bytes: number): void {

@@ -258,9 +258,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
 
   /** Sends the head of a 200 that has no end. The request counts as answered, and its connection as busy. */
   beginEvents(headers: HeaderList, first: string): void {
+    const operation = this.target.bucketAt > 0 ? 'watch' : this.operation
     this.beginStream(headers, first)
     this.answered = true
-    this.server.measurements.record('watch', 200, this.server.clock.monotonicMs() - this.startMs)
+    this.server.measurements.record(operation, 200, this.server.clock.monotonicMs() - this.startMs)
   }
 
   /** After a failure the connection ends without the last chunk, so that no client takes the 200 for a success. */

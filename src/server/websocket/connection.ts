@@ -66,7 +66,7 @@ export class ClientConnection {
     this.#format = format
     this.#caller = caller
     const watches = new SocketWatches(server, {
-      hasRoom: () => server.hasRoomForChanges(this.#waitingOfWatches),
+      hasRoom: () => server.hasRoomForChanges(this.#waitingOfWatches, this.#resumeWatches),
       send: (id, answer) => this.#add({ id, ...answer }, true),
     })
     this.#watches = watches
@@ -79,6 +79,8 @@ export class ClientConnection {
     // ws closes the socket itself with the right code, and the close event follows.
     socket.on('error', () => {})
   }
+
+  readonly #resumeWatches = (): void => this.#watches.resume()
 
   get isIdle(): boolean {
     return this.#pending.size === 0 && !this.#flushIsDue
@@ -115,8 +117,9 @@ export class ClientConnection {
     const silentMs = nowMs - this.lastHeardMs
     if (silentMs >= 2 * limits.socketPingMs) this.terminate()
     else if (silentMs >= limits.socketPingMs) this.#socket.ping()
-    const patienceMs =
-      this.#unsent > limits.socketUnsentBytes ? limits.socketStalledMs : limits.socketUnreadMs
+    const holdsMuch =
+      this.#unsent > limits.socketUnsentBytes || (this.#waitingOfWatches > 0 && this.#server.isShortOfRoom)
+    const patienceMs = holdsMuch ? limits.socketStalledMs : limits.socketUnreadMs
     if (nowMs - (this.#stalledSinceMs ?? nowMs) >= patienceMs) this.#giveUp()
   }
 
@@ -266,7 +269,7 @@ export class ClientConnection {
       this.#server.responseBytes -= bytes
       this.#stalledSinceMs = this.#unsent > 0 ? this.#server.clock.monotonicMs() : undefined
       this.#waitingOfWatches -= ofWatches
-      if (ofWatches > 0) setImmediate(() => this.#watches.resume())
+      if (ofWatches > 0) setImmediate(this.#resumeWatches)
     }
     const last = pieces.length - 1
     for (const [index, piece] of pieces.entries())

@@ -6,7 +6,7 @@ import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../watches.js'
 import { type Answer, thrown } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
-import { asksForEvents, EVENT_STREAM, EventStream, eventText } from '../event-stream.js'
+import { asksForEvents, EVENT_STREAM, EventStream, eventOfJson } from '../event-stream.js'
 import { type Exchange, refuseBody } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
@@ -126,20 +126,28 @@ class StreamedWatch {
   }
 
   #eventOf(answer: Answer): string {
-    const { status: type, cursor, versions, ...fields } = withBase64(answer) as Answer
+    const { status, cursor } = answer
     if (typeof cursor === 'string') this.#cursor = cursor
     const isShort = (this.#cursor?.length ?? 0) <= REPEATED_CURSOR_CHARS
-    const raw = answer.versions as readonly Json[] | undefined
-    const shown = (versions as readonly Json[] | undefined)?.map((one, at) => ({
-      text: textOf(raw![at]!),
-      ...one,
-    }))
-    return eventText(
-      type,
-      { type, ...fields, versions: shown },
-      cursor !== undefined || isShort ? this.#cursor : undefined,
-    )
+    return eventOfJson(status, jsonOf(answer), cursor !== undefined || isShort ? this.#cursor : undefined)
   }
+}
+
+/** Watches of the same keys share their answers, and so the work of encoding them. */
+const encoded = new WeakMap<Answer, string>()
+
+function jsonOf(answer: Answer): string {
+  const known = encoded.get(answer)
+  if (known !== undefined) return known
+  const { status: type, cursor: _, versions, ...fields } = withBase64(answer)
+  const raw = answer.versions as readonly Json[] | undefined
+  const shown = (versions as readonly Json[] | undefined)?.map((one, at) => ({
+    text: textOf(raw![at]!),
+    ...one,
+  }))
+  const json = JSON.stringify({ type, ...fields, versions: shown })
+  encoded.set(answer, json)
+  return json
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they mark a value as binary
