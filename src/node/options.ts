@@ -95,6 +95,9 @@ export interface NodeOptions {
   readonly changeLogBytes?: number
   /** Keys that may wait for the reader of a watch. Default `limits.watchQueueKeys`. */
   readonly watchQueueKeys?: number
+  /** The size of a page of a watch. Default `limits.watchPageKeys` and `limits.watchPageBytes`. */
+  readonly watchPageKeys?: number
+  readonly watchPageBytes?: number
   /** Warnings about what others on the network can do. Reported in the node's condition. */
   readonly exposure?: readonly string[]
   /** The replication factor and number of partitions (a power of two). Used only to found a cluster. */
@@ -155,6 +158,8 @@ export type RunningOptions = Pick<
   | 'tokens'
   | 'changeLogBytes'
   | 'watchQueueKeys'
+  | 'watchPageKeys'
+  | 'watchPageBytes'
   | 'join'
   | 'seedsAfterMs'
 >

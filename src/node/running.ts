@@ -255,15 +255,17 @@ export class RunningNode implements NodeServices {
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
     const { changeLogBytes = limits.changeLogBytes, watchQueueKeys = limits.watchQueueKeys } = options
     const { inlineObjectBytes = limits.inlineObjectBytes } = options
+    const { watchPageKeys = limits.watchPageKeys, watchPageBytes = limits.watchPageBytes } = options
     const publisher = new Publisher(
-      { clock, guard, membership, replica, outbox, changeLogBytes, inlineObjectBytes, reply },
+      { clock, guard, membership, replica, outbox, changeLogBytes, watchPageKeys, inlineObjectBytes, reply },
       started,
     )
     this.publisher = publisher
     replica.onCommitted = (commits) => publisher.committed(commits)
     const hasWatches = (member: string) => member === membership.self || wireWith(member) >= WIRE_OF_WATCHES
     const watching = { clock, scheduler, membership, conversations, hasWatches }
-    const reader = new WatchReader({ ...watching, coordinator, perform, hasRoom: () => this.watches.hasRoom })
+    const hasRoom = () => this.watches.hasRoom
+    const reader = new WatchReader({ ...watching, coordinator, watchPageBytes, perform, hasRoom })
     this.watchReader = reader
     this.watches = new Watches({ ...watching, peers, reader, watchQueueKeys, reply })
 

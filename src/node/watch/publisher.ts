@@ -45,6 +45,7 @@ export interface PublisherDeps {
   readonly replica: Replica
   readonly outbox: Pick<Outbox, 'isCongested'>
   readonly changeLogBytes: number
+  readonly watchPageKeys: number
   /** Larger objects are told by their digest. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
@@ -261,7 +262,7 @@ export class Publisher implements Service {
   }
 
   #replay(asker: string, { id, range, from }: WatchReplay): void {
-    const found = this.#log.replay(range, from, limits.watchPageKeys)
+    const found = this.#log.replay(range, from, this.#deps.watchPageKeys)
     const { upTo, keys } = found ?? { upTo: this.#log.head, keys: [] }
     this.#deps.reply(asker, { type: 'watchReplayed', id, isLost: found === undefined, upTo, keys })
   }
@@ -283,7 +284,7 @@ export class Publisher implements Service {
     if (isStale()) return refuseStale()
     const start = after.length > 0 ? { after } : {}
     guard.scanIndex(
-      { bucket, prefix, ...start, maxRows: limits.watchPageKeys },
+      { bucket, prefix, ...start, maxRows: this.#deps.watchPageKeys },
       ({ keys, next, ...page }) => {
         // A page that goes on but shows no key does not tell how far it reaches.
         if (page.failed || (next !== undefined && keys.length === 0))

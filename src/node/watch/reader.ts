@@ -33,6 +33,7 @@ export interface ReaderDeps {
   readonly membership: Membership
   readonly coordinator: Coordinator
   readonly conversations: Conversations
+  readonly watchPageBytes: number
   /** False if the member runs a build without watches. */
   hasWatches(member: string): boolean
   /** False while the pages that were read wait in too much memory. */
@@ -176,7 +177,7 @@ export class WatchReader implements Service {
   /** Merges the rows of all members, up to where the shortest unfinished answer ends. */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
     const { ring } = this.#deps.membership
-    const maxBytes = Math.ceil((limits.watchPageBytes * ring.n) / ring.members.length)
+    const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / ring.members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: ring.digest, range, after, maxBytes }) as const
     this.#ask(ring.members, question, (answers) => {
@@ -204,7 +205,7 @@ export class WatchReader implements Service {
     const items: Row[] = []
     let [bytes, hasFailed] = [0, false]
     const step = (count: number): void => {
-      const rowKeys = bytes >= limits.watchPageBytes ? [] : waiting.splice(0, count)
+      const rowKeys = bytes >= this.#deps.watchPageBytes ? [] : waiting.splice(0, count)
       if (rowKeys.length === 0) return done({ status: 'ok', items, upTo: covered(logs, unread) })
       let left = rowKeys.length
       for (const rowKey of rowKeys)
@@ -215,7 +216,9 @@ export class WatchReader implements Service {
           bytes += object?.length ?? 0
           if (--left > 0) return
           if (hasFailed) return done(FAILED)
-          step(Math.min(STEP_KEYS, Math.ceil((limits.watchPageBytes * items.length) / Math.max(1, bytes))))
+          step(
+            Math.min(STEP_KEYS, Math.ceil((this.#deps.watchPageBytes * items.length) / Math.max(1, bytes))),
+          )
         })
     }
     step(FIRST_KEYS)
