@@ -152,6 +152,7 @@ export class Topic {
     const settings = settingsOf(
       ring.table.copies,
       propertiesOf(membership, this.range.bucket)?.newest === true,
+      this.range.exact ? 0 : ring.table.gone.filter((member) => !wanted.includes(member)).length,
     )
     const surplus = [...this.feeds.values()].filter(({ member }) => !wanted.includes(member))
     const hasChanged = settings !== this.#settings || surplus.length > 0

@@ -11,6 +11,7 @@ import { BEGINNING } from '../../protocol/watch/change-log.js'
 import {
   decodeProgress,
   encodeProgress,
+  FORMER_MEMBER,
   isKeyCursor,
   keyCursor,
   type Progress,
@@ -318,9 +319,10 @@ export class PrefixWatcher extends Watcher {
   }
 
   override left(member: string): void {
-    const marks = this.#progress?.marks
-    if (!this.#follows(member, marks?.get(member) ?? BEGINNING)) return
-    marks?.delete(member)
+    const progress = this.#progress
+    if (progress === undefined || !this.#follows(member, progress.marks.get(member) ?? BEGINNING)) return
+    progress.marks.delete(member)
+    progress.settings += FORMER_MEMBER
     this.hasMoved = true
     this.wake()
   }

@@ -2,7 +2,7 @@
  * Cursors of watches as bytes. The server signs them and binds them to their range.
  *
  *   one key   1 │ digest of the state that was shown (16)
- *   prefix    2 │ settings (1) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
+ *   prefix    2 │ settings (4) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
  *
  * A cursor travels in a header, so members are named by a hash of their id.
  */
@@ -11,9 +11,12 @@ import type { LogPosition } from '../../wire/messages.js'
 
 const OF_KEY = 1
 const OF_PREFIX = 2
-const HEAD_BYTES = 4
+const HEAD_BYTES = 7
 const NUMBER_BYTES = 6
 const MEMBER_BYTES = 3 * NUMBER_BYTES
+
+/** What each member that is gone adds to the settings. */
+export const FORMER_MEMBER = 256
 
 const NOT_FOUND = new Uint8Array(DIGEST_BYTES)
 
@@ -30,23 +33,26 @@ export function isKeyCursor(bytes: Uint8Array): boolean {
 /** What a watch of a prefix has shown. */
 export interface Progress {
   /** See `settingsOf`. */
-  readonly settings: number
+  settings: number
   /** By member: all its changes up to here were shown. A member that is not named starts at its beginning. */
   readonly marks: Map<string, LogPosition>
   /** While the first listing goes on: its last key so far, or empty. */
   scannedTo: Uint8Array | undefined
 }
 
-/** The settings that change what a read shows, without any write. */
-export function settingsOf(copies: number, newest: boolean): number {
-  return copies * 2 + (newest ? 1 : 0)
+/**
+ * What changes the result of a read without a write that a present member could tell of. `formerMembers` counts those
+ * that are gone: one may have joined, deleted keys and left again without any cursor naming it.
+ */
+export function settingsOf(copies: number, newest: boolean, formerMembers: number): number {
+  return formerMembers * FORMER_MEMBER + copies * 2 + (newest ? 1 : 0)
 }
 
 export function encodeProgress({ settings, marks, scannedTo }: Progress): Buffer {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + marks.size * MEMBER_BYTES + 1 + (scannedTo?.length ?? 0))
   bytes[0] = OF_PREFIX
-  bytes[1] = settings
-  let at = bytes.writeUInt16BE(marks.size, 2)
+  bytes.writeUInt32BE(settings, 1)
+  let at = bytes.writeUInt16BE(marks.size, 5)
   for (const [member, { log, seq }] of marks)
     for (const number of [tagOf(member), log, seq]) at = bytes.writeUIntBE(number, at, NUMBER_BYTES)
   bytes[at] = scannedTo === undefined ? 0 : 1
@@ -58,7 +64,7 @@ export function encodeProgress({ settings, marks, scannedTo }: Progress): Buffer
 export function decodeProgress(cursor: Uint8Array, members: readonly string[]): Progress | undefined {
   const bytes = Buffer.from(cursor)
   if (bytes.length <= HEAD_BYTES || bytes[0] !== OF_PREFIX) return undefined
-  const end = HEAD_BYTES + bytes.readUInt16BE(2) * MEMBER_BYTES
+  const end = HEAD_BYTES + bytes.readUInt16BE(5) * MEMBER_BYTES
   if (end >= bytes.length) return undefined
   const byTag = new Map(members.map((member) => [tagOf(member), member]))
   const marks = new Map<string, LogPosition>()
@@ -68,7 +74,11 @@ export function decodeProgress(cursor: Uint8Array, members: readonly string[]): 
     if (member === undefined) return undefined
     marks.set(member, { log: number(1), seq: number(2) })
   }
-  return { settings: bytes[1]!, marks, scannedTo: bytes[end] === 0 ? undefined : bytes.subarray(end + 1) }
+  return {
+    settings: bytes.readUInt32BE(1),
+    marks,
+    scannedTo: bytes[end] === 0 ? undefined : bytes.subarray(end + 1),
+  }
 }
 
 /** A 48-bit hash of a text, never 0. */
