@@ -17,6 +17,13 @@ const rowKey = fc
   .map(([hash, bucket, key]) => Buffer.concat([hash, Buffer.from([bucket.length]), bucket, key]))
 const endMs = fc.integer({ min: 1, max: 2 ** 48 - 1 })
 const nodes = fc.nat(4).chain((count) => bytes(16 * count, 16 * count))
+const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
+const position = record({ log: u48, seq: u48 })
+const range = fc
+  .boolean()
+  .chain((exact) =>
+    record({ bucket: bytes(20, 1), prefix: bytes(50, exact ? 1 : 0), exact: fc.constant(exact) }),
+  )
 export const NOTHING = Buffer.alloc(0)
 
 const failure = record({
@@ -212,4 +219,30 @@ export const message = fc.oneof(
     outcome: fc.oneof(failure, record({ status: fc.constant('ok' as const), body: bytes(200) })),
   }),
   of('proxyAck', {}),
+  of('watchSubscribe', { range }),
+  of('watchCancel', {}),
+  of('watchDropped', {}),
+  of('watchChanges', {
+    number: fc.maxSafeNat(),
+    upTo: position,
+    incomplete: fc.boolean(),
+    notices: fc.array(
+      record({ rowKey, kind: fc.constantFrom('object', 'digest', 'expired'), bytes: bytes(50) }),
+      { maxLength: 5 },
+    ),
+  }),
+  of('watchReplay', { range, from: position }),
+  of('watchReplayed', {
+    isLost: fc.boolean(),
+    upTo: position,
+    keys: fc.array(record({ seq: u48, rowKey }), { maxLength: 5 }),
+  }),
+  of('watchScan', { ring, range, after: bytes(50), maxBytes: u32 }),
+  of('watchRows', {
+    status,
+    incomplete: fc.boolean(),
+    last: bytes(50),
+    rows: fc.array(record({ rowKey, object: bytes(60) }), { maxLength: 5 }),
+    state: bytes(50),
+  }),
 ) as fc.Arbitrary<Message>

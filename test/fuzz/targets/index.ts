@@ -5,6 +5,7 @@ import { MEMBERSHIP } from './membership.js'
 import { OBJECTS } from './objects.js'
 import { RECORDS } from './records.js'
 import { REQUESTED } from './requests.js'
+import { WATCHES } from './watches.js'
 import { WIRE } from './wire.js'
 
 export const TARGETS: readonly Target[] = [
@@ -14,4 +15,5 @@ export const TARGETS: readonly Target[] = [
   ...OBJECTS,
   ...REQUESTED,
   ...FILES,
+  ...WATCHES,
 ]
