@@ -6,6 +6,13 @@ export function isLater(object: Uint8Array, row: Uint8Array): boolean {
   return row.length === 0 || wallMsOf(readObject(object).siblings) > wallMsOf(readRow(row).object.siblings)
 }
 
+/** True if the node that holds this row has coordinated its last write. */
+export function isOwnWrite(row: Uint8Array): boolean {
+  const { actor, object } = readRow(row)
+  const lastMs = wallMsOf(object.siblings)
+  return object.siblings.some(({ dot, wallMs }) => wallMs === lastMs && dot.startsWith(`${actor}.`))
+}
+
 function wallMsOf(siblings: readonly { readonly wallMs: number }[]): number {
   return Math.max(0, ...siblings.map((sibling) => sibling.wallMs))
 }

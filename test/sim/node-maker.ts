@@ -40,6 +40,8 @@ export function makeNode(config: Config): NodeMaker {
       resumesChangeLog: config.watchers > 0,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,
+      watchPageKeys: config.watchPageKeys,
+      watchPageBytes: config.watchPageBytes,
       speaks:
         config.sessions ||
         config.insists + config.cores + config.watchers > 0 ||

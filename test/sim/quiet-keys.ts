@@ -62,8 +62,14 @@ export class QuietKeys implements WriteHistory {
     for (let left = prng.pick([1, 1, 1, 2, 6]); left > 0; left--) {
       const isOld = this.begun > 0 && prng.chance(0.45)
       const key = isOld ? prng.pick(this.#writes).key : `${prng.pick(['a', 'a', 'b'])}${prng.below(150)}`
-      this.#write(host, key, isOld && prng.chance(0.6))
+      if (prng.chance(0.05)) this.#flicker(host, key, 4)
+      else this.#write(host, key, isOld && prng.chance(0.6))
     }
+  }
+
+  /** Puts and deletes one key in turn, each as soon as the write before it is answered. */
+  #flicker(host: SimHost, key: string, left: number): void {
+    if (left > 0) this.#write(host, key, left % 2 === 1, () => this.#flicker(host, key, left - 1))
   }
 
   /** Changes what a read of siblings shows. */
@@ -80,7 +86,7 @@ export class QuietKeys implements WriteHistory {
     })
   }
 
-  #write(host: SimHost, key: string, tombstone: boolean): void {
+  #write(host: SimHost, key: string, tombstone: boolean, then = () => {}): void {
     const prng = this.#prng
     const { config, timeline } = this.#deps.world
     const name = `q${this.begun + 1}`
@@ -114,6 +120,7 @@ export class QuietKeys implements WriteHistory {
         answered: ({ status }) => {
           timeline.trace.detail(timeline.nowMs, () => `${what}: ${status}`)
           write.isSafe = status === 'ok' && !sloppy && config.durability === 'fsync'
+          then()
         },
         silence: () => {},
       },

@@ -141,6 +141,9 @@ export interface Config {
   /** Each member's log of changed keys, and a slow reader's queue. Small ones force restarts. */
   readonly changeLogBytes: number
   readonly watchQueueKeys: number
+  /** Small ones make listings and replays take several pages. */
+  readonly watchPageKeys: number
+  readonly watchPageBytes: number
   /** How often a watched bucket's `resolve` changes. */
   readonly resolveChanges: number
 }
@@ -384,8 +387,10 @@ const WATCHERS_FROM = 11_000_000
 
 const NO_WATCHERS = {
   watchers: 0,
-  changeLogBytes: 8 * 1024 * 1024,
-  watchQueueKeys: 16_384,
+  changeLogBytes: limits.changeLogBytes,
+  watchQueueKeys: limits.watchQueueKeys,
+  watchPageKeys: limits.watchPageKeys,
+  watchPageBytes: limits.watchPageBytes,
   resolveChanges: 0,
 }
 
@@ -396,15 +401,20 @@ function watchersOf({ seed, faults, sessions }: Config): Partial<Config> {
   // Beyond their own million every third seed has watchers, since they need anti-entropy and the present build.
   if (seed < WATCHERS_FROM || (seed >= WATCHERS_FROM + 1_000_000 && seed % 3 !== 0)) return {}
   const prng = new Prng(`seed ${seed}`).split('watchers')
+  const pages = prng.split('pages')
   const watched = {
     watchers: prng.whole(2, 10),
     changeLogBytes: prng.chance(0.2) ? prng.pick([200, 1_000]) : NO_WATCHERS.changeLogBytes,
     watchQueueKeys: prng.chance(0.3) ? prng.pick([2, 16]) : NO_WATCHERS.watchQueueKeys,
+    watchPageKeys: pages.pick([3, 16, limits.watchPageKeys]),
+    watchPageBytes: pages.pick([500, 8_000, limits.watchPageBytes]),
     resolveChanges: prng.pick([0, 0, 0, 0, 1, 2]),
     exchangeEveryMs: prng.pick([500, 2_000, 10_000]),
     changes: prng.pick([0, 0, 1, 2]),
     mixed: false,
     ...(sessions ? {} : { cores: prng.pick([0, 0, 1, 2]) }),
+    // The removal of a value tells watchers of an end that they have missed.
+    ...(sessions && prng.split('removals').chance(0.6) ? { gcEveryMs: 0 } : {}),
   }
   if (prng.chance(0.5)) return watched
   // A restart hides all that a watch has missed, so half of the seeds give few reasons for one.

@@ -69,12 +69,10 @@ export class Watcher {
     return { picture: this.picture.copy(), cursor: this.#cursor, isForeign: this.#isForeign }
   }
 
-  /** Its node, once its watch is ready and it has pulled all events. */
-  get caughtUpAt(): SimHost | undefined {
+  /** Its watch is ready, and it has pulled all events. */
+  get isCaughtUp(): boolean {
     const connection = this.#connection
-    return connection?.check.isReady && connection.isWaiting && connection.process.alive
-      ? connection.host
-      : undefined
+    return connection?.check.isReady === true && connection.isWaiting && connection.process.alive
   }
 
   get whereabouts(): string {

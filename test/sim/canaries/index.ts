@@ -14,6 +14,7 @@ import { PROTOCOL_CANARIES } from './protocol.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
+import { WATCH_CANARIES } from './watch.js'
 
 export type { Canary, Patch } from './canary.js'
 
@@ -27,6 +28,7 @@ export const CANARIES: readonly Canary[] = [
   ...REBALANCE_CANARIES,
   ...HISTORY_CANARIES,
   ...EXPIRY_CANARIES,
+  ...WATCH_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

@@ -6,7 +6,6 @@
  *   nothing is missed          after the faults a watcher's picture is what a read would show
  */
 import type { WatchEvent } from '../../../src/node/requests.js'
-import type { SimHost } from '../host.js'
 import { type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
 import { partitionOfKey } from './final-check.js'
@@ -127,10 +126,12 @@ export class Holdings {
   /** Keys whose owners differ. */
   readonly unsettled: string[] = []
   readonly #values = new Map<string, readonly ReadSibling[]>()
+  readonly #earliestWallMs: number
   readonly #latestWallMs: number
 
   constructor({ hosts, allHosts }: World, bucket: string) {
     this.#latestWallMs = Math.max(...allHosts.map(({ clock }) => clock.latestWallMs))
+    this.#earliestWallMs = Math.min(...hosts.map(({ clock }) => clock.wallMs()))
     const { node } = hosts[0]!
     const ring = node?.ring()
     const isNewest = node?.bucket(Buffer.from(bucket))?.newest === true
@@ -149,8 +150,8 @@ export class Holdings {
     }
   }
 
-  /** Where the picture of a watcher on this host is wrong, in words. */
-  differences({ range, keys, start }: Picture, host: SimHost): string[] {
+  /** Where the picture of a watcher is wrong, in words. */
+  differences({ range, keys, start }: Picture): string[] {
     const all = new Set([...this.#values.keys(), ...keys.keys(), ...(start?.liveKeys ?? [])])
     return [...all].flatMap((key) => {
       if (!isInRange(range, key)) return []
@@ -164,19 +165,19 @@ export class Holdings {
               key,
               held.filter((value) => endOf(value) > this.#latestWallMs),
             )
-          : this.#isShownRight(shown ?? [], held, host.clock.wallMs())
+          : this.#isShownRight(shown ?? [], held)
       return isRight
         ? []
         : [`${key} as ${shown ? inWords(shown) : 'never shown'}, and it is ${inWords(held)}`]
     })
   }
 
-  /** A value whose end some clock has passed, but not the watcher's node's, may be shown or not. */
-  #isShownRight(shown: readonly ReadSibling[], held: readonly ReadSibling[], wallMs: number): boolean {
+  /** A value whose end only some clocks have passed may be shown or not. */
+  #isShownRight(shown: readonly ReadSibling[], held: readonly ReadSibling[]): boolean {
     const isAmong = (values: readonly ReadSibling[], { dot, endMs }: ReadSibling) =>
       values.some((value) => value.dot === dot && value.endMs === endMs)
     return (
-      shown.every((value) => isAmong(held, value) && endOf(value) > wallMs) &&
+      shown.every((value) => isAmong(held, value) && endOf(value) > this.#earliestWallMs) &&
       held.every((value) => isAmong(shown, value) || endOf(value) <= this.#latestWallMs)
     )
   }

@@ -84,6 +84,7 @@ export class ExpiryScenario {
   finish(runUntil: RunUntil): boolean {
     if (!this.#awaitNone(runUntil, 'replicas still differ in', () => this.#check.differences())) return false
     this.#setClocks(3 * HOUR_MS, 0)
+    if (this.#deps.world.config.gcEveryMs === 0) return true
     return this.#awaitNone(runUntil, 'long after the last end there is', () => this.#check.leftovers())
   }
 

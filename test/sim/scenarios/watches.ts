@@ -16,6 +16,7 @@ const SLEEPERS = 24
 const AGREE_MS = 180_000
 /** For watchers to catch up once the replicas agree. */
 const CATCH_UP_MS = 30_000
+const LEAVE_MS = 3_000
 const LOOK_MS = 1_000
 const PROMPT: Habits = { initial: true, pauseMs: 0, stalls: 0, leaves: 0 }
 
@@ -77,11 +78,23 @@ export class WatchScenario {
     return isRight
   }
 
-  /** After the last writes, deletes and removals: the same with all sleepers. Then the watchers leave. */
+  /** After the last writes, deletes and removals: the same with all sleepers. Then all leave, and nothing may be left of them. */
   finish(runUntil: RunUntil): boolean {
-    const isRight = this.#awaitPictures(runUntil, SLEEPERS)
+    const { world, violations } = this.#deps
+    if (!this.#awaitPictures(runUntil, SLEEPERS)) return false
     for (const watcher of this.#watchers) watcher.stop()
-    return isRight
+    runUntil(world.timeline.nowMs + LEAVE_MS, () => false)
+    // The harsh network loses single messages, also a cancellation. A real connection breaks instead.
+    const held = [
+      'watches',
+      'watch_queued_bytes',
+      ...(world.config.faults.has('harsh-network') ? [] : ['watch_subscriptions']),
+    ]
+    for (const { name, node } of world.hosts)
+      for (const [metric, count] of node?.measurements() ?? [])
+        if (count !== 0 && held.includes(metric))
+          violations.add('A11', `nobody watches, and ${name} has ${metric} ${count}`)
+    return true
   }
 
   #write(pauseMs: number): void {
@@ -155,9 +168,9 @@ export class WatchScenario {
 }
 
 function faultsOf(watcher: Watcher, holdings: ReadonlyMap<string, Holdings>): string[] {
-  const { name, picture, caughtUpAt, whereabouts } = watcher
-  if (caughtUpAt === undefined) return [`${name} ${whereabouts} does not become ready`]
-  const differences = holdings.get(picture.range.history.bucket)!.differences(picture, caughtUpAt)
+  const { name, picture, isCaughtUp, whereabouts } = watcher
+  if (!isCaughtUp) return [`${name} ${whereabouts} does not become ready`]
+  const differences = holdings.get(picture.range.history.bucket)!.differences(picture)
   return differences.map((difference) => `${name} ${whereabouts} knows ${difference}`)
 }
 
