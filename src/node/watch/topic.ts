@@ -317,7 +317,8 @@ export class Topic {
 
   #show(key: ChangedKey, isWritten: boolean): void {
     const change = this.#changeOf(key.name, key.rowKey, key.object, !isWritten)
-    const state = isFound(change) ? change.object! : NOTHING
+    // Two deletes are two states: a page may have shown a value between them.
+    const state = change.object ?? NOTHING
     // By this node's clock nothing has ended yet. Its timer will tell.
     if (!isWritten && state === key.object) return this.#keys.wasNotShown(key)
     if (key.shown !== undefined && Buffer.compare(key.shown, state) === 0) return

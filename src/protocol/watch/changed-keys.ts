@@ -13,7 +13,7 @@
  * A key is remembered until all its holders have told the state that was shown, or for a second. That keeps the
  * notice of the last replica from showing it again.
  */
-import { digestOf, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import { digestOf, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import type { ChangeNotice } from '../../wire/messages.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Placement } from '../effects.js'
@@ -44,7 +44,7 @@ export interface ChangedKey {
   isWritten: boolean
   /** When to read it if it is open, else when to forget it. */
   dueMs: number
-  /** For the caller: the state that it showed last, empty for one without a value. */
+  /** For the caller: the state that it showed last, empty for a key without a row. */
   shown: Uint8Array | undefined
 }
 
@@ -107,7 +107,7 @@ export class ChangedKeys {
   tell({ by, notice, placement }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
     const key = this.#keyOf(notice.rowKey)
     // Each replica tells of the same end.
-    if (notice.kind === 'expired' && key.round === CLOSED && key.shown?.length === 0) return
+    if (notice.kind === 'expired' && key.round === CLOSED && isMissing(key.shown)) return
     const isNews =
       notice.kind === 'object' ? this.#merge(key, notice.bytes, 1) : this.#compare(key, notice.bytes)
     if (isNews) {
@@ -242,6 +242,10 @@ export class ChangedKeys {
 
 const MAX_UNKNOWN = 16
 const NO_DIGEST = new Uint8Array(0)
+
+function isMissing(shown: Uint8Array | undefined): boolean {
+  return shown !== undefined && (shown.length === 0 || liveCount(shown) === 0)
+}
 
 /** The merge of two objects that may be absent. A malformed second one is left out. */
 export function joined(one: Uint8Array | undefined, other: Uint8Array | undefined): Uint8Array | undefined {
