@@ -20,7 +20,8 @@ export interface ExpiryNoticesDeps {
 
 /** The second by which the index rounds, and two ticks. */
 const AHEAD_MS = 1_500
-const LATER_ENDS_MS = 2 * limits.expiryGraceMs
+/** Rows that wait for a later end must leave room for the index to be read. */
+const LATER_ROWS = limits.watchExpiries / 2
 const PAGE_ROWS = 512
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
@@ -43,6 +44,7 @@ export class ExpiryNotices {
   constructor(deps: ExpiryNoticesDeps, sinceMs: number) {
     this.#deps = deps
     this.#begin(sinceMs)
+    this.#readPast(expiryKey(0, NOTHING), LATER_ROWS)
   }
 
   /** All ends up to this wall time have been told. */
@@ -66,8 +68,7 @@ export class ExpiryNotices {
     for (const [name, due] of this.#due) {
       if (due.endsMs[0]! > wallMs) continue
       due.endsMs = due.endsMs.filter((endMs) => endMs > wallMs)
-      // Later ends must leave room for the index to be read.
-      if (due.endsMs.length === 0 || this.#due.size > limits.watchExpiries / 2) this.#due.delete(name)
+      if (due.endsMs.length === 0 || this.#due.size > LATER_ROWS) this.#due.delete(name)
       tell(due.rowKey)
     }
     if (this.#isReading) return
@@ -120,16 +121,33 @@ export class ExpiryNotices {
     )
   }
 
+  /** Finds the later ends of rows whose first end had passed before this began, among the next `left` of them. */
+  #readPast(from: Uint8Array, left: number): void {
+    this.#deps.guard.scanRecords('expiry', { from, maxRows: PAGE_ROWS }, ({ records, next, failed }) => {
+      const entries = failed ? [] : records.map(({ key }) => splitExpiryKey(key))
+      const rowKeys = entries.flatMap(({ rowKey, endMs }) => (endMs < this.#sinceMs ? [rowKey] : []))
+      readEach(this.#deps, rowKeys, {
+        kind: 'scan',
+        each: ({ object }, index) => {
+          if (object !== undefined && !this.#due.has(nameOfRow(rowKeys[index]!)))
+            this.#add(rowKeys[index]!, object, this.#sinceMs)
+          return true
+        },
+        done: () => {
+          const hasMore = !failed && next !== undefined && rowKeys.length === entries.length
+          if (hasMore && left > PAGE_ROWS) this.#readPast(next, left - PAGE_ROWS)
+        },
+      })
+    })
+  }
+
   /**
    * Notes the ends after `sinceMs`. The index names only a row's first end. It names the next once the first value has
-   * left the disks, so ends much later than that are not kept.
+   * left the disks, which waits for as long as a member is away.
    */
   #add(rowKey: Uint8Array, object: Uint8Array, sinceMs: number): void {
-    const untilMs = this.#horizonMs + LATER_ENDS_MS
     const endsMs = decodeObject(object)
-      .siblings.flatMap(({ expiryMs = 0, tombstone }) =>
-        !tombstone && expiryMs > sinceMs && expiryMs <= untilMs ? [expiryMs] : [],
-      )
+      .siblings.flatMap(({ expiryMs = 0, tombstone }) => (!tombstone && expiryMs > sinceMs ? [expiryMs] : []))
       .sort((one, other) => one - other)
     if (endsMs.length > 0) this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endsMs })
   }
