@@ -402,6 +402,7 @@ function watchersOf({ seed, faults, sessions }: Config): Partial<Config> {
   if (seed < WATCHERS_FROM || (seed >= WATCHERS_FROM + 1_000_000 && seed % 3 !== 0)) return {}
   const prng = new Prng(`seed ${seed}`).split('watchers')
   const pages = prng.split('pages')
+  const hasClockFaults = faults.has('clock-jump') || faults.has('clock-drift')
   const watched = {
     watchers: prng.whole(2, 10),
     changeLogBytes: prng.chance(0.2) ? prng.pick([200, 1_000]) : NO_WATCHERS.changeLogBytes,
@@ -413,8 +414,10 @@ function watchersOf({ seed, faults, sessions }: Config): Partial<Config> {
     changes: prng.pick([0, 0, 1, 2]),
     mixed: false,
     ...(sessions ? {} : { cores: prng.pick([0, 0, 1, 2]) }),
-    // The removal of a value tells watchers of an end that they have missed.
-    ...(sessions && prng.split('removals').chance(0.6) ? { gcEveryMs: 0 } : {}),
+    // The removal of a value tells watchers of an end that they have missed. Where clocks agree, they must not need it.
+    ...(sessions && !hasClockFaults && prng.split('removals').chance(0.6)
+      ? { gcEveryMs: 0, clocksApartMs: 0 }
+      : {}),
   }
   if (prng.chance(0.5)) return watched
   // A restart hides all that a watch has missed, so half of the seeds give few reasons for one.
