@@ -237,6 +237,7 @@ export class RunningNode implements NodeServices {
       reply,
       perform,
       ...gcTimings(options),
+      isRemembered: (rowKey) => this.watches.remembers(rowKey),
       begun: history,
       hasExpiry,
     })

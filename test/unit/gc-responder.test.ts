@@ -72,6 +72,7 @@ function member() {
     history: () => world.history,
     now: () => 0,
     pastMs: () => 0,
+    isRemembered: () => false,
     reply: (_: string, message: GcMessage) => said.push(message),
     flush: (done: (complete: boolean) => void) => flushes.push(done),
   }

@@ -31,6 +31,8 @@ export interface GcResponderDeps {
   readonly replica: Replica
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
+  /** True if a watch on this node remembers a state of the key, which it would merge with later ones. */
+  isRemembered(rowKey: Uint8Array): boolean
   /** The record of keys that this node has confirmed; undefined if it keeps none. */
   history(): GcHistory | undefined
   now(): number
@@ -80,7 +82,11 @@ export class GcResponder {
   /** Phase two: confirms the keys that are still untouched. They are saved in the GC history before the answer is sent. */
   agree(from: string, { id, clean }: GcAgree): void {
     const history = this.#deps.history()
-    const found = this.#deps.replica.gcWatchList.cleanOf(from, id, clean)
+    const { gcWatchList } = this.#deps.replica
+    // Only now, because the flush has brought the last notices of older states.
+    for (const { rowKey } of gcWatchList.cleanOf(from, id)?.keys ?? [])
+      if (this.#deps.isRemembered(rowKey)) gcWatchList.touched(rowKey)
+    const found = gcWatchList.cleanOf(from, id, clean)
     const confirmedKeys = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
       const { expiry, skipsHistory } = found!.keys[index]!
       return expiry === undefined && !skipsHistory

@@ -107,6 +107,7 @@ export class TombstoneGc implements Service {
       replica,
       reads,
       reply,
+      isRemembered: deps.isRemembered,
       now: () => clock.monotonicMs(),
       pastMs: () => this.expiredRows.pastMs(),
       history: () => this.#history,

@@ -99,6 +99,8 @@ export class Topic {
   readonly #effects: ChangedKeyEffect[] = []
   /** By the name of a page that is being read: who waits for a read of it to begin. */
   readonly #pages = new Map<string, PageTaker[]>()
+  /** For each page that is being read: the keys shown meanwhile. Its states of them may be deleted and collected. */
+  readonly #overtaken = new Set<Set<string>>()
   /** Values that end at a time that no replica may tell, by name. */
   readonly #ends = new Map<string, { readonly rowKey: Uint8Array; readonly endMs: number }>()
   #nextEndMs = Number.POSITIVE_INFINITY
@@ -137,6 +139,10 @@ export class Topic {
 
   isUp(member: string): boolean {
     return this.#deps.isUp(member)
+  }
+
+  remembers(rowKey: Uint8Array): boolean {
+    return this.#keys.remembers(nameOfRow(rowKey))
   }
 
   /** True if some key waits for a tick. */
@@ -259,16 +265,24 @@ export class Topic {
   /** A read serves those who asked before it began. Whoever asks meanwhile shares the next one. */
   #readPage(name: string, waiting: PageTaker[], read: PageRead): void {
     let served: PageTaker[] = []
+    const overtaken = new Set<string>()
     const begins = (): boolean => {
       served = waiting.splice(0)
+      this.#overtaken.add(overtaken)
       return this.listeners.size > 0
     }
     read(begins, (page) => {
+      this.#overtaken.delete(overtaken)
       if (waiting.length > 0) this.#readPage(name, waiting, read)
       else this.#pages.delete(name)
       const changeOf = ({ rowKey, object }: Row): Change => {
         const key = nameOfRow(rowKey)
-        return this.#changeOf(key, rowKey, this.#keys.withKnown(key, object), false)
+        return this.#changeOf(
+          key,
+          rowKey,
+          overtaken.has(key) ? object : this.#keys.withKnown(key, object),
+          false,
+        )
       }
       const shown = page.status === 'ok' ? { ...page, items: page.items.map(changeOf) } : page
       for (const take of served) take(shown)
@@ -323,6 +337,7 @@ export class Topic {
     if (!isWritten && state === key.object) return this.#keys.wasNotShown(key)
     if (key.shown !== undefined && Buffer.compare(key.shown, state) === 0) return
     key.shown = state
+    for (const overtaken of this.#overtaken) overtaken.add(key.name)
     for (const listener of this.listeners) listener.changed(change)
   }
 

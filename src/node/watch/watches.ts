@@ -7,7 +7,7 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { nameOfRange } from '../../protocol/watch/ranges.js'
+import { nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'
 import { WireError } from '../../wire/bytes.js'
 import type { KeyRange, Message, WatchChanges } from '../../wire/messages.js'
 import type { Peers } from '../membership/peers.js'
@@ -59,6 +59,7 @@ export class Watches implements Service, WatcherHost {
   readonly #topicDeps: TopicDeps
   readonly #watchers = new Set<Watcher>()
   readonly #topics = new Map<string, Topic>()
+  readonly #index = new RangeIndex<Topic>()
   /** By the id of their subscription. */
   readonly #feeds = new Map<number, Feed>()
   /** Topics that have had notices lately. */
@@ -101,11 +102,19 @@ export class Watches implements Service, WatcherHost {
     const topic =
       this.#topics.get(name) ??
       new Topic(this.#topicDeps, { bucket: Buffer.from(bucket), prefix: Buffer.from(prefix), exact })
+    if (!this.#topics.has(name)) this.#index.add(topic)
     this.#topics.set(name, topic)
     const watcher = new (exact ? KeyWatcher : PrefixWatcher)(this, topic, request, wake)
     topic.listeners.add(watcher)
     this.#watchers.add(watcher)
     return watcher
+  }
+
+  /** True if some topic holds a state of this key. Tombstone GC waits, or that state might outlive its delete. */
+  remembers(rowKey: Uint8Array): boolean {
+    const topics: Topic[] = []
+    this.#index.find(rowKey, topics)
+    return topics.some((topic) => topic.remembers(rowKey))
   }
 
   stop(): void {
@@ -118,6 +127,7 @@ export class Watches implements Service, WatcherHost {
     topic.listeners.delete(watcher)
     if (topic.listeners.size > 0) return
     topic.close()
+    this.#index.delete(topic)
     this.#topics.delete(topicName(topic.range))
   }
 

@@ -82,6 +82,10 @@ export class ChangedKeys {
     return true
   }
 
+  remembers(name: string): boolean {
+    return this.#keys.has(name)
+  }
+
   /** False if the key was forgotten since an effect named it. */
   has(key: ChangedKey): boolean {
     return this.#keys.get(key.name) === key
