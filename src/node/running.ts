@@ -258,7 +258,18 @@ export class RunningNode implements NodeServices {
     const { inlineObjectBytes = limits.inlineObjectBytes } = options
     const { watchPageKeys = limits.watchPageKeys, watchPageBytes = limits.watchPageBytes } = options
     const publisher = new Publisher(
-      { clock, guard, membership, replica, outbox, changeLogBytes, watchPageKeys, inlineObjectBytes, reply },
+      {
+        clock,
+        scheduler,
+        guard,
+        membership,
+        replica,
+        outbox,
+        changeLogBytes,
+        watchPageKeys,
+        inlineObjectBytes,
+        reply,
+      },
       started,
     )
     this.publisher = publisher

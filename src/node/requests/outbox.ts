@@ -7,7 +7,7 @@
  * messages is closed, which both sides notice.
  */
 
-import { Fifo } from '../../fifo.js'
+import { empty, Fifo } from '../../fifo.js'
 import { limits } from '../../limits.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
@@ -67,8 +67,10 @@ export class Outbox {
   /** Unsent messages, reported at the end of the turn. */
   readonly #refused: { readonly conversation: number; readonly peer: string }[] = []
   readonly #bundles: Readonly<Record<Channel, Map<string, Bundle>>> = { data: new Map(), control: new Map() }
-  /** Bundles that are not empty. */
+  /** Bundles to send at the end of the turn. */
   #waiting: Bundle[] = []
+  /** Bundles that began with a held message. */
+  readonly #held: Bundle[] = []
   /** A queue exists only while the peer's data connection is congested. */
   readonly #queues = new Map<string, SendQueue>()
   /** The queue that `#advance` is draining. */
@@ -102,6 +104,21 @@ export class Outbox {
       !this.#enqueue(peer, message, conversation, bytes)
     )
       this.#bundle(peer, channel, message, conversation)
+  }
+
+  /** Adds a message to the next frame for the peer, but causes no frame before `release`. */
+  hold(peer: string, message: Message): void {
+    if (this.#queues.size > 0 && this.#enqueue(peer, message, 0, valueBytesOf(message))) return
+    const bundle = this.#bundles.data.get(peer) ?? this.#newBundle(peer, 'data')
+    if (bundle.writer.length === 0) this.#held.push(bundle)
+    this.#append(bundle, message, 0)
+  }
+
+  /** Sends the held messages that no frame has taken along, at the end of this turn. */
+  release(): void {
+    for (const bundle of this.#held) if (bundle.writer.length > 0) this.#schedule(bundle)
+    empty(this.#held)
+    if (!this.isEmpty) this.#deps.wake()
   }
 
   /** Calls `make` once the connection has capacity, one at a time for each peer. Until then the answer costs no memory. */
@@ -201,10 +218,17 @@ export class Outbox {
 
   #bundle(peer: string, channel: Channel, message: Message, conversation: number): void {
     const bundle = this.#bundles[channel].get(peer) ?? this.#newBundle(peer, channel)
-    if (!bundle.waiting) {
-      bundle.waiting = true
-      this.#waiting.push(bundle)
-    }
+    this.#schedule(bundle)
+    this.#append(bundle, message, conversation)
+  }
+
+  #schedule(bundle: Bundle): void {
+    if (bundle.waiting) return
+    bundle.waiting = true
+    this.#waiting.push(bundle)
+  }
+
+  #append(bundle: Bundle, message: Message, conversation: number): void {
     encodeMessage(bundle.writer, message)
     if (isFlush(message)) bundle.inOrder = true
     if (conversation !== 0) bundle.conversations.push(conversation)

@@ -12,6 +12,7 @@ import { empty } from '../../fifo.js'
 import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
+import type { Scheduler } from '../../ports/scheduler.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -37,13 +38,15 @@ import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 import { ExpiryNotices } from './expiry-notices.js'
+import { Pacer } from './pacer.js'
 
 export interface PublisherDeps {
   readonly clock: Clock
+  readonly scheduler: Scheduler
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly replica: Replica
-  readonly outbox: Pick<Outbox, 'isCongested'>
+  readonly outbox: Pick<Outbox, 'isCongested' | 'hold' | 'release'>
   readonly changeLogBytes: number
   readonly watchPageKeys: number
   /** Larger objects are told by their digest. */
@@ -85,6 +88,8 @@ export class Publisher implements Service {
   readonly #found: Subscription[] = []
   /** The subscriptions that have notices to send. */
   #pending: Subscription[] = []
+  /** Notices ride on the frames that requests send anyway. This sends those that no frame has taken. */
+  readonly #release: Pacer
   #log: ChangeLog
   /** Undefined until a watch has used this member. Till then there is no cursor to serve. */
   #expiry: ExpiryNotices | undefined
@@ -92,6 +97,7 @@ export class Publisher implements Service {
 
   constructor(deps: PublisherDeps, { own, report, hasRows, changeLog: saved }: Started) {
     this.#deps = deps
+    this.#release = new Pacer(deps, () => deps.outbox.release())
     const id = tagOf(`${own.session} ${own.incarnation}`)
     const isIntact = report.lost === 'nothing'
     const isFirst = isIntact && !hasRows && own.boot === report.boot
@@ -228,7 +234,17 @@ export class Publisher implements Service {
     subscription.notices = []
     subscription.toldSeq = upTo.seq
     const { incomplete } = membership.own
-    reply(peer.id, { type: 'watchChanges', id, number: subscription.number++, upTo, incomplete, notices })
+    const batch = {
+      type: 'watchChanges',
+      id,
+      number: subscription.number++,
+      upTo,
+      incomplete,
+      notices,
+    } as const
+    if (peer.id === membership.self) return reply(peer.id, batch)
+    outbox.hold(peer.id, batch)
+    this.#release.ask()
   }
 
   #subscribe(from: string, { id, range: { bucket, prefix, exact } }: WatchSubscribe): void {

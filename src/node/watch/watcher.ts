@@ -28,7 +28,7 @@ export interface WatcherHost {
   readonly memory: BacklogMemory
   readonly maxKeys: number
   readonly counts: { changes: number; readonly restarts: Record<RestartReason, number> }
-  /** Calls `wake` at the end of the turn. */
+  /** Calls `wake` soon, in a later step of the event loop. */
   wakeLater(wake: () => void): void
   closed(watcher: Watcher): void
 }

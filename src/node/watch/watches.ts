@@ -14,6 +14,7 @@ import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Failure, Watch, WatchRequest } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import { Pacer } from './pacer.js'
 import type { WatchReader } from './reader.js'
 import { type Feed, Topic, type TopicDeps } from './topic.js'
 import { KeyWatcher, PrefixWatcher, type Watcher, type WatcherHost } from './watcher.js'
@@ -64,12 +65,16 @@ export class Watches implements Service, WatcherHost {
   readonly #feeds = new Map<number, Feed>()
   /** Topics that have had notices lately. */
   readonly #busy = new Set<Topic>()
-  #wakes: (() => void)[] = []
+  readonly #wakes: (() => void)[] = []
+  readonly #wakeAll: Pacer
   #sweepDueMs = 0
   #isolatedDueMs = Number.POSITIVE_INFINITY
 
   constructor(deps: WatchesDeps) {
     this.#deps = deps
+    this.#wakeAll = new Pacer(deps, () => {
+      for (const wake of this.#wakes.splice(0)) wake()
+    })
     this.maxKeys = deps.watchQueueKeys
     const { clock, membership, reader } = deps
     this.#topicDeps = {
@@ -132,12 +137,8 @@ export class Watches implements Service, WatcherHost {
   }
 
   wakeLater(wake: () => void): void {
-    if (this.#wakes.push(wake) > 1) return
-    this.#deps.scheduler.afterTurn(() => {
-      const wakes = this.#wakes
-      this.#wakes = []
-      for (const one of wakes) one()
-    })
+    this.#wakes.push(wake)
+    this.#wakeAll.ask()
   }
 
   peerUp(peer: string): void {
