@@ -71,7 +71,7 @@ export interface WatchHost {
 }
 
 /** Bytes of changes that a node may send ahead of the program. */
-const WINDOW_BYTES = 262_144
+const WINDOW_BYTES = 1_048_576
 /** Each new connection is a new target, so their number has no bound of its own. */
 const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50

@@ -102,13 +102,13 @@ test('the cursor within a change counts once that change is yielded', async (t) 
 })
 
 test('a node gets credit only for changes that the program has taken', async (t) => {
-  const changes = ['a', 'b', 'c'].map((key) => change(key, 'x'.repeat(100_000)))
+  const changes = ['a', 'b', 'c'].map((key) => change(key, 'x'.repeat(400_000)))
   const { bucket, streams } = played(t, [[mark('ready', '1'), ...changes]])
   const watch = bucket.watch()
   await take(watch, 2)
   t.is(streams[0]!.creditBytes, 0)
   await take(watch, 1)
-  t.is(streams[0]!.creditBytes, 2 * 100_256)
+  t.is(streams[0]!.creditBytes, 2 * 400_256)
 })
 
 test('BAD_PARAM ends a watch that has never run, and no other', async (t) => {

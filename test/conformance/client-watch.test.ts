@@ -133,7 +133,7 @@ for (const [way, clientFor] of Object.entries(CLIENTS)) {
       const watch = bucket.watch()
       await upTo(watch, 'ready')
       // More than the buffers of a TCP connection hold.
-      const writes = way.includes('http') ? 30 : 10
+      const writes = way.includes('http') ? 30 : 16
       for (let count = 1; count <= writes; count++) await bucket.set('k', `${count}`.padEnd(500_000))
       let seen = 0
       for await (const event of watch) {
