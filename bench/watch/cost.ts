@@ -3,6 +3,7 @@
  * its own, so all have the same age and history. The watcher's client shares a thread with the writers, which lowers
  * the throughput but is not in the servers' processor time.
  */
+import { median } from '../measure/statistics.js'
 import type { Options } from './options.js'
 import { figure, printTable, ratio } from './report.js'
 import { inTurns, type Round, withClusters } from './watched.js'
@@ -22,13 +23,26 @@ export async function measureCost(options: Options): Promise<void> {
     await clusters.at(-1)!.watch(['bucket'])
     const runs = clusters.map((cluster) => () => cluster.run(seconds))
     await inTurns(Math.ceil(warmUpSeconds / seconds / runs.length), runs)
-    const results = await inTurns(rounds, runs)
+    const atTop = await inTurns(rounds, runs)
+    print('top load', atTop)
+    // At top load the watcher's client takes time from the writers, whose smaller batches then cost more.
+    const rate = Math.round(median(atTop.at(-2)!.map(({ perSecond }) => perSecond)) / 2)
+    print(
+      'half load',
+      await inTurns(
+        rounds,
+        clusters.map((cluster) => () => cluster.run(seconds, rate)),
+      ),
+    )
+  })
+
+  function print(load: string, results: readonly Round[][]): void {
     const cells = (place: number, pick: (round: Round) => number) => {
       const [own, above] = [results[place]!.map(pick), results[place - 1]?.map(pick)]
       return [figure(own), above === undefined ? '' : ratio(own, above)]
     }
     printTable(
-      `A put at top load, over ${KEYS} keys. The watcher saw the last state of every key after each window.`,
+      `A put at ${load}, over ${KEYS} keys. The watcher saw the last state of every key after each window.`,
       ['', 'CPU µs/put', '× row above', 'puts/s', '× row above', 'states shown/put'],
       rows.map(({ name }, place) => [
         name,
@@ -37,5 +51,5 @@ export async function measureCost(options: Options): Promise<void> {
         figure(results[place]!.map(({ shownPerPut }) => shownPerPut)),
       ]),
     )
-  })
+  }
 }

@@ -7,7 +7,7 @@
  * messages is closed, which both sides notice.
  */
 
-import { empty, Fifo } from '../../fifo.js'
+import { Fifo } from '../../fifo.js'
 import { limits } from '../../limits.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
@@ -28,6 +28,8 @@ interface Bundle {
   inOrder: boolean
   /** The frame will be sent at the end of the turn. */
   waiting: boolean
+  /** A frame has left since the last `release`. */
+  wasSent: boolean
 }
 
 export interface OutboxDeps {
@@ -69,8 +71,8 @@ export class Outbox {
   readonly #bundles: Readonly<Record<Channel, Map<string, Bundle>>> = { data: new Map(), control: new Map() }
   /** Bundles to send at the end of the turn. */
   #waiting: Bundle[] = []
-  /** Bundles that began with a held message. */
-  readonly #held: Bundle[] = []
+  /** Bundles that may have held messages. */
+  readonly #held = new Set<Bundle>()
   /** A queue exists only while the peer's data connection is congested. */
   readonly #queues = new Map<string, SendQueue>()
   /** The queue that `#advance` is draining. */
@@ -110,15 +112,24 @@ export class Outbox {
   hold(peer: string, message: Message): void {
     if (this.#queues.size > 0 && this.#enqueue(peer, message, 0, valueBytesOf(message))) return
     const bundle = this.#bundles.data.get(peer) ?? this.#newBundle(peer, 'data')
-    if (bundle.writer.length === 0) this.#held.push(bundle)
+    this.#held.add(bundle)
     this.#append(bundle, message, 0)
   }
 
-  /** Sends the held messages that no frame has taken along, at the end of this turn. */
-  release(): void {
-    for (const bundle of this.#held) if (bundle.writer.length > 0) this.#schedule(bundle)
-    empty(this.#held)
+  /**
+   * Sends the held messages that no frame has taken along, at the end of this turn. If `isPatient`, those stay whose
+   * peer has had another frame since the last call, as the next will come soon. True if any stay.
+   */
+  release(isPatient: boolean): boolean {
+    for (const bundle of this.#held) {
+      const stays = isPatient && bundle.wasSent && bundle.writer.length > 0
+      bundle.wasSent = false
+      if (stays) continue
+      this.#held.delete(bundle)
+      if (bundle.writer.length > 0) this.#schedule(bundle)
+    }
     if (!this.isEmpty) this.#deps.wake()
+    return this.#held.size > 0
   }
 
   /** Calls `make` once the connection has capacity, one at a time for each peer. Until then the answer costs no memory. */
@@ -237,7 +248,15 @@ export class Outbox {
 
   #newBundle(peer: string, channel: Channel): Bundle {
     const writer = new ByteWriter(4096)
-    const bundle = { peer, channel, writer, conversations: [], inOrder: false, waiting: false }
+    const bundle = {
+      peer,
+      channel,
+      writer,
+      conversations: [],
+      inOrder: false,
+      waiting: false,
+      wasSent: false,
+    }
     this.#bundles[channel].set(peer, bundle)
     return bundle
   }
@@ -249,6 +268,7 @@ export class Outbox {
     writer.clear(KEPT_BYTES)
     bundle.waiting = false
     bundle.inOrder = false
+    bundle.wasSent = true
     if (conversations.length > 0) bundle.conversations = []
     if (result !== 'sent') this.#sendFailed(bundle, result, conversations)
     else if (channel === 'data' && !this.#queues.has(peer) && network.isCongested(peer))

@@ -97,7 +97,9 @@ export class Publisher implements Service {
 
   constructor(deps: PublisherDeps, { own, report, hasRows, changeLog: saved }: Started) {
     this.#deps = deps
-    this.#release = new Pacer(deps, () => deps.outbox.release())
+    this.#release = new Pacer(deps, () => {
+      if (deps.outbox.release(this.#release.isUnderLoad)) this.#release.ask()
+    })
     const id = tagOf(`${own.session} ${own.incarnation}`)
     const isIntact = report.lost === 'nothing'
     const isFirst = isIntact && !hasRows && own.boot === report.boot
@@ -244,6 +246,7 @@ export class Publisher implements Service {
     } as const
     if (peer.id === membership.self) return reply(peer.id, batch)
     outbox.hold(peer.id, batch)
+    this.#release.count(notices.length)
     this.#release.ask()
   }
 

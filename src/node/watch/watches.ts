@@ -2,13 +2,11 @@
  * The watches that this node serves. Start here: `begin` makes a watcher (watcher.ts) on the topic of its range
  * (topic.ts), which subscribes to the members (publisher.ts). docs/correctness.md says why no state is missed.
  */
-import { checkObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'
-import { WireError } from '../../wire/bytes.js'
 import type { KeyRange, Message, WatchChanges } from '../../wire/messages.js'
 import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -213,9 +211,8 @@ export class Watches implements Service, WatcherHost {
     const feed = this.#feeds.get(message.id)
     // The cancellation may have overtaken the subscription.
     if (feed?.member !== from) return reply(from, { type: 'watchCancel', id: message.id })
-    if (from !== membership.self)
-      for (const { kind, bytes } of message.notices)
-        if (kind === 'object' && checkObject(bytes) !== 0) throw new WireError('a notice holds no object')
+    // Every replica tells of a change.
+    this.#wakeAll.count(message.notices.length / membership.ring.n)
     feed.topic.received(feed, message)
     if (message.notices.length > 0) this.#busy.add(feed.topic)
   }

@@ -13,7 +13,7 @@
  * A key is remembered until all its holders have told the state that was shown, or for a second. That keeps the
  * notice of the last replica from showing it again.
  */
-import { digestOf, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import { checkObject, digestOf, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import type { ChangeNotice } from '../../wire/messages.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Placement } from '../effects.js'
@@ -210,6 +210,8 @@ export class ChangedKeys {
       key.agreeing += holders
       return false
     }
+    // A malformed object is left out, as in `joined`.
+    if (before === undefined && checkObject(object) !== 0) return false
     const merged = before === undefined ? Buffer.from(object) : joined(before, object)!
     if (before !== undefined && Buffer.compare(before, merged) === 0) return false
     key.object = merged
