@@ -7,7 +7,6 @@ import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
-import { WIRE_OF_WATCHES } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
@@ -31,9 +30,10 @@ import type { Started } from './startup.js'
 import type { ReopenReport, StorageGuard } from './storage/index.js'
 import { gcTimings, TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 import { Trends } from './trends.js'
-import { Publisher } from './watch/publisher.js'
-import { WatchReader } from './watch/reader.js'
-import { Watches } from './watch/watches.js'
+import type { Publisher } from './watch/publisher.js'
+import type { WatchReader } from './watch/reader.js'
+import { watchServices } from './watch/services.js'
+import type { Watches } from './watch/watches.js'
 
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 250
@@ -254,32 +254,14 @@ export class RunningNode implements NodeServices {
       answer: (...asked) => this.backups.answer(...asked),
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
-    const { changeLogBytes = limits.changeLogBytes, watchQueueKeys = limits.watchQueueKeys } = options
-    const { inlineObjectBytes = limits.inlineObjectBytes } = options
-    const { watchPageKeys = limits.watchPageKeys, watchPageBytes = limits.watchPageBytes } = options
-    const publisher = new Publisher(
-      {
-        clock,
-        scheduler,
-        guard,
-        membership,
-        replica,
-        outbox,
-        changeLogBytes,
-        watchPageKeys,
-        inlineObjectBytes,
-        reply,
-      },
+    const { publisher, reader, watches } = watchServices(
+      { clock, scheduler, guard, membership, peers, requests, wireWith },
       started,
+      options,
     )
     this.publisher = publisher
-    replica.onCommitted = (commits) => publisher.committed(commits)
-    const hasWatches = (member: string) => member === membership.self || wireWith(member) >= WIRE_OF_WATCHES
-    const watching = { clock, scheduler, membership, conversations, hasWatches }
-    const hasRoom = () => this.watches.hasRoom
-    const reader = new WatchReader({ ...watching, coordinator, watchPageBytes, perform, hasRoom })
     this.watchReader = reader
-    this.watches = new Watches({ ...watching, peers, reader, watchQueueKeys, reply })
+    this.watches = watches
 
     // Services get each event in this order.
     this.services = new Services(guard.slices, [
@@ -304,7 +286,7 @@ export class RunningNode implements NodeServices {
       this.tombstoneGc,
       publisher,
       reader,
-      this.watches,
+      watches,
       // Last, so that deferred requests resume after all others have handled the event.
       requests.deferred,
     ])

@@ -1,0 +1,38 @@
+/** Puts together the three services of watches: a replica's side, the reads, and the watches that the node serves. */
+import { limits } from '../../limits.js'
+import { WIRE_OF_WATCHES } from '../../wire/versions.js'
+import type { RunningOptions } from '../options.js'
+import type { RequestPath } from '../requests/request-path.js'
+import type { Started } from '../startup.js'
+import type { StorageGuard } from '../storage/index.js'
+import { Publisher } from './publisher.js'
+import { WatchReader } from './reader.js'
+import { Watches, type WatchesDeps } from './watches.js'
+
+export interface WatchServicesDeps extends Pick<WatchesDeps, 'clock' | 'scheduler' | 'membership' | 'peers'> {
+  readonly guard: StorageGuard
+  readonly requests: RequestPath
+  wireWith(peer: string): number
+}
+
+export function watchServices(
+  { requests, wireWith, ...node }: WatchServicesDeps,
+  started: Started,
+  {
+    changeLogBytes = limits.changeLogBytes,
+    inlineObjectBytes = limits.inlineObjectBytes,
+    watchPageBytes = limits.watchPageBytes,
+    watchPageKeys = limits.watchPageKeys,
+    watchQueueKeys = limits.watchQueueKeys,
+  }: RunningOptions,
+): { readonly publisher: Publisher; readonly reader: WatchReader; readonly watches: Watches } {
+  const { conversations, coordinator, replica, outbox, perform, reply } = requests
+  const hasWatches = (member: string) =>
+    member === node.membership.self || wireWith(member) >= WIRE_OF_WATCHES
+  const deps = { ...node, conversations, coordinator, replica, outbox, perform, reply, hasWatches }
+  const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)
+  replica.onCommitted = (commits) => publisher.committed(commits)
+  const reader: WatchReader = new WatchReader({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
+  const watches = new Watches({ ...deps, reader, watchQueueKeys })
+  return { publisher, reader, watches }
+}
