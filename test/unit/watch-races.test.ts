@@ -6,7 +6,7 @@ import type { Watch } from '../../src/node/requests.js'
 import type { KeyRead, Page } from '../../src/node/watch/reader.js'
 import { Watches, type WatchesDeps } from '../../src/node/watch/watches.js'
 import type { ChangeNotice, LogPosition, Message } from '../../src/wire/messages.js'
-import { objectOf, valuesOf } from '../model/objects.js'
+import { objectOf, type Put, valuesOf } from '../model/objects.js'
 
 const MEMBERS = ['a', 'b', 'c']
 const bucket = Buffer.from('b')
@@ -24,7 +24,7 @@ function world() {
   const ring = {
     members: MEMBERS,
     owners: [MEMBERS],
-    table: { copies: 3 },
+    table: { copies: 3, gone: [] },
     placementOf: () => ({ owners: MEMBERS }),
   }
   const watches = new Watches({
@@ -92,6 +92,23 @@ test('a slow read does not take a new watcher back behind its first listing', (t
   t.deepEqual(taken(late), ['2', 'ready'])
   reads.shift()!({ object: FIRST, isQuorum: true })
   t.deepEqual(taken(late), ['2'])
+})
+
+test('a second delete overtakes a page that has read the value before it', (t) => {
+  const { begin, tell, scans } = world()
+  const puts: Put[] = []
+  const [deleted, written, deletedAgain] = [{ tombstone: true }, { value: '1' }, { tombstone: true }].map(
+    (put) => {
+      puts.push(puts.length === 0 ? put : { ...put, context: objectClock(objectOf('a', ...puts)) })
+      return objectOf('a', ...puts)
+    },
+  )
+  for (const member of ['a', 'b']) tell(member, { kind: 'object', bytes: deleted! })
+  const late = begin(true)
+  taken(late)
+  for (const member of MEMBERS) tell(member, { kind: 'object', bytes: deletedAgain! })
+  scans.shift()!({ status: 'ok', items: [{ rowKey, object: written }] })
+  t.deepEqual(taken(late), ['', 'ready'])
 })
 
 test('a cursor goes on past a member that hangs, and replays its log when it answers again', (t) => {
