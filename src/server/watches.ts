@@ -20,13 +20,29 @@ const CHECK_ACCESS_MS = 500
 /** Answers to changes that other watches have still to show. */
 const shared = new WeakMap<WatchEvent, Answer>()
 
+/** The watches of each server whose access is checked by one timer, which runs while there are any. */
+const checked = new WeakMap<ServerState, Set<ServedWatch>>()
+
+function checksOf(server: ServerState): Set<ServedWatch> {
+  const known = checked.get(server)
+  if (known !== undefined) return known
+  const watches = new Set<ServedWatch>()
+  checked.set(server, watches)
+  const timer = setInterval(() => {
+    for (const watch of watches) watch.checkQuietly()
+    if (watches.size > 0) return
+    clearInterval(timer)
+    checked.delete(server)
+  }, CHECK_ACCESS_MS).unref()
+  return watches
+}
+
 export class ServedWatch {
   readonly #server: ServerState
   readonly #caller: Caller
   readonly #range: KeyRange
   readonly #watch: Watch
   readonly #wake: () => void
-  readonly #timer: NodeJS.Timeout | undefined
   /** No tokens existed. Otherwise the watch ends with its token, even if that was the last one. */
   readonly #beganOpen: boolean
   #failure: Omit<Failure, 'status'> | undefined
@@ -46,8 +62,7 @@ export class ServedWatch {
     this.#watch = watch
     this.#wake = wake
     this.#beganOpen = server.access.isOpenTo(caller.certificate)
-    // A quiet watch must end too when its token is revoked.
-    if (!caller.isOwner) this.#timer = setInterval(() => this.#checkQuietly(), CHECK_ACCESS_MS).unref()
+    if (!caller.isOwner) checksOf(server).add(this)
   }
 
   /** True if the next answer is the error that ends it. */
@@ -79,7 +94,7 @@ export class ServedWatch {
   }
 
   close(): void {
-    clearInterval(this.#timer)
+    checked.get(this.#server)?.delete(this)
     this.#watch.close()
   }
 
@@ -124,7 +139,8 @@ export class ServedWatch {
     }
   }
 
-  #checkQuietly(): void {
+  /** A quiet watch must end too when its token is revoked. */
+  checkQuietly(): void {
     this.#checkAccess()
     if (this.hasFailed) this.#wake()
   }
