@@ -278,7 +278,8 @@ export class Head {
     else if (is(name, 'If-Unmodified-Since', 'if-unmodified-since')) fields['if-unmodified-since'] ??= value
     else if (is(name, 'Content-Range', 'content-range'))
       fields['content-range'] = joined(fields['content-range'], value)
-    else if (is(name, 'Last-Event-ID', 'last-event-id')) fields['last-event-id'] ??= value
+    else if (is(name, 'Last-Event-ID', 'last-event-id'))
+      fields['last-event-id'] = joined(fields['last-event-id'], value)
     else if (is(name, 'Authorization', 'authorization')) fields.authorization ??= value
     else this.#takeMeta(name)
   }
