@@ -82,6 +82,11 @@ class Told {
     })
   }
 
+  /** The story, sorted and without repeats. Replicas tell of an end one by one, and each may show it again. */
+  get states(): string[] {
+    return [...new Set(this.story)].sort()
+  }
+
   get cursor(): string {
     return this.all.findLast(({ cursor }) => cursor !== undefined)?.cursor
   }
@@ -251,10 +256,10 @@ test.serial(
     await between.until('two gone')
     await told.until('two gone')
     await told.until('unseen gone')
-    t.deepEqual(told.story.sort(), ['ready', 'touched=1', 'two gone', 'two=long', 'unseen gone'])
+    t.deepEqual(told.states, ['ready', 'touched=1', 'two gone', 'two=long', 'unseen gone'])
     const resumed = await watch(t, { bucket: 'd', cursor }, nodes[2])
     await resumed.until('ready')
-    t.deepEqual(resumed.story.sort(), ['ready', 'touched=1', 'two gone', 'unseen gone'])
+    t.deepEqual(resumed.states, ['ready', 'touched=1', 'two gone', 'unseen gone'])
   },
 )
 
