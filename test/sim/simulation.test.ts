@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import test from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { CANARIES, type Canary } from './canaries/index.js'
 import { canarySeeds, keptAsPlayed, keptSeeds, overridesOf } from './kept-seeds.js'
 import { runPool } from './pool.js'
@@ -84,8 +84,21 @@ test('the same seed gives the same trace in another process', async (t) => {
 /** If a rare canary's recorded seed no longer catches it, one of this many seeds with its `focus` must. */
 const FOCUSED_SEEDS = 80
 
+/** All at once, no canary would finish within ava's two minutes without a result. */
+let freePlaces = 4
+const awaitingPlace: (() => void)[] = []
+
+async function takePlace(t: ExecutionContext): Promise<void> {
+  if (--freePlaces < 0) await new Promise<void>((resolve) => awaitingPlace.push(resolve))
+  t.teardown(() => {
+    freePlaces++
+    awaitingPlace.shift()?.()
+  })
+}
+
 for (const canary of CANARIES) {
   test(`canary ${canary.name}: the simulator catches it`, async (t) => {
+    await takePlace(t)
     const seed = canarySeeds()[canary.name]
     const focused = Array.from({ length: FOCUSED_SEEDS }, (_, index) => index + 1)
     const caught =
