@@ -31,8 +31,9 @@ export interface SupportedVersions {
  * - 8: new processes share their member's addresses (core-address.ts). Cluster-wide.
  * - 9: expiry times, and `ttlSeconds` and `resolve` of buckets (message 60). Cluster-wide.
  * - 10: watches (messages 90 to 97). Cluster-wide.
+ * - 11: clones and split clusters are told apart from members. Pairwise.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 10 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 11 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_DELTA_GOSSIP = 2
 
