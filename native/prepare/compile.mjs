@@ -27,7 +27,6 @@ export async function compile() {
   await buildDashboard()
   // Loaded here, where the development dependencies are known to be installed.
   await (await import('./inline-ws.mjs')).inlineWs()
-  await (await import('./browser-client.mjs')).bundleBrowserClient()
   await (await import('./commonjs.mjs')).makeCommonJs()
   writeFileSync(STAMP, wanted)
 }

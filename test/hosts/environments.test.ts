@@ -36,7 +36,7 @@ for (const [format, outfile, head] of [
 test('a browser bundle that requires the client gets nothing of Node', async (t) => {
   const stdin = { contents: "require('rotunda/client')", resolveDir: application(t) }
   const { metafile } = await build({ stdin, bundle: true, write: false, metafile: true })
-  t.regex(Object.keys(metafile.inputs).join(), /client\/browser\.js/)
+  t.regex(Object.keys(metafile.inputs).join(), /browser-platform/)
   t.notRegex(Object.keys(metafile.inputs).join(), /node-platform|sandbox/)
 })
 
