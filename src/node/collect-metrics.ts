@@ -119,13 +119,13 @@ function gcMeasurements({ tombstoneGc, requests: { replica } }: RunningNode, out
   out.set('reaping_stopped_by', tombstoneGc.stoppedBy.length)
 }
 
-function watchMeasurements({ watches, watchReader, publisher }: RunningNode, out: Map<Series, number>): void {
+function watchMeasurements({ watches, watchReads, publisher }: RunningNode, out: Map<Series, number>): void {
   out.set('watches', watches.size)
   out.set('watch_subscriptions', publisher.subscriptions)
   out.set('watch_changes_total', watches.counts.changes)
   for (const [reason, count] of Object.entries(watches.counts.restarts))
     out.set(`watch_restarts_total{reason="${reason}"}`, count)
-  out.set('watch_reads_total', watchReader.reads)
+  out.set('watch_reads_total', watchReads.reads)
   out.set('watch_queued_bytes', watches.memory.bytes)
 }
 

@@ -31,7 +31,7 @@ import type { ReopenReport, StorageGuard } from './storage/index.js'
 import { gcTimings, TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 import { Trends } from './trends.js'
 import type { Publisher } from './watch/publisher.js'
-import type { WatchReader } from './watch/reader.js'
+import type { QuorumReads } from './watch/quorum-reads.js'
 import { watchServices } from './watch/services.js'
 import type { Watches } from './watch/watches.js'
 
@@ -66,7 +66,7 @@ export class RunningNode implements NodeServices {
   readonly antiEntropy: AntiEntropy
   readonly tombstoneGc: TombstoneGc
   readonly publisher: Publisher
-  readonly watchReader: WatchReader
+  readonly watchReads: QuorumReads
   readonly watches: Watches
   readonly trends = new Trends(this)
   readonly #peerMonitor: PeerMonitor
@@ -254,13 +254,13 @@ export class RunningNode implements NodeServices {
       answer: (...asked) => this.backups.answer(...asked),
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
-    const { publisher, reader, watches } = watchServices(
+    const { publisher, watchReads, watches } = watchServices(
       { clock, scheduler, guard, membership, peers, requests, wireWith },
       started,
       options,
     )
     this.publisher = publisher
-    this.watchReader = reader
+    this.watchReads = watchReads
     this.watches = watches
 
     // Services get each event in this order.
@@ -285,7 +285,7 @@ export class RunningNode implements NodeServices {
       antiEntropy,
       this.tombstoneGc,
       publisher,
-      reader,
+      watchReads,
       watches,
       // Last, so that deferred requests resume after all others have handled the event.
       requests.deferred,

@@ -13,7 +13,7 @@ import type { Answer } from './websocket/answers.js'
 import type { Fields } from './websocket/fields.js'
 import { NO_ANSWER, perform } from './websocket/operations.js'
 import { ClientSockets } from './websocket/server.js'
-import { SocketWatches } from './websocket/watches.js'
+import { SocketWatches } from './websocket/socket-watches.js'
 
 export type ApiOptions = ServerOptions
 export type { ServerLimits } from './state.js'

@@ -3,7 +3,7 @@ import test from 'ava'
 import { digestOf, makeRowKey, objectClock } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import type { Watch } from '../../src/node/requests.js'
-import type { KeyRead, Page } from '../../src/node/watch/reader.js'
+import type { KeyRead, Page } from '../../src/node/watch/quorum-reads.js'
 import { Watches, type WatchesDeps } from '../../src/node/watch/watches.js'
 import type { ChangeNotice, LogPosition, Message } from '../../src/wire/messages.js'
 import { objectOf, type Put, valuesOf } from '../model/objects.js'
@@ -33,7 +33,7 @@ function world() {
     membership: { self: 'a', ring, buckets: new Map() },
     peers: { isUp: (member: string) => !silent.has(member) },
     conversations: { nextId: () => ++ids },
-    reader: {
+    reads: {
       key: (_rowKey: unknown, _begins: unknown, done: (read: KeyRead) => void) => reads.push(done),
       scan: (_range: unknown, _after: unknown, begins: () => boolean, done: (page: Page) => void) =>
         begins() && scans.push(done),

@@ -6,7 +6,7 @@ import type { RequestPath } from '../requests/request-path.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
 import { Publisher } from './publisher.js'
-import { WatchReader } from './reader.js'
+import { QuorumReads } from './quorum-reads.js'
 import { Watches, type WatchesDeps } from './watches.js'
 
 export interface WatchServicesDeps extends Pick<WatchesDeps, 'clock' | 'scheduler' | 'membership' | 'peers'> {
@@ -25,14 +25,14 @@ export function watchServices(
     watchPageKeys = limits.watchPageKeys,
     watchQueueKeys = limits.watchQueueKeys,
   }: RunningOptions,
-): { readonly publisher: Publisher; readonly reader: WatchReader; readonly watches: Watches } {
+): { readonly publisher: Publisher; readonly watchReads: QuorumReads; readonly watches: Watches } {
   const { conversations, coordinator, replica, outbox, perform, reply } = requests
   const hasWatches = (member: string) =>
     member === node.membership.self || wireWith(member) >= WIRE_OF_WATCHES
   const deps = { ...node, conversations, coordinator, replica, outbox, perform, reply, hasWatches }
   const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)
   replica.onCommitted = (commits) => publisher.committed(commits)
-  const reader: WatchReader = new WatchReader({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
-  const watches = new Watches({ ...deps, reader, watchQueueKeys })
-  return { publisher, reader, watches }
+  const reads: QuorumReads = new QuorumReads({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
+  const watches = new Watches({ ...deps, reads, watchQueueKeys })
+  return { publisher, watchReads: reads, watches }
 }

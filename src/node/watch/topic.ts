@@ -19,7 +19,7 @@ import { keyCursor, settingsOf } from '../../protocol/watch/cursor.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
 import { keyText } from '../storage/format.js'
-import { hasMajorities, type Page, type Row, type WatchReader } from './reader.js'
+import { hasMajorities, type Page, type QuorumReads, type Row } from './quorum-reads.js'
 
 /** A state to show. All watchers of the topic get the same one. */
 export interface Change {
@@ -68,7 +68,7 @@ export interface Feed {
 export interface TopicDeps {
   readonly clock: Clock
   readonly membership: Membership
-  readonly reader: WatchReader
+  readonly reads: QuorumReads
   /** Connected and not suspected. */
   isUp(member: string): boolean
   /** Gives the feed an id and asks its member. Does nothing if the member cannot be asked. */
@@ -243,14 +243,14 @@ export class Topic {
   scan(after: Uint8Array, done: PageTaker): void {
     this.#hasRead = true
     this.#page(`scan ${keyText(after)}`, done, (begins, read) =>
-      this.#deps.reader.scan(this.range, after, begins, read),
+      this.#deps.reads.scan(this.range, after, begins, read),
     )
   }
 
   /** The states of the keys that have changed after these positions, read from now on. */
   replay(from: ReadonlyMap<string, LogPosition>, done: PageTaker): void {
     this.#page(JSON.stringify([...from]), done, (begins, read) =>
-      this.#deps.reader.replay(this.range, from, begins, read),
+      this.#deps.reads.replay(this.range, from, begins, read),
     )
   }
 
@@ -318,8 +318,8 @@ export class Topic {
   }
 
   #read(key: ChangedKey): void {
-    const { reader, clock } = this.#deps
-    reader.key(
+    const { reads, clock } = this.#deps
+    reads.key(
       key.rowKey,
       () => this.#keys.has(key),
       (read) => {

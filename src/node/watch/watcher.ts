@@ -19,7 +19,7 @@ import {
 import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
 import { Backlog, type BacklogMemory } from './backlog.js'
-import type { Page } from './reader.js'
+import type { Page } from './quorum-reads.js'
 import { type Change, isFound, type Topic, type TopicListener } from './topic.js'
 
 export type RestartReason = 'cursor' | 'members' | 'slow'

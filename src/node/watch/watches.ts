@@ -13,7 +13,7 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Failure, Watch, WatchRequest } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import { Pacer } from './pacer.js'
-import type { WatchReader } from './reader.js'
+import type { QuorumReads } from './quorum-reads.js'
 import { type Feed, Topic, type TopicDeps } from './topic.js'
 import { KeyWatcher, PrefixWatcher, type Watcher, type WatcherHost } from './watcher.js'
 
@@ -22,7 +22,7 @@ export interface WatchesDeps {
   readonly scheduler: Scheduler
   readonly membership: Membership
   readonly peers: Peers
-  readonly reader: WatchReader
+  readonly reads: QuorumReads
   readonly conversations: Pick<Conversations, 'nextId'>
   /** See `limits.watchQueueKeys`. */
   readonly watchQueueKeys: number
@@ -74,11 +74,11 @@ export class Watches implements Service, WatcherHost {
       for (const wake of this.#wakes.splice(0)) wake()
     })
     this.maxKeys = deps.watchQueueKeys
-    const { clock, membership, reader } = deps
+    const { clock, membership, reads } = deps
     this.#topicDeps = {
       clock,
       membership,
-      reader,
+      reads,
       isUp: (member) => this.#isUp(member),
       subscribe: (feed) => this.#subscribe(feed),
       unsubscribe: (feed) => this.#unsubscribe(feed),

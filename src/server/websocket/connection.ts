@@ -11,7 +11,7 @@ import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Fields } from './fields.js'
 import { BadFrame, type Format, type Message } from './formats.js'
 import { type Link, NO_ANSWER, perform } from './operations.js'
-import { SocketWatches } from './watches.js'
+import { SocketWatches } from './socket-watches.js'
 
 const NO_ID = 'A request is a map with an id, a whole number from 0 to 2^53 - 1.'
 const INTERNAL_ERROR = 1011

@@ -47,7 +47,7 @@ import {
   ttlField,
   valueField,
 } from './fields.js'
-import type { SocketWatches } from './watches.js'
+import type { SocketWatches } from './socket-watches.js'
 
 /** What an operation knows of its connection. */
 export interface Link {

@@ -23,7 +23,7 @@ const COLLECTS: ConfigOverrides = { gcEveryMs: 100, gcAfterMs: 0 }
 
 const CHANGE_LOG = 'src/protocol/watch/change-log.js'
 const PUBLISHER = 'src/node/watch/publisher.js'
-const READER = 'src/node/watch/reader.js'
+const READER = 'src/node/watch/quorum-reads.js'
 const TOPIC = 'src/node/watch/topic.js'
 const WATCHER = 'src/node/watch/watcher.js'
 

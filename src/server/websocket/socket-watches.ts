@@ -3,8 +3,8 @@
  * open. Changes that cannot be sent wait in the node, where states of one key replace each other.
  */
 import type { Caller } from '../access.js'
+import { ServedWatch, type WatchQuery } from '../served-watch.js'
 import type { ServerState } from '../state.js'
-import { ServedWatch, type WatchQuery } from '../watches.js'
 import { type Answer, thrown, valueBytesOf } from './answers.js'
 
 export interface WatchSink {

@@ -27,7 +27,7 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 
-export interface ReaderDeps {
+export interface QuorumReadsDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly membership: Membership
@@ -76,15 +76,15 @@ const FAILED: Page = { status: 'failed' }
 const FIRST_KEYS = 4
 const STEP_KEYS = 64
 
-export class WatchReader implements Service {
+export class QuorumReads implements Service {
   /** Quorum reads since the start. */
   reads = 0
-  readonly #deps: ReaderDeps
+  readonly #deps: QuorumReadsDeps
   readonly #questions = new Map<number, Question>()
   readonly #keyJobs: Jobs
   readonly #pageJobs: Jobs
 
-  constructor(deps: ReaderDeps) {
+  constructor(deps: QuorumReadsDeps) {
     this.#deps = deps
     this.#keyJobs = new Jobs(deps.scheduler, limits.bulkConcurrency, always)
     this.#pageJobs = new Jobs(deps.scheduler, limits.watchPagesAtOnce, deps.hasRoom)
