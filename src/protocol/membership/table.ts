@@ -49,7 +49,7 @@ export interface Table {
 }
 
 interface Computed {
-  readonly clusterId: string
+  readonly birth: Birth
   readonly table: Table
   readonly checkpoint: PlacementCheckpoint
 }
@@ -88,13 +88,18 @@ export function previewChange(
 
 function computed(birth: Birth, changes: readonly Change[]): Computed {
   const known = TABLES.get(changes)
-  if (known !== undefined) return known
+  if (known !== undefined && isSameStart(known.birth, birth)) return known
   const digest = digestOf(birth, changes)
   const name = digestText(digest)
-  const before = LATEST.findLast(({ clusterId }) => clusterId === birth.clusterId)
+  const before = LATEST.findLast((one) => isSameStart(one.birth, birth))
   const found = LATEST.find(({ table }) => table.name === name) ?? compute(birth, changes, digest, before)
   TABLES.set(changes, found)
   return found
+}
+
+/** A checkpoint keeps the N and the partitions that it began with, so the same cluster id is not enough to build on it. */
+function isSameStart(a: Birth, b: Birth): boolean {
+  return a.clusterId === b.clusterId && a.n === b.n && a.partitions === b.partitions
 }
 
 function compute(
@@ -134,7 +139,7 @@ function compute(
     lists,
     dues,
   }
-  const found = { clusterId: birth.clusterId, table, checkpoint }
+  const found = { birth, table, checkpoint }
   LATEST.push(found)
   if (LATEST.length > KEPT) LATEST.shift()
   return found
