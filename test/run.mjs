@@ -2,17 +2,20 @@
  * Runs the tests.
  *
  *   npm test                                   the quick ones
- *   npm run test:slow                          all others, those in Rust first
+ *   npm run test:slow                          all others, those in Rust first; `-- --only-rust` and `-- --no-rust` run a half
  *   npm test -- dist/test/unit/row.test.js     one file, quick or slow
+ *   npm test -- --times                        ends with the time of each file, as the slow run always does
  */
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const isSlow = process.argv.includes('--slow')
-const given = process.argv.slice(2).filter((argument) => argument !== '--slow')
+const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust']
+const [isSlow, isTimed, isOnlyRust, isNoRust] = FLAGS.map((flag) => process.argv.includes(flag))
+const given = process.argv.slice(2).filter((argument) => !FLAGS.includes(argument))
 
 /** Beginnings of paths below test/. Together they must stay under five minutes on two cores. */
 const QUICK = [
@@ -25,6 +28,18 @@ const QUICK = [
   'cluster/expiry.',
 ]
 
+/**
+ * Files in cluster/ wait for about half of their time, so more of them run side by side than of the others. These do
+ * not: they assert on speed or memory, keep a core busy, or start many clusters at once, a browser or a database server.
+ */
+const BUSY =
+  /^(browser|buffered|cores|engines|hung-disk|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
+const WAITING_AT_ONCE = 4
+
+function mostlyWaits(file) {
+  return file.startsWith('dist/test/cluster/') && !BUSY.test(path.basename(file))
+}
+
 function testFiles() {
   return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
     .map((file) => file.replaceAll(path.sep, '/'))
@@ -32,11 +47,38 @@ function testFiles() {
     .map((file) => `dist/test/${file}`)
 }
 
-function passes(program, args) {
-  const { status, error } = spawnSync(program, args, { cwd: root, stdio: 'inherit' })
+function passes(program, args, env = process.env) {
+  const { status, error } = spawnSync(program, args, { cwd: root, stdio: 'inherit', env })
   if (error?.code === 'ENOENT')
     process.stderr.write(`${program} is not installed: its tests could not run.\n`)
   return status === 0
+}
+
+function ava(args, timesFile) {
+  const cli = path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs')
+  return passes(process.execPath, [cli, ...args], { ...process.env, TEST_TIMES: timesFile })
+}
+
+/** Prints what test/file-time.mjs has recorded, the longest first. */
+function printTimes(timesFile) {
+  const lines = existsSync(timesFile) ? readFileSync(timesFile, 'utf8').trim().split('\n') : []
+  const times = lines.map((line) => JSON.parse(line)).sort((a, b) => b.seconds - a.seconds)
+  const sum = (field) => times.reduce((all, time) => all + time[field], 0)
+  const total = { file: `all ${times.length} files`, seconds: sum('seconds'), cpu: sum('cpu') }
+  console.log('\n  seconds      CPU  file')
+  for (const { file, seconds, cpu } of [...times, total])
+    console.log(`${seconds.toFixed(1).padStart(9)}${cpu.toFixed(1).padStart(9)}  ${file}`)
+}
+
+/** The arguments of each run of ava. */
+function runs() {
+  if (given.length > 0) return [given]
+  const files = testFiles()
+  if (!isSlow) return [files]
+  return [
+    [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
+    files.filter((file) => !mostlyWaits(file)),
+  ]
 }
 
 // Link-time optimisation of each test program takes minutes, and saves seconds.
@@ -44,10 +86,14 @@ process.env.CARGO_PROFILE_RELEASE_LTO ??= 'false'
 
 const rust =
   !isSlow ||
+  isNoRust ||
   given.length > 0 ||
   passes('cargo', ['test', '--release', '--locked', '-p', 'rotunda-kernel', '-p', 'rotunda-log'])
-const typescript = passes(process.execPath, [
-  path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs'),
-  ...(given.length > 0 ? given : testFiles()),
-])
-process.exitCode = rust && typescript ? 0 : 1
+if (isOnlyRust) process.exit(rust ? 0 : 1)
+
+const scratch = mkdtempSync(path.join(tmpdir(), 'rotunda-times-'))
+const timesFile = path.join(scratch, 'times')
+const results = runs().map((args) => ava(args, timesFile))
+if (isSlow || isTimed) printTimes(timesFile)
+rmSync(scratch, { recursive: true })
+process.exitCode = rust && results.every(Boolean) ? 0 : 1

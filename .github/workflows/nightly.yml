@@ -1,6 +1,5 @@
-# What takes too long for every change: new seeds, half an hour of faults on real processes, a million keys through a backup; and flaws that
-# became known in what we ship, though nothing changed here. The day decides
-# which seeds, so that each night plays others; a failing one says how to replay it.
+# What takes too long for every change: fresh seeds, all canaries, half an hour of faults on real processes, a million keys through a backup.
+# Also vulnerabilities that became known in what we ship, though nothing changed here. A failing seed says how to replay it.
 name: Nightly
 
 on:
@@ -24,7 +23,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: seeds, command: 'npm run sim -- --seeds 20000 --from $((12000000 + DAY * 20000))' }
+          - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
+          - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }

@@ -2,7 +2,10 @@
 const LOOK_MS = 15_000
 const PAUSE_MS = 200
 
-/** Waits for a condition, asking again every few milliseconds; throws with the description when it does not come about. */
+/** Most checks are requests to nodes. Fifty a second through a long wait take processor time from other tests. */
+const pauseAfter = (spentMs: number) => Math.min(100, Math.max(20, spentMs / 10))
+
+/** Waits for a condition, asking again and again; throws with the description when it does not come about. */
 export async function until(
   description: string,
   condition: () => boolean | Promise<boolean>,
@@ -13,7 +16,7 @@ export async function until(
     const lookedMs = performance.now()
     if (await condition()) return
     const pausedMs = performance.now()
-    await new Promise((resolve) => setTimeout(resolve, 20))
+    await new Promise((resolve) => setTimeout(resolve, pauseAfter(spentMs)))
     spentMs += Math.min(pausedMs - lookedMs, LOOK_MS) + Math.min(performance.now() - pausedMs, PAUSE_MS)
     if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`)
   }

@@ -1,6 +1,7 @@
 /** Replays one seed and prints its transcript. */
 import { canaryNamed } from './canaries/index.js'
 import { plant } from './canary-hooks.js'
+import { canarySeeds, overridesOfCanary } from './canary-seeds.js'
 import { INVARIANTS, type Violation } from './check/violation.js'
 import { gitCommit } from './git-commit.js'
 import { keptSeeds, overridesOf } from './kept-seeds.js'
@@ -27,9 +28,13 @@ export async function replay(seed: number, options: ReplayOptions): Promise<numb
   return isKept ? 0 : 1
 }
 
-/** A kept seed is played as its test plays it: once for each time that it is kept. */
+/** A canary's seed is played as it is recorded, and a kept seed as its test plays it: once for each time that it is kept. */
 function overridesToTry(seed: number, { canary, overrides }: ReplayOptions): ConfigOverrides[] {
-  if (canary !== undefined) return [{ ...AS_RECORDED, ...overrides }]
+  if (canary !== undefined) {
+    const recorded = canarySeeds().get(canary)
+    const focus = recorded?.seed === seed ? overridesOfCanary(canaryNamed(canary), recorded) : {}
+    return [{ ...AS_RECORDED, ...focus, ...overrides }]
+  }
   const kept = keptSeeds().filter((one) => one.seed === seed)
   for (const { why } of kept) console.log(`a kept seed: ${why}`)
   return kept.length === 0 ? [overrides] : kept.map((one) => ({ ...overridesOf(one), ...overrides }))

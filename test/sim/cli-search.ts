@@ -1,17 +1,16 @@
 /** Runs many seeds and says what came of them. */
 import { SingleBar } from 'cli-progress'
-import { CANARIES, type Canary } from './canaries/index.js'
 import type { Invariant } from './check/violation.js'
 import { inWords } from './cli-replay.js'
 import { Counters } from './counters.js'
 import { gitCommit } from './git-commit.js'
-import { canarySeeds, keepSeed, keptAsPlayed, recordCanarySeeds } from './kept-seeds.js'
+import { keepSeed, keptAsPlayed } from './kept-seeds.js'
 import { runPool } from './pool.js'
+import { kindOf } from './seed-mix.js'
 import { neverHappened } from './sometimes.js'
 import type { ConfigOverrides } from './swarm.js'
 import type { Report } from './worker.js'
 
-const CANARY_SEEDS = 1_000
 /** Beyond this many failing seeds, more of them tell nothing new. */
 const MAX_FAILURES = 10
 
@@ -22,22 +21,33 @@ export interface SearchOptions {
   readonly processes: number
 }
 
-export async function searchSeeds(from: number, count: number, options: SearchOptions): Promise<number> {
+/** `count`: how many seeds there are, if that is known. The exit code: 1 if a seed failed. */
+export async function searchSeeds(
+  seeds: Iterable<number>,
+  count: number | undefined,
+  options: SearchOptions,
+): Promise<number> {
   const bar = new SingleBar({
-    format: '{bar} {value}/{total} seeds, {failures} failing, {eta_formatted} left',
+    format:
+      count === undefined
+        ? '{value} seeds, {failures} failing'
+        : '{bar} {value}/{total} seeds, {failures} failing, {eta_formatted} left',
     hideCursor: true,
   })
   const failures: Report[] = []
   const totals = new Counters()
+  const byKind = new Map<string, number[]>()
   let done = 0
-  bar.start(count, 0, { failures: 0 })
-  await runPool(numbers(from, count), {
+  bar.start(count ?? Number.MAX_SAFE_INTEGER, 0, { failures: 0 })
+  await runPool(seeds, {
     processes: options.processes,
     overrides: options.overrides,
     ...(options.canary === undefined ? {} : { canary: options.canary }),
     onReport: (report) => {
       done += 1
       totals.add(report.counts)
+      const { name } = kindOf(report.seed)
+      byKind.set(name, [...(byKind.get(name) ?? []), report.seed])
       if (report.violations.length > 0) failures.push(report)
       bar.update(done, { failures: failures.length })
       return failures.length < MAX_FAILURES
@@ -45,6 +55,8 @@ export async function searchSeeds(from: number, count: number, options: SearchOp
   })
   bar.stop()
   for (const line of tallied(totals)) console.log(line)
+  for (const [name, played] of byKind)
+    console.log(`${name}: ${played.length} seeds from ${played.reduce((a, b) => Math.min(a, b))}`)
   for (const failure of failures.sort((left, right) => left.seed - right.seed)) tell(failure, options)
   console.log(`${done} seeds, ${failures.length} failing`)
   return failures.length === 0 ? 0 : 1
@@ -66,44 +78,4 @@ function tell(report: Report, options: SearchOptions): void {
   const first = report.violations[0]
   if (options.keep && first !== undefined)
     keepSeed(keptAsPlayed(report.seed, options.overrides, first.sentence))
-}
-
-/** For each canary the first seed that catches it by the right invariant; 1 when one gets away. */
-export async function searchCanaries(only: string | undefined, processes: number): Promise<number> {
-  const seeds: Record<string, number> = { ...canarySeeds() }
-  let missed = 0
-  for (const canary of CANARIES) {
-    if (only !== undefined && canary.name !== only) continue
-    const caught = await searchCanary(canary, processes)
-    if (caught === undefined) missed += 1
-    else seeds[canary.name] = caught.seed
-    const how =
-      caught === undefined ? `not caught in ${CANARY_SEEDS} seeds` : `seed ${caught.seed}: ${caught.sentence}`
-    console.log(`${canary.name}: ${how}`)
-    recordCanarySeeds(seeds)
-  }
-  return missed === 0 ? 0 : 1
-}
-
-async function searchCanary(
-  canary: Canary,
-  processes: number,
-): Promise<{ seed: number; sentence: string } | undefined> {
-  let caught: { seed: number; sentence: string } | undefined
-  await runPool(numbers(1, CANARY_SEEDS), {
-    processes,
-    canary: canary.name,
-    overrides: canary.rare === true ? (canary.focus ?? {}) : {},
-    onReport: ({ seed, violations }) => {
-      const hit = violations.find(({ invariant }) => canary.breaks.includes(invariant as Invariant))
-      if (hit !== undefined && (caught === undefined || seed < caught.seed))
-        caught = { seed, sentence: hit.sentence }
-      return caught === undefined
-    },
-  })
-  return caught
-}
-
-function numbers(from: number, count: number): number[] {
-  return Array.from({ length: count }, (_, index) => from + index)
 }

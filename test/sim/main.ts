@@ -3,17 +3,28 @@
  *
  *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
- *   npm run sim -- --canaries            looks for a seed that catches each known bug, and records it
+ *   npm run sim -- --seeds 300 --mixed   of all kinds
+ *   npm run sim -- --minutes 60          fresh ones of all kinds
+ *   npm run sim -- --canaries            plays each known bug, and records a seed that catches it
  */
+import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { CANARIES, canaryNamed } from './canaries/index.js'
+import { playCanaries } from './cli-canaries.js'
 import { replay } from './cli-replay.js'
-import { searchCanaries, searchSeeds } from './cli-search.js'
+import { searchSeeds } from './cli-search.js'
+import { mixedSeeds, SEEDS_OF_A_KIND, seedsFrom, seedsWhile } from './seed-mix.js'
 import { type ConfigOverrides, FAULTS, type Fault } from './swarm.js'
 
 const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice]
-       npm run sim -- --seeds COUNT [--from N] [--keep] [--canary NAME] [--processes N]
-       npm run sim -- --canaries [--only NAME]
+       npm run sim -- --seeds COUNT [--from N | --mixed] [--keep] [--canary NAME] [--processes N]
+       npm run sim -- --minutes N [--keep] [--processes N]
+       npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME]
+  --mixed     seeds of all kinds, half of them of the newest kinds
+  --minutes   the same mix, from a random place in each kind, for this long
+  --canaries  plays each canary's recorded seed; where that is stale, finds and records another
+  --changed   only canaries whose patched files or checkers have changed since they were recorded
+  --check     records nothing, and ends the search for another seed early
   --full      the transcript with every read, write and log line
   --twice     runs the seed twice and compares the trace hashes
   --keep      writes failing seeds into test/sim/kept-seeds.json
@@ -25,12 +36,16 @@ Canaries: ${CANARIES.map((canary) => canary.name).join(', ')}`
 const OPTIONS = {
   seed: { type: 'string' },
   seeds: { type: 'string' },
-  from: { type: 'string', default: '1' },
+  from: { type: 'string' },
+  mixed: { type: 'boolean', default: false },
+  minutes: { type: 'string' },
   full: { type: 'boolean', default: false },
   twice: { type: 'boolean', default: false },
   keep: { type: 'boolean', default: false },
   canary: { type: 'string' },
   canaries: { type: 'boolean', default: false },
+  changed: { type: 'boolean', default: false },
+  check: { type: 'boolean', default: false },
   only: { type: 'string' },
   processes: { type: 'string', default: '2' },
   without: { type: 'string', default: '' },
@@ -82,20 +97,35 @@ function overridesOf(values: OverrideFlags): ConfigOverrides {
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: OPTIONS })
   const processes = whole('processes', values.processes)
-  if (values.canaries) return searchCanaries(values.only, processes)
+  if (values.help) throw new UsageError(USAGE)
+  if (processes === 0) throw new UsageError('--processes takes a number from 1')
+  if (values.canaries) return playCanaries({ ...values, only: values.only?.split(','), processes })
   const overrides = overridesOf(values)
   if (values.seed !== undefined) {
     const { full, twice, canary } = values
     return replay(whole('seed', values.seed), { full, twice, canary, overrides })
   }
-  if (values.seeds === undefined || values.help) throw new UsageError(USAGE)
-  const { keep, canary } = values
-  return searchSeeds(whole('from', values.from), whole('seeds', values.seeds), {
-    keep,
-    canary,
-    overrides,
-    processes,
-  })
+  const options = { keep: values.keep, canary: values.canary, overrides, processes }
+  if (values.from !== undefined && (values.mixed || values.minutes !== undefined))
+    throw new UsageError('--from does not go with --mixed or --minutes, which play seeds of all kinds')
+  if (values.minutes !== undefined) {
+    const endMs = performance.now() + whole('minutes', values.minutes) * 60_000
+    // Beyond the seeds that CI plays, and with room for a long run.
+    const fresh = mixedSeeds(randomInt(SEEDS_OF_A_KIND / 100, SEEDS_OF_A_KIND * 0.9))
+    return searchSeeds(
+      seedsWhile(fresh, () => performance.now() < endMs),
+      undefined,
+      options,
+    )
+  }
+  if (values.seeds === undefined) throw new UsageError(USAGE)
+  const count = whole('seeds', values.seeds)
+  const seeds = values.mixed ? mixedSeeds() : seedsFrom(whole('from', values.from ?? '1'))
+  return searchSeeds(
+    seedsWhile(seeds, (played) => played < count),
+    count,
+    options,
+  )
 }
 
 try {

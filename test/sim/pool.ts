@@ -15,9 +15,10 @@ export interface PoolOptions {
   onReport(report: Report): boolean
 }
 
-/** Runs the seeds in order of their numbers, as processes become free. Rejects when a process dies. */
-export function runPool(seeds: readonly number[], options: PoolOptions): Promise<void> {
-  const queue = [...seeds]
+/** Runs the seeds in their order, as processes become free. Rejects when a process dies. */
+export function runPool(seeds: Iterable<number>, options: PoolOptions): Promise<void> {
+  const queue = seeds[Symbol.iterator]()
+  let isStopped = false
   const worker = fileURLToPath(new URL('./worker.js', import.meta.url))
   const run = (): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -27,8 +28,8 @@ export function runPool(seeds: readonly number[], options: PoolOptions): Promise
       const child = fork(worker, planted, { stdio: 'inherit', execArgv: [...process.execArgv, ...YOUNG] })
       let current: number | undefined
       child.on('message', (message: Report | 'ready') => {
-        if (message !== 'ready' && !options.onReport(message)) queue.length = 0
-        current = queue.shift()
+        if (message !== 'ready' && !options.onReport(message)) isStopped = true
+        current = isStopped ? undefined : queue.next().value
         if (current === undefined) finish(child, resolve)
         else child.send({ seed: current, overrides } satisfies Job)
       })
@@ -39,8 +40,7 @@ export function runPool(seeds: readonly number[], options: PoolOptions): Promise
         else if (code !== 0) reject(new Error(`a simulation process ended with code ${code}`))
       })
     })
-  const processes = Math.max(1, Math.min(options.processes, queue.length))
-  return Promise.all(Array.from({ length: processes }, run)).then(() => undefined)
+  return Promise.all(Array.from({ length: options.processes }, run)).then(() => undefined)
 }
 
 function finish(child: ChildProcess, resolve: () => void): void {

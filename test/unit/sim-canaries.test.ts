@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { BUILDS } from '../cluster/builds.js'
 import { CANARIES } from '../sim/canaries/index.js'
+import { digestOf } from '../sim/canary-seeds.js'
 import { INVARIANTS } from '../sim/check/violation.js'
 
 const builds = Object.entries(BUILDS).map(([name, patches]) => ({ name: `build ${name}`, patches }))
@@ -29,4 +30,18 @@ test('every invariant has a canary', (t) => {
 
 test('names of canaries are unique', (t) => {
   t.is(new Set(CANARIES.map((canary) => canary.name)).size, CANARIES.length)
+})
+
+test('the digest of a canary changes with a patched file or a checker, and with no other file', (t) => {
+  const canary = CANARIES[0]!
+  const digestWithChanged = (changed: string) =>
+    digestOf(canary, (path) => (path === changed ? 'new' : 'old'))
+  const unchanged = digestWithChanged('README.md')
+  t.is(digestWithChanged('src/main.ts'), unchanged)
+  t.not(digestWithChanged(canary.patches[0]!.file.replace(/js$/, 'ts')), unchanged)
+  t.not(digestWithChanged('test/sim/check/answer-check.ts'), unchanged)
+})
+
+test('every canary has a digest: the files that it patches have sources', (t) => {
+  for (const canary of CANARIES) t.regex(digestOf(canary), /^[0-9a-f]{12}$/)
 })

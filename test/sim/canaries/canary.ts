@@ -17,7 +17,7 @@ export interface Canary {
   /** A violation of any of these invariants catches it. */
   readonly breaks: readonly Invariant[]
   readonly patches: readonly Patch[]
-  /** A config that exposes a rare bug quickly. Used only if the recorded seed no longer catches it. */
+  /** A config that exposes a rare bug quickly. The search for a new seed tries it first. */
   readonly focus?: ConfigOverrides
   /** The bug is so rare that its recorded seed needs `focus` too. */
   readonly rare?: true
