@@ -40,7 +40,7 @@ export type Input =
   | { readonly kind: 'lost'; readonly to: string }
   /** The message was sent, but this node now suspects the peer. It may still arrive and be answered. */
   | { readonly kind: 'suspected'; readonly to: string }
-  /** The replica applied the write: `object` is the merged object. A negative code is the kernel's refusal, and `object` is empty. */
+  /** The replica applied the write: `object` is the merged object. A negative code is the kernel's refusal, and `object` is empty or, with too many siblings, the unchanged one. */
   | {
       readonly kind: 'applied'
       readonly code: number

@@ -20,10 +20,16 @@ import { ReadMachine } from '../../protocol/coordinator/read.js'
 import {
   contextToReplace,
   DeleteMachine,
+  MakeRoomMachine,
   ReplaceMachine,
   TouchMachine,
 } from '../../protocol/coordinator/read-then-write.js'
-import { type CoordinatedWrite, WriteMachine, type WritePlan } from '../../protocol/coordinator/write.js'
+import {
+  type CoordinatedWrite,
+  FULL_OF_EXPIRED,
+  WriteMachine,
+  type WritePlan,
+} from '../../protocol/coordinator/write.js'
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import {
@@ -72,6 +78,9 @@ export interface CoordinatorDeps {
  */
 const QUIET_MS = 100
 const LONGEST_QUIET_MS = 500
+
+/** How often a put makes room among expired siblings. Others may fill it again while it reads. */
+const ROOM_ATTEMPTS = 4
 
 /** A read from a client or a forwarding node, with the bucket's defaults filled in. */
 export interface CoordinatedRead {
@@ -514,14 +523,21 @@ export class Coordinator {
     })
   }
 
-  #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
+  /** `attempt` counts the refusals for expired siblings so far. */
+  #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone, attempt = 0): void {
     const { conversations, membership, clock } = this.#deps
     write.prunable = this.#deps.node.prunable.at(write.wallMs)
     const id = conversations.nextId()
     const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
-    const readsFirst = write.tombstone || write.replaces || write.touches
+    const readsFirst = write.tombstone || write.replaces || write.touches || attempt > 0
     const machine = readsFirst ? this.#readThenWrite(write, plan) : new WriteMachine(write, plan)
-    conversations.begin(machine, clock.monotonicMs(), this.#flushOnAnswer(done) as (outcome: unknown) => void)
+    const answer = this.#flushOnAnswer(done)
+    conversations.begin(machine, clock.monotonicMs(), (outcome) => {
+      if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS)
+        return answer(outcome as Written | Failure)
+      const now = this.placement(write.rowKey)
+      this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
+    })
   }
 
   /**
@@ -536,15 +552,17 @@ export class Coordinator {
     }
   }
 
-  /** A delete, a touch, or a put that replaces what is there. */
+  /** A delete, a touch, or a put that replaces what is there or what has expired. */
   #readThenWrite(write: CoordinatedWrite, plan: WritePlan): StateMachine {
     const { rowKey, context, touches } = write
     const { needed, placement } = plan
     const majority = quorum(placement.owners.length)
-    const r = context === undefined ? majority : Math.min(needed, majority)
+    const makesRoom = !(touches || write.tombstone || write.replaces)
+    const r = context === undefined && !makesRoom ? majority : Math.min(needed, majority)
     const readChoice: QuorumChoice = r === majority ? 'quorum' : r
     const newest = resolvesNewest(this.#deps.membership, rowKey)
     const read = { r, readChoice, newest }
+    if (makesRoom) return new MakeRoomMachine(write, plan, read)
     if (touches) return new TouchMachine(write, plan, read)
     return write.tombstone ? new DeleteMachine(write, plan, read) : new ReplaceMachine(write, plan, read)
   }

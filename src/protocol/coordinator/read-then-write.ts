@@ -1,5 +1,5 @@
 /**
- * Writes that start with a quorum read: delete, touch and the replacing put. The read and the write share one
+ * Writes that start with a quorum read: delete, touch, the replacing put and the put that makes room. The read and the write share one
  * conversation, and the result of the read decides what is written.
  */
 import type { Failure } from '../../errors.js'
@@ -12,6 +12,7 @@ import {
   type Sibling,
   touchObject,
   visibleObject,
+  withoutEnded,
   writtenContext,
   writtenContextBound,
 } from '../../kernel/index.js'
@@ -197,6 +198,21 @@ export function contextToReplace(object: Uint8Array | undefined, operation: Uint
 function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {
   if (operation.length === 0) return undefined
   return decodeObject(object).siblings.find((sibling) => Buffer.compare(sibling.operation, operation) === 0)
+}
+
+/**
+ * Repeats a put that met the limit of siblings, and replaces the versions that have expired. A client could do the same
+ * with the context of a read, which covers them.
+ *
+ * The read is needed because this replica may have missed a touch.
+ */
+export class MakeRoomMachine extends ReadThenWriteMachine {
+  protected override task(object: Uint8Array | undefined): WriteTask {
+    const { write } = this
+    const task = { kind: 'write', write, context: write.context ?? NOTHING } as const
+    if (object === undefined) return task
+    return { ...task, base: withoutEnded(object, write.wallMs, this.firstRead.newest === true) }
+  }
 }
 
 /**

@@ -22,6 +22,7 @@ import type { Failure } from '../../errors.js'
 import {
   CODES,
   decodeObject,
+  earliestEndMs,
   isExtended,
   readContext,
   siblingCount,
@@ -53,7 +54,13 @@ export interface Written {
 }
 
 export type WriteTask =
-  | { readonly kind: 'write'; readonly write: WriteFields; readonly context: Uint8Array }
+  /** `base` is merged into the local copy first. */
+  | {
+      readonly kind: 'write'
+      readonly write: WriteFields
+      readonly context: Uint8Array
+      readonly base?: Uint8Array
+    }
   /** Replicates an existing object. `operation` identifies the earlier attempt in it. */
   | { readonly kind: 'keep'; readonly object: Uint8Array; readonly operation?: Uint8Array }
 
@@ -92,6 +99,9 @@ export interface WritePlan {
   readonly needed: number
   readonly durableBy: DurableBy
 }
+
+/** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
+export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
 
 const NO_ACTOR = new Uint8Array(14)
 const NOTHING = new Uint8Array(0)
@@ -153,7 +163,8 @@ export class WriteMachine implements StateMachine {
     const { id: conversation, rowKey } = this
     const hintFor = this.#isOwner ? undefined : this.#holders
     if (this.#task.kind === 'write') {
-      const { write, context } = this.#task
+      const { write, context, base } = this.#task
+      if (base !== undefined) out.push({ kind: 'merge', conversation: 0, rowKey, object: base, hintFor })
       out.push({ kind: 'write', conversation, rowKey, write, context, hintFor })
     } else {
       this.#object = this.#task.object
@@ -221,13 +232,19 @@ export class WriteMachine implements StateMachine {
 
   #applied(applied: Input & { kind: 'applied' }, nowMs: number, out: Effect[]): void {
     if (applied.code < 0 && applied.code !== CODES.ALREADY) {
-      this.#refuse(refusal(applied.code), out)
+      this.#refuse(this.#isFullOfExpired(applied) ? FULL_OF_EXPIRED : refusal(applied.code), out)
       return
     }
     this.#object = applied.object
     this.#actor = applied.code === CODES.ALREADY ? undefined : applied.actor
     this.#moveToOwnRow(out)
     this.#replicate(nowMs, out)
+  }
+
+  #isFullOfExpired({ code, object }: Input & { kind: 'applied' }): boolean {
+    if (code !== CODES.TOO_MANY_SIBLINGS || object.length === 0 || this.#task.kind !== 'write') return false
+    const endMs = earliestEndMs(object)
+    return endMs > 0 && endMs <= this.#task.write.wallMs
   }
 
   /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */

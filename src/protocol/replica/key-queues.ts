@@ -306,7 +306,7 @@ export class KeyQueues {
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
-    const object = code === CODES.ALREADY ? rowObject(row) : NOTHING
+    const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
     if (code === CODES.ALREADY) this.#unchanged(queue, operation, out)
     else this.#operations--
