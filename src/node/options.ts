@@ -79,6 +79,8 @@ export interface NodeOptions {
   readonly gcAfterMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
+  /** Expired values wait for every member and every hint, as they do below wire version 11. */
+  readonly expiryAsksAll?: boolean
   /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
   /** Delay before a version vector with more of them is pruned. Default `limits.pruneAfterMs`. */
@@ -149,6 +151,7 @@ export type RunningOptions = Pick<
   | 'gcEveryMs'
   | 'gcAfterMs'
   | 'expiryGraceMs'
+  | 'expiryAsksAll'
   | 'inlineObjectBytes'
   | 'steadyMs'
   | 'unusedEntries'

@@ -7,6 +7,7 @@ import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
+import { WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
@@ -240,6 +241,7 @@ export class RunningNode implements NodeServices {
       isRemembered: (rowKey) => this.watches.remembers(rowKey),
       begun: history,
       hasExpiry,
+      hasRemovals: () => options.expiryAsksAll !== true && wireInUse() >= WIRE_OF_REMOVALS,
     })
     const memberProxy = new MemberProxy({
       clock,

@@ -104,6 +104,7 @@ const MESSAGE_NUMBERS = {
   watchReplayed: 95,
   watchScan: 96,
   watchRows: 97,
+  removalAsk: 100,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -314,6 +315,7 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       return encodeMembership(writer, message)
     case 'gcAsk':
     case 'expiryAsk':
+    case 'removalAsk':
     case 'gcAnswer':
     case 'gcAgree':
     case 'gcDrop':
@@ -428,6 +430,7 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
       return decodeMembership(type, id, body)
     case 'gcAsk':
     case 'expiryAsk':
+    case 'removalAsk':
     case 'gcAnswer':
     case 'gcAgree':
     case 'gcDrop':

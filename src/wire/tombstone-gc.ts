@@ -1,4 +1,5 @@
-/** Messages of tombstone GC (types 48 to 54 and 60), and their codecs. src/protocol/tombstone-gc explains the protocol. */
+/** Messages of tombstone GC (types 48 to 54, 60 and 100), and their codecs. src/protocol/tombstone-gc explains the protocol. */
+import { ACTOR_BYTES, checkObject, type Dot } from '../kernel/index.js'
 import {
   type ByteReader,
   type ByteWriter,
@@ -17,6 +18,8 @@ export interface GcKey {
   readonly digest: Uint8Array
   /** The row stays, and only its expired values go. */
   readonly expiry?: Expiry | undefined
+  /** With `expiry`, in a `removalAsk`. */
+  readonly removal?: Removal
   /** The key only ever had one version, which has expired. No backup can bring it back, so the history of tombstone GC leaves it out. */
   readonly skipsHistory?: boolean
 }
@@ -27,6 +30,14 @@ export interface Expiry {
   readonly endMs: number
   /** The bucket has `resolve: newest`: values hidden behind an expired one go too. */
   readonly newest: boolean
+}
+
+/** What the removal of expired values does to the owners' object. A member judges its hint for the key by it. */
+export interface Removal {
+  /** The object afterwards. Empty if that holds large values: a hint then has to equal the owners' object. */
+  readonly left: Uint8Array
+  /** The versions that go, with their ends. */
+  readonly versions: readonly { readonly dot: Dot; readonly endMs: number }[]
 }
 
 /** Asks every member whether it is *clean*: it holds nothing of these keys except these objects. */
@@ -40,6 +51,12 @@ export interface GcAsk {
 /** The same question, with `expiry` and `skipsHistory` of its keys. Wire version 9. */
 export interface ExpiryAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'expiryAsk'
+}
+/** The question for expired values alone. Hints may agree, and one member may be left out. Wire version 11. */
+export interface RemovalAsk extends Omit<GcAsk, 'type'> {
+  readonly type: 'removalAsk'
+  /** Ids of the processes that take no part. */
+  readonly without: readonly string[]
 }
 /** The answer to `GcAsk` and `GcAgree`. */
 export interface GcAnswer {
@@ -78,9 +95,19 @@ export interface GcFlushed {
   readonly id: number
 }
 
-export type GcMessage = GcAsk | ExpiryAsk | GcAnswer | GcAgree | GcDrop | GcDropped | GcFlush | GcFlushed
+export type GcMessage =
+  | GcAsk
+  | ExpiryAsk
+  | RemovalAsk
+  | GcAnswer
+  | GcAgree
+  | GcDrop
+  | GcDropped
+  | GcFlush
+  | GcFlushed
 
 const DIGEST_BYTES = 16
+const ID_BYTES = 16
 
 /** The byte after each key of an `expiryAsk`. The last two are followed by an expiry time. */
 const KIND = { plain: 0, skipsHistory: 1, expiry: 2, expiryOfNewest: 3 } as const
@@ -95,6 +122,12 @@ export function encodeGc(writer: ByteWriter, message: GcMessage): void {
         writer.raw(key.digest)
         if (message.type === 'expiryAsk') writeKind(writer, key)
       }
+      return
+    case 'removalAsk':
+      writer.raw(message.state)
+      writer.u16(message.without.length)
+      for (const id of message.without) writer.raw(Buffer.from(id, 'hex'))
+      for (const key of message.keys) writeRemoval(writer, key)
       return
     case 'gcAnswer':
     case 'gcDropped':
@@ -118,6 +151,14 @@ export function decodeGc(type: GcMessage['type'], id: number, body: ByteReader):
     case 'gcAsk':
     case 'expiryAsk':
       return { type, id, state: body.raw(DIGEST_BYTES), keys: keys(body, type === 'expiryAsk') }
+    case 'removalAsk': {
+      const state = body.raw(DIGEST_BYTES)
+      const without = []
+      for (let left = body.u16(); left > 0; left--) without.push(body.raw(ID_BYTES).toString('hex'))
+      const found = []
+      while (body.left > 0) found.push(readRemoval(body))
+      return { type, id, state, without, keys: found }
+    }
     case 'gcAnswer':
     case 'gcDropped':
       return { type, id, status: readStatus(body), clean: body.raw(body.left) }
@@ -137,6 +178,32 @@ function keys(body: ByteReader, hasKinds: boolean): GcKey[] {
     found.push(hasKinds ? withKind(body, key) : key)
   }
   return found
+}
+
+function writeRemoval(writer: ByteWriter, key: GcKey): void {
+  const { left, versions } = key.removal!
+  writeShortBytes(writer, key.rowKey)
+  writer.raw(key.digest)
+  writeKind(writer, key)
+  writer.u32(left.length)
+  writer.raw(left)
+  writer.u32(versions.length)
+  for (const { dot, endMs } of versions) {
+    writer.raw(dot.actor)
+    writer.u53(dot.counter)
+    writer.u53(endMs)
+  }
+}
+
+function readRemoval(body: ByteReader): GcKey {
+  const key = withKind(body, { rowKey: readRowKey(body, body.u16()), digest: body.raw(DIGEST_BYTES) })
+  if (key.expiry === undefined) throw new WireError('a key of a removal has no expiry')
+  const left = body.raw(body.u32())
+  if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
+  const versions = []
+  for (let count = body.u32(); count > 0; count--)
+    versions.push({ dot: { actor: body.raw(ACTOR_BYTES), counter: body.u53() }, endMs: body.u53() })
+  return { ...key, removal: { left, versions } }
 }
 
 function writeKind(writer: ByteWriter, { expiry, skipsHistory }: GcKey): void {

@@ -32,6 +32,7 @@ export interface SupportedVersions {
  * - 9: expiry times, and `ttlSeconds` and `resolve` of buckets (message 60). Cluster-wide.
  * - 10: watches (messages 90 to 97). Cluster-wide.
  * - 11: clones and split clusters are told apart from members. Pairwise.
+ *   Expired values are removed from hints too, and while a member is away (message 100). Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 11 }, storage: { min: 1, max: 1 } }
 
@@ -71,6 +72,9 @@ export const WIRE_OF_CONFLICT_MARKS = 9
 
 /** From this wire version on members tell watches of their changes. */
 export const WIRE_OF_WATCHES = 10
+
+/** From this wire version on expired values are removed from hints too, and while a member is away. */
+export const WIRE_OF_REMOVALS = 11
 
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

@@ -7,6 +7,7 @@ import test from 'ava'
 import type { NodeSettings } from '../../src/embedded/settings.js'
 import { type StartedNode, startNode } from '../../src/embedded/start-node.js'
 import { systemClock } from '../../src/io/clock.js'
+import { limits } from '../../src/limits.js'
 import { RotundaNode } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/options.js'
 import { SPEAKS } from '../../src/wire/versions.js'
@@ -46,6 +47,15 @@ async function ask(method: string, path: string, body: string | null = null, nod
 }
 
 const json = async (path: string, node = nodes[0]!) => JSON.parse((await ask('GET', path, null, node)).text)
+
+/** A metric, added up over the running nodes. */
+async function sumOf(name: string): Promise<number> {
+  const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
+  return texts.reduce(
+    (sum, text) => sum + Number(new RegExp(`^rotunda_${name} (.+)$`, 'm').exec(text)?.[1]),
+    0,
+  )
+}
 
 async function onAll(what: string, holds: (node: StartedNode) => Promise<boolean>): Promise<void> {
   for (const node of nodes) await until(what, () => holds(node))
@@ -179,19 +189,65 @@ test.serial(
   },
 )
 
-test.serial('removal waits for a member that is away, and the lag shows it', async (t) => {
-  await ask('PUT', 'kv/away/k?ttl=3600&w=all', 'v')
-  await nodes.pop()!.stop()
+test.serial(
+  'expired values leave rows and hints while a member is away, and it does not get them',
+  async (t) => {
+    const keys = Array.from({ length: 24 }, (_, index) => `away/k${index}`)
+    for (const key of keys.slice(0, 8)) await ask('PUT', `kv/${key}?ttl=3600&w=all`, 'old')
+    await nodes.pop()!.stop()
+    for (const key of keys.slice(4)) await ask('PUT', `kv/${key}?ttl=3600&replace=true`, 'x'.repeat(10_000))
+    t.true((await sumOf('hints_bytes')) > 10_000)
+    aheadMs += 2 * HOUR_MS
+    await until('only small hints are left', async () => (await sumOf('hints_bytes')) < 4_000)
+    // Keys that were written once need no hint at all.
+    t.true((await sumOf('hints_held')) <= 4)
+    for (const key of keys)
+      await until(`${key} has left the disks`, async () => {
+        const { replicas } = await json(`explain/${key}`)
+        return replicas.every(({ versions }: { versions: unknown[] }) => versions.length === 0)
+      })
+    nodes.push(await start('n3'))
+    for (const key of keys) await untilStored(key, 0)
+    t.is((await ask('GET', 'kv/away/k0?r=all')).status, 404)
+  },
+)
+
+test.serial('removal waits while two members are away, and the lag shows it', async (t) => {
+  for (let index = 0; index < 24; index++) await ask('PUT', `kv/two/k${index}?ttl=3600&w=all`, 'v')
+  for (const node of nodes.splice(1)) await node.stop()
   aheadMs += 2 * HOUR_MS
-  // Past the next rewind of the index, which forgets where its first entry is.
-  await sleep(500)
-  await until('an owner tells a lag of an hour', async () => {
-    const metrics = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
-    return metrics.some((text) => Number(/^rotunda_expiry_lag_seconds\S* (.+)$/m.exec(text)?.[1]) > 3_000)
-  })
-  nodes.push(await start('n3'))
-  await untilStored('away/k', 0)
-  t.is((await ask('GET', 'kv/away/k')).status, 404)
+  await until('it tells a lag', async () => (await sumOf('expiry_lag_seconds')) > 1)
+  nodes.push(await start('n2'), await start('n3'))
+  for (let index = 0; index < 24; index++) await untilStored(`two/k${index}`, 0)
+  t.is((await ask('GET', 'kv/two/k0')).status, 404)
+})
+
+test.serial('expired siblings make room for a put, and live ones stay', async (t) => {
+  const node = await start('beat', {}, { gcEveryMs: 0 })
+  t.teardown(() => node.stop())
+  const put = async (path: string, value: string) => (await ask('PUT', `kv/${path}`, value, node)).status
+  await put('h/k', 'for good')
+  for (let beat = 0; beat < limits.siblings + 10; beat++) {
+    t.is(await put('h/k?ttl=60', `beat ${beat}`), 204)
+    aheadMs += 61_000
+  }
+  t.is((await ask('GET', 'kv/h/k', null, node)).text, 'for good')
+  for (let beat = 0; beat < 10; beat++) {
+    t.is(await put('h/large?ttl=60', `${beat}`.repeat(limits.valueBytes)), 204)
+    aheadMs += 61_000
+  }
+  for (let beat = 0; beat < limits.siblings; beat++) await put('h/live?ttl=3600', `beat ${beat}`)
+  t.is(await put('h/live?ttl=3600', 'one more'), 409)
+})
+
+test.serial('an expiry of last year is in doubt after a start, and holds no other value back', async (t) => {
+  const node = await start('doubts', {}, { expiryGraceMs: 2_000 })
+  t.teardown(() => node.stop())
+  const lastYear = new Date(Date.now() - 8_760 * HOUR_MS).toISOString()
+  t.is((await ask('PUT', `kv/d/old?expiresAt=${lastYear}`, 'v', node)).status, 204)
+  await ask('PUT', 'kv/d/new?ttl=0.001', 'v', node)
+  await untilStored('d/new', 0, node)
+  t.is((await json('explain/d/old', node)).replicas[0].versions.length, 1)
 })
 
 test.serial('a single node that starts ten years ahead hides its values and keeps them', async (t) => {

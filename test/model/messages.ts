@@ -1,6 +1,7 @@
 /** Generators for every type of peer message. */
 import fc from 'fast-check'
 import type { Message } from '../../src/wire/messages.js'
+import { objectOf } from './objects.js'
 
 /** Plain objects, as the decoder makes them. */
 const record = <R>(fields: { [K in keyof R]: fc.Arbitrary<R[K]> }) =>
@@ -187,6 +188,27 @@ export const message = fc.oneof(
         record({ rowKey, digest: bytes(16, 16), skipsHistory: fc.constant(true) }),
         record({ rowKey, digest: bytes(16, 16), expiry: record({ endMs, newest: fc.boolean() }) }),
       ),
+      { maxLength: 5 },
+    ),
+  }),
+  of('removalAsk', {
+    state: bytes(16, 16),
+    without: fc.array(
+      bytes(16, 16).map((id) => id.toString('hex')),
+      { maxLength: 3 },
+    ),
+    keys: fc.array(
+      record({
+        rowKey,
+        digest: bytes(16, 16),
+        expiry: record({ endMs, newest: fc.boolean() }),
+        removal: record({
+          left: fc.constantFrom(NOTHING, Buffer.from(objectOf('x'))),
+          versions: fc.array(record({ dot: record({ actor: bytes(14, 14), counter: u48 }), endMs }), {
+            maxLength: 3,
+          }),
+        }),
+      }),
       { maxLength: 5 },
     ),
   }),

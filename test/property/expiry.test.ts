@@ -114,9 +114,9 @@ test('a clock is believed after a grace period without a jump, and about a long 
     return clock.pastMs
   }
   t.deepEqual([pastAt(0, 5_000), pastAt(99, 5_099), pastAt(100, 5_100)], [-1, -1, 5_000])
-  t.false(clock.doubts(4_000))
+  t.is(clock.doubtedBeforeMs, 2_000)
   t.deepEqual([pastAt(110, 900_000), pastAt(210, 900_100)], [-1, 900_000])
-  t.true(clock.doubts(6_000))
+  t.is(clock.doubtedBeforeMs, 897_000)
   pastAt(3_110, 903_000)
-  t.false(clock.doubts(6_000))
+  t.is(clock.doubtedBeforeMs, 0)
 })

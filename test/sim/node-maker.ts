@@ -1,14 +1,13 @@
 /** Makes the real node on simulated ports. */
 import { RotundaNode } from '../../src/node/node.js'
 import { FIRST, SPEAKS } from '../../src/wire/versions.js'
+import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
 import type { Config } from './swarm.js'
 
 /** Shorter than most faults. */
 const SEEDS_AFTER_MS = 500
-/** Shorter than a touch may take: the rounds must be safe without it. */
-const EXPIRY_GRACE_MS = 400
 
 export function makeNode(config: Config): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
@@ -36,7 +35,7 @@ export function makeNode(config: Config): NodeMaker {
       gcAfterMs: config.gcAfterMs,
       unusedEntries: config.unusedEntries,
       pruneAfterMs: config.gcAfterMs,
-      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
+      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS, expiryAsksAll: !config.leavesOut } : {}),
       resumesChangeLog: config.watchers > 0,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,

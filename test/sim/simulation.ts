@@ -121,7 +121,9 @@ export class Simulation {
 
   run(): Verdict {
     this.#timeline.trace.act(0, describe(this.#config))
-    if (this.#form() && this.#safety())
+    const outlasts = () =>
+      this.#sessions?.outlastAbsence((untilMs, done) => this.#runUntil(untilMs, done)) ?? true
+    if (this.#form() && this.#safety() && outlasts())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
       ).run(this.#sessions, this.#watches)
@@ -305,7 +307,8 @@ function describe(config: Config): string {
   const q = `Q=${partitions}${splits === 0 ? '' : `, split ${splits === 1 ? 'once' : 'twice'}`}${splitApart ? ', split apart' : ''}`
   const divided = cores === 0 ? '' : `, ${cores} come to use several cores`
   const taken = `${divided}${backups === 0 ? '' : `, ${backups} backups`}`
-  const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart` : ''
+  const absence = config.absence === 'none' ? '' : `, one member ${config.absence}`
+  const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart${absence}` : ''
   const watchers =
     config.watchers === 0
       ? ''

@@ -136,6 +136,10 @@ export interface Config {
   /** Extra clients write and touch expiring values, on wall clocks that start `clocksApartMs` apart. */
   readonly sessions: boolean
   readonly clocksApartMs: number
+  /** Rounds for expired values may leave a member out. */
+  readonly leavesOut: boolean
+  /** What one member does for most of the run. */
+  readonly absence: 'none' | 'dead' | 'restarting'
   /** The number of clients that watch. */
   readonly watchers: number
   /** Each member's log of changed keys, and a slow reader's queue. Small ones force restarts. */
@@ -221,8 +225,10 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     clogsAll: clogsAllOf(seed),
     ...sessionsOf(seed, drawn),
     ...NO_WATCHERS,
+    leavesOut: false,
+    absence: 'none',
   }
-  return apply({ ...config, ...watchersOf(config) }, overrides)
+  return apply({ ...config, ...watchersOf(config), ...absenceOf(config) }, overrides)
 }
 
 /** Turns off newer options for canaries and kept seeds, so that they run as they were recorded. */
@@ -424,6 +430,45 @@ function watchersOf({ seed, faults, sessions }: Config): Partial<Config> {
   const gentle = [...faults, 'clean-restart' as const].filter((fault) => !RESTARTING.includes(fault))
   const calm = { cores: 0, copies: [], death: false, islands: false, unbudgeted: false }
   return { ...watched, ...calm, faults: new Set(gentle) }
+}
+
+/** Recorded seeds below this one are older than expiry without a member, and stay what they were. */
+const ABSENCE_FROM = 12_000_000
+
+/**
+ * A touch is safe from a round without a member if two disks have it, so none is lost here and N is two at least.
+ * In every fifth seed no member stays away for long, and members join and leave instead.
+ */
+function absenceOf({ seed, faults, nodes, n, copies }: Config): Partial<Config> {
+  if (seed < ABSENCE_FROM || seed >= ABSENCE_FROM + 1_000_000) return {}
+  const prng = new Prng(`seed ${seed}`).split('absence')
+  const sessions = sessionsOf(SESSIONS_FROM + (seed - ABSENCE_FROM), faults)
+  const sound = {
+    ...sessions,
+    ...NO_WATCHERS,
+    leavesOut: true,
+    faults: new Set([...sessions.faults!].filter((fault) => fault !== 'wipe')),
+    durability: 'fsync',
+    gcEveryMs: prng.pick([100, 400, 1_500]),
+  } as const
+  if (seed % 5 === 0)
+    return {
+      ...sound,
+      nodes: Math.max(3, nodes),
+      n: Math.max(2, n),
+      copies: copies.filter((other) => other >= 2),
+    }
+  return {
+    ...sound,
+    absence: prng.pick(['dead', 'dead', 'dead', 'restarting'] as const),
+    nodes: prng.pick([3, 3, 4, 5, 5]),
+    n: prng.pick([2, 3, 3, 3]),
+    changes: 0,
+    splits: 0,
+    copies: [],
+    cores: 0,
+    islands: false,
+  }
 }
 
 /** Of a stream of its own, too. */

@@ -60,6 +60,8 @@ export class World {
   /** Called for writes of expiring keys, which the other checkers do not see. */
   onExpiringRow: (host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array) => void =
     () => {}
+  /** A member that is not started, however long that takes. */
+  keptOff: SimHost | undefined
   readonly #violations: Violations
   readonly #counters: Counters
   readonly #failedStarts = new Map<string, number>()
@@ -118,7 +120,7 @@ export class World {
 
   /** Starts a host as its operator would: the first one founds the cluster, the others join through any of the rest. */
   start(host: SimHost): void {
-    if (host.state !== 'off' || this.deadHosts.isDead(host)) return
+    if (host.state !== 'off' || this.deadHosts.isDead(host) || host === this.keptOff) return
     // A founder that died before it was up may have founded nothing; if it did, it comes back as itself.
     const founds = host === this.hosts[0] && !this.#founded
     const isNewcomer = this.isNewcomer(host)

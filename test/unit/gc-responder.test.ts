@@ -62,7 +62,10 @@ function member() {
     conversations: { rowKeys: () => world.talking },
     replica: {
       gcWatchList,
-      hints: { holds: (_: Uint8Array, done: (holds: boolean) => void) => done(world.hint) },
+      hints: {
+        find: (_: Uint8Array, done: (record: unknown) => void) =>
+          done(world.hint ? { row: GONE } : undefined),
+      },
       isBusy: () => world.busy,
       isDurable: () => world.durable,
       readMany: (_: unknown, done: (rows: LocalRow[]) => void) => done([world.row]),
@@ -74,7 +77,7 @@ function member() {
     pastMs: () => 0,
     isRemembered: () => false,
     reply: (_: string, message: GcMessage) => said.push(message),
-    flush: (done: (complete: boolean) => void) => flushes.push(done),
+    flush: (_: unknown, done: (complete: boolean) => void) => flushes.push(done),
   }
   const answers = new GcResponder(deps as unknown as GcResponderDeps)
   const ask = () =>

@@ -97,6 +97,15 @@ test('record and hints are in one batch; what is kept can be found by key and by
   t.is(scene.read(), undefined)
 })
 
+test('a hint without a row counts with its key, which is on the disk twice', (t) => {
+  const scene = new Scene()
+  const rowKey = Buffer.concat([KEY, Buffer.alloc(1_000, 'k')])
+  const object = new Uint8Array(0)
+  scene.hints.submit(rowKey, { kind: 'keep', conversation: 1, peer: '', messageId: 0, object, targets: [A] })
+  scene.run()
+  t.true(scene.hints.count.bytes > 2_000)
+})
+
 test('a start counts what is there, and scans nothing where nothing is', (t) => {
   const first = new Scene()
   first.keep('one', A, B)

@@ -24,6 +24,7 @@ function coordinator() {
   }))
   const deps = {
     governor,
+    hasRemovals: () => true,
     trees: { stale: 0 },
     everyMs: 10,
     afterMs: 0,

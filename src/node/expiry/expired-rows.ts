@@ -1,17 +1,19 @@
 /**
  * Finds the rows whose expired values this node should propose to remove. They leave the disks in two steps:
  *
- *   1. In a round like that of tombstone GC, every member confirms that it holds nothing else of the key, not even a hint with
- *      a touch, and that the end is past by its own clock. The owners then write the object without those versions.
- *   2. A row without any value is left to tombstone GC, which needs no clock.
+ *   1. In a round like that of tombstone GC, all members but at most one confirm that they hold nothing newer of the key, not
+ *      even a hint with a touch, and that the end is past by their own clocks. Rows and hints then lose those versions.
+ *   2. A row without any value is left to tombstone GC, which needs no clock, and every member.
  *
- * A key's first owner proposes it when the cursor of the expiry index reaches it. What is left behind the cursor (the key was
- * busy, its partition moved, the first owner has no entry) is proposed by any owner after a rewind.
+ * The first owner that takes part proposes a key when the cursor of the expiry index reaches it. What is left behind the cursor
+ * (the key was busy, its partition moved, its end was in doubt, the first owner has no entry or has just started) is proposed by
+ * any owner after a rewind.
  */
 import { decodeObject, digestOf, earliestEndMs } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
 import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
@@ -42,6 +44,9 @@ const MAX_URGENCY = 12
 /** Urgency outlasts the lag by this long, for the empty rows that are left to tombstone GC. */
 const URGENCY_LASTS_MS = 60_000
 
+/** The size of a removed version in a `removalAsk`. */
+const VERSION_BYTES = 30
+
 export class ExpiredRows {
   readonly #deps: ExpiredRowsDeps
   readonly #clock: ExpiryClock
@@ -68,10 +73,17 @@ export class ExpiredRows {
     return this.#clock.pastMs
   }
 
+  /** Another node may have values removed that end at this wall time or before. */
+  agreedMs(): number {
+    this.pastMs()
+    return this.#clock.agreedMs
+  }
+
   /** How long the next entry has been waiting beyond the grace period. */
   get lagMs(): number {
     const { nextEndMs } = this.#deps.replica.expiryIndex
-    return nextEndMs === 0 ? 0 : Math.max(0, this.#clock.pastMs - nextEndMs)
+    const { pastMs, doubtedBeforeMs } = this.#clock
+    return nextEndMs === 0 ? 0 : Math.max(0, pastMs - Math.max(nextEndMs, doubtedBeforeMs))
   }
 
   /** True if `find` may find something. Call it at every tick. */
@@ -81,20 +93,41 @@ export class ExpiredRows {
     return nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextEndMs <= pastMs || this.#rewinds(nowMs))
   }
 
-  /** Finds up to `maxKeys` keys for a round. If it finds any, `finished` must follow. */
-  find(maxKeys: number, done: (keys: readonly GcCandidate[]) => void): void {
+  /**
+   * Finds up to `maxKeys` keys for a round. If it finds any, `finished` must follow. `without` is that of the round's task.
+   */
+  find(
+    maxKeys: number,
+    without: readonly string[] | undefined,
+    done: (keys: readonly GcCandidate[]) => void,
+  ): void {
     const { replica, membership, governor } = this.#deps
     const pastMs = this.pastMs()
     replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
       governor.spend('reaping', (1 + due.length / ENTRIES_PER_UNIT) / this.urgency())
-      const mine = this.#choose(due, maxKeys)
+      const { doubtedBeforeMs } = this.#clock
+      if (due.length > 0 && due[0]!.endMs < doubtedBeforeMs) {
+        replica.expiryIndex.skip(doubtedBeforeMs)
+        return done([])
+      }
+      const mine = this.#choose(due, maxKeys, without ?? [])
       const keys: GcCandidate[] = []
+      let bytes = 0
       readEach(
         this.#deps,
         mine.map(({ rowKey }) => rowKey),
         {
           kind: 'reaping',
-          each: (row, index) => void keys.push(...this.#candidate(mine[index]!, row, pastMs)),
+          each: (row, index) => {
+            const key = this.#candidate(mine[index]!, row, pastMs)
+            if (key === undefined) return true
+            const removal = without && removalOf(row.object!, key.expiry!)
+            keys.push(removal === undefined ? key : { ...key, removal })
+            if (removal !== undefined) bytes += removal.left.length + removal.versions.length * VERSION_BYTES
+            if (bytes < limits.gcKeyBytes) return true
+            this.#last = mine[index]
+            return false
+          },
           done: () => {
             if (keys.length === 0) this.finished(true)
             done(keys)
@@ -151,36 +184,41 @@ export class ExpiredRows {
   }
 
   /** The entries that are this node's to look at, as many as fit into a round. */
-  #choose(due: readonly ExpiryEntry[], maxKeys: number): ExpiryEntry[] {
+  #choose(due: readonly ExpiryEntry[], maxKeys: number, without: readonly string[]): ExpiryEntry[] {
     const { ring, self } = this.#deps.membership
     const mine: ExpiryEntry[] = []
     let bytes = 0
     for (const entry of due) {
-      if (mine.length >= maxKeys || bytes >= limits.gcKeyBytes || this.#clock.doubts(entry.endMs)) break
+      if (mine.length >= maxKeys || bytes >= limits.gcKeyBytes) break
       this.#last = entry
-      if (entry.endMs > this.#anyOwnerUntilMs && ring.ownersOf(entry.rowKey)[0] !== self) continue
+      const first = ring.ownersOf(entry.rowKey).find((owner) => !without.includes(owner))
+      if (entry.endMs > this.#anyOwnerUntilMs && first !== self) continue
       mine.push(entry)
       bytes += entry.rowKey.length
     }
     return mine
   }
 
-  #candidate(entry: ExpiryEntry, { object, known, incomplete }: LocalRow, pastMs: number): GcCandidate[] {
+  #candidate(
+    entry: ExpiryEntry,
+    { object, known, incomplete }: LocalRow,
+    pastMs: number,
+  ): GcCandidate | undefined {
     const { replica, membership } = this.#deps
     const { rowKey } = entry
-    if (!known || incomplete || replica.isBusy(rowKey)) return []
+    if (!known || incomplete || replica.isBusy(rowKey)) return undefined
     const firstEndMs = object === undefined ? 0 : earliestEndMs(object)
     if (object === undefined || indexedEndMs(firstEndMs) !== entry.endMs) {
       replica.expiryIndex.correct(entry, firstEndMs)
-      return []
+      return undefined
     }
     const { ring, self } = membership
     const owners = ring.ownersOf(rowKey)
-    if (!owners.includes(self) || ring.moving.has(ring.partitionOf(rowKey))) return []
+    if (!owners.includes(self) || ring.moving.has(ring.partitionOf(rowKey))) return undefined
     let endMs = firstEndMs
     for (const { expiryMs = 0 } of decodeObject(object).siblings)
       if (expiryMs <= pastMs) endMs = Math.max(endMs, expiryMs)
     const expiry = { endMs, newest: resolvesNewest(membership, rowKey) }
-    return [{ rowKey, isLive: true, digest: digestOf(object), owners, expiry }]
+    return { rowKey, isLive: true, digest: digestOf(object), owners, expiry }
   }
 }

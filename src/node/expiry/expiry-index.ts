@@ -26,6 +26,7 @@ export class ExpiryIndex {
   #nextEndMs: number
   /** How many more rewinds may find something. Two after a write: the first may come before the disk has it. */
   #rewindsLeft = 0
+  #isUsed = false
 
   constructor(guard: StorageGuard, hasRows: boolean) {
     this.#guard = guard
@@ -37,10 +38,16 @@ export class ExpiryIndex {
     return this.#nextEndMs
   }
 
+  /** True once an entry was written or read. */
+  get isUsed(): boolean {
+    return this.#isUsed
+  }
+
   /** An entry was written, or may have been. */
   added(endMs: number): void {
     this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
     this.#rewindsLeft = 2
+    this.#isUsed = true
   }
 
   /** Reads up to `maxRows` entries from the cursor on, and gives those that end by `untilMs`. The cursor stays. */
@@ -49,6 +56,7 @@ export class ExpiryIndex {
     this.#guard.scanRecords('expiry', { from: this.#cursor, maxRows }, ({ records, failed }) => {
       const entries = records.map(({ key }) => ({ key, ...splitExpiryKey(key) }))
       if (failed) this.#rewindsLeft = 2
+      if (entries.length > 0) this.#isUsed = true
       this.#nextEndMs = Math.min(this.#nextEndMs, entries[0]?.endMs ?? NEVER)
       done(failed ? [] : entries.filter(({ endMs }) => endMs <= untilMs))
     })
@@ -57,6 +65,12 @@ export class ExpiryIndex {
   /** Moves the cursor behind this entry. */
   pass({ key }: ExpiryEntry): void {
     this.#cursor = successor(key)
+    this.#rewindsLeft = Math.max(1, this.#rewindsLeft)
+  }
+
+  /** Moves the cursor over all entries that end before `endMs`, without reading them. */
+  skip(endMs: number): void {
+    this.#cursor = expiryKey(endMs, NOTHING)
     this.#rewindsLeft = Math.max(1, this.#rewindsLeft)
   }
 

@@ -43,6 +43,8 @@ import type {
 const PAGE_ROWS = 512
 const LOAD_RETRY_MS = 500
 const START = new Uint8Array(0)
+/** What the two records of a hint take on the disk beside the row key, which each has, and the row. */
+const OVERHEAD_BYTES = 64
 const MARK = Uint8Array.of(1)
 
 /** The result of reading a key's fallback record. */
@@ -138,11 +140,11 @@ export class Hints {
     return this.#queues.has(rowKey)
   }
 
-  /** Tells whether this key has hints, or may have. Calls `done` synchronously if there are no hints at all. */
-  holds(rowKey: Uint8Array, done: (holds: boolean) => void): void {
-    if (this.#loading) done(true)
-    else if (this.count.hints === 0) done(false)
-    else this.read(rowKey, (record) => done(record !== undefined))
+  /** Like `read`, but synchronous if there are no hints at all. No record is readable while the hints are being counted. */
+  find(rowKey: Uint8Array, done: (record: FallbackRead) => void): void {
+    if (this.#loading) done('unreadable')
+    else if (this.count.hints === 0) done(undefined)
+    else this.read(rowKey, done)
   }
 
   submit(rowKey: Uint8Array, operation: HintOperation): void {
@@ -330,7 +332,7 @@ interface Held {
 /** Counts durable hints per target. It is loaded from the disk once, then updated with every commit. */
 class HintCount {
   hints = 0
-  /** Bytes of fallback records, counted once per target. */
+  /** Bytes on the disk, counted once per target. For a hint without a row, most of them are its keys. */
   bytes = 0
   replayed = 0
   refused = 0
@@ -356,8 +358,9 @@ class HintCount {
     if (after !== undefined) this.#count(rowKey, after, 1)
   }
 
-  /** Adds or subtracts one hint whose record has `bytes`. */
-  add(target: string, rowKey: Uint8Array, holdsRow: boolean, bytes: number, by: 1 | -1): void {
+  /** Adds or subtracts one hint whose record has `recordBytes`. */
+  add(target: string, rowKey: Uint8Array, holdsRow: boolean, recordBytes: number, by: 1 | -1): void {
+    const bytes = recordBytes + 2 * rowKey.length + OVERHEAD_BYTES
     this.hints += by
     this.bytes += by * bytes
     const held = this.#targets.get(target) ?? { hints: 0, bytes: 0 }

@@ -2,11 +2,12 @@
  * A member's side of tombstone GC rounds, including this node's own. It watches the keys, checks its rows and hints,
  * flushes its connections, and drops rows when told to.
  */
-import { digestOf } from '../../kernel/index.js'
+import { digestOf, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
+import { hintAgrees } from '../../protocol/hints/expiry.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
-import { addKey, keysIn, noKeys } from '../../protocol/tombstone-gc/round.js'
+import { addKey, hasKey, keysIn, noKeys } from '../../protocol/tombstone-gc/round.js'
 import {
   type ExpiryAsk,
   type GcAgree,
@@ -14,8 +15,10 @@ import {
   type GcDrop,
   type GcKey,
   type GcMessage,
+  type RemovalAsk,
   ReplicaStatus,
 } from '../../wire/messages.js'
+import type { FallbackRead } from '../hints/hints.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -39,8 +42,8 @@ export interface GcResponderDeps {
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
   reply(to: string, message: GcMessage): void
-  /** Waits until all messages sent so far have arrived at all members. `complete` is false if that is uncertain. */
-  flush(done: (complete: boolean) => void): void
+  /** Waits until all messages sent so far have arrived at all members but those named. `complete` is false if that is uncertain. */
+  flush(without: readonly string[], done: (complete: boolean) => void): void
 }
 
 interface Dropping {
@@ -60,7 +63,9 @@ export class GcResponder {
   }
 
   /** Phase one. Starts watching before it reads, so that a change in between disqualifies the key. */
-  ask(from: string, { id, state, keys }: GcAsk | ExpiryAsk): void {
+  ask(from: string, message: GcAsk | ExpiryAsk | RemovalAsk): void {
+    const { id, state, keys } = message
+    const without = message.type === 'removalAsk' ? message.without : []
     const pastMs = this.#deps.pastMs()
     const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
     // Refuse the whole round, so that the coordinator waits for this clock and does not move on to later ends.
@@ -76,7 +81,7 @@ export class GcResponder {
     for (const rowKey of conversations.rowKeys()) gcWatchList.touched(rowKey)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) gcWatchList.touched(rowKey)
     for (const { rowKey } of early) gcWatchList.touched(rowKey)
-    reads.after(() => this.#checkRows(keys, () => this.#flush(from, id)))
+    reads.after(() => this.#checkRows(keys, () => this.#flush(from, id, without)))
   }
 
   /** Phase two: confirms the keys that are still untouched. They are saved in the GC history before the answer is sent. */
@@ -123,16 +128,22 @@ export class GcResponder {
     }
     const dropping = { coordinator: from, id, gone: noKeys(limits.gcKeys), left: asked.length }
     if (asked.length === 0) this.#dropped(dropping)
+    const ticketFor = (index: number) => {
+      this.#dropping.set(++this.#ticket, { dropping, index })
+      return this.#ticket
+    }
     const submit = (which: number) => {
       const { index, key } = asked[which]!
-      this.#ticket++
-      this.#dropping.set(this.#ticket, { dropping, index })
-      replica.submit(key.rowKey, {
-        kind: 'drop',
-        digest: key.digest,
-        ticket: this.#ticket,
-        expiry: key.expiry,
-      })
+      const { rowKey, digest, expiry, removal } = key
+      // Only a hint that is as it was when it agreed. The drop of the row would count as a change, so this comes first.
+      const untouched = removal && replica.gcWatchList.cleanOf(from, id)?.clean
+      if (expiry && untouched && hasKey(untouched, index) && replica.hints.count.hints > 0) {
+        dropping.left++
+        replica.hints.submit(rowKey, { kind: 'expire', ticket: ticketFor(index), expiry, left: removal.left })
+      }
+      const ticket = ticketFor(index)
+      if (removal !== undefined && !this.#owns(rowKey)) this.dropFinished(ticket, false)
+      else replica.submit(rowKey, { kind: 'drop', digest, ticket, expiry })
     }
     guard.slices.each('reaping', asked.length, submit, () => {})
   }
@@ -152,8 +163,13 @@ export class GcResponder {
     this.#deps.reply(coordinator, { type: 'gcDropped', id, status: ReplicaStatus.ok, clean: gone })
   }
 
+  #owns(rowKey: Uint8Array): boolean {
+    const { ring, self } = this.#deps.membership
+    return ring.ownersOf(rowKey).includes(self)
+  }
+
   #checkRows(keys: readonly GcKey[], done: () => void): void {
-    const { replica, membership } = this.#deps
+    const { replica } = this.#deps
     const { gcWatchList } = replica
     readEach(
       this.#deps,
@@ -162,8 +178,7 @@ export class GcResponder {
         kind: 'reaping',
         each: (row, index) => {
           const key = keys[index]!
-          const isOwner = membership.ring.ownersOf(key.rowKey).includes(membership.self)
-          const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, isOwner)
+          const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, this.#owns(key.rowKey))
           if (!matches) gcWatchList.touched(key.rowKey)
         },
         done: () => this.#checkHints(keys, done),
@@ -175,16 +190,16 @@ export class GcResponder {
     const { gcWatchList, hints } = this.#deps.replica
     let left = keys.length
     if (left === 0) done()
-    for (const { rowKey } of keys) {
-      hints.holds(rowKey, (holds) => {
-        if (holds) gcWatchList.touched(rowKey)
+    for (const key of keys) {
+      hints.find(key.rowKey, (record) => {
+        if (!isHintAgreed(record, key)) gcWatchList.touched(key.rowKey)
         if (--left === 0) done()
       })
     }
   }
 
-  #flush(from: string, id: number): void {
-    this.#deps.flush((complete) => {
+  #flush(from: string, id: number, without: readonly string[]): void {
+    this.#deps.flush(without, (complete) => {
       if (complete) this.#answer(from, id)
       else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
     })
@@ -212,6 +227,13 @@ export class GcResponder {
     const isSound = guard.state === 'open' && !membership.own.incomplete && membership.confirmed
     return isSound ? undefined : ReplicaStatus.unavailable
   }
+}
+
+/** Any hint stops tombstone GC. One without a row stands for this node's own row, which is checked already. */
+function isHintAgreed(record: FallbackRead, key: GcKey): boolean {
+  if (record === undefined) return true
+  if (typeof record === 'string' || key.removal === undefined) return false
+  return record.row.length === 0 || hintAgrees(rowObject(record.row), key)
 }
 
 /** True if this node has no row, or is an owner with exactly the proposed object, be it a tombstone or a live value. */

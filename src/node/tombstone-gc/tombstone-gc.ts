@@ -3,7 +3,7 @@
  * limit. It also answers other members' rounds and reports the members that block GC. Rounds that remove expired
  * values (expiry/expired-rows.ts) alternate with the others.
  */
-import { decodeClock, digestOf, objectClock, siblingCount } from '../../kernel/index.js'
+import { digestOf } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -11,7 +11,9 @@ import type { Random } from '../../ports/random.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
+import { isOnlyVersionExpired } from '../../protocol/hints/expiry.js'
 import { presentMembers } from '../../protocol/membership/state.js'
+import { mayLeaveOut, RecentBlockers } from '../../protocol/tombstone-gc/attendance.js'
 import { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
   FlushBarrier,
@@ -39,6 +41,8 @@ const DROPS_PER_UNIT = 2
 const MIN_KEYS = 32
 /** One round may use this share of a second's rate limit. */
 const SHARE_OF_RATE_LIMIT = 1 / 8
+/** A member that has stopped a round for expired values is left out for this many intervals: a minute by default. */
+const LEFT_OUT_FOR = 12
 
 export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' | 'pastMs' | 'history'> {
   readonly clock: Clock
@@ -57,6 +61,8 @@ export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' |
   readonly expiryGraceMs: number
   /** True if all members can take part in removing expired values. */
   hasExpiry(): boolean
+  /** True if all members understand `removalAsk`. */
+  hasRemovals(): boolean
   /** The GC history at start; undefined if this node keeps none. */
   readonly begun: GcHistory | undefined
   perform(effect: Extract<Effect, { kind: 'send' }>): void
@@ -68,12 +74,24 @@ export interface StoppedBy {
   readonly reason: 'away' | 'silent' | 'rebuilding' | 'restarted' | 'unavailable'
 }
 
+/** A member that blocks the removal of expired values. `clock`: they have not expired by its clock. */
+export interface ExpiryStoppedBy {
+  readonly member: string
+  readonly reason: StoppedBy['reason'] | 'clock'
+}
+
+interface Flushing {
+  readonly without: readonly string[]
+  readonly done: (complete: boolean) => void
+}
+
 export class TombstoneGc implements Service {
   readonly task = 'reaping'
   /** Requests from the coordinator of a round, which may be this node. */
   readonly handlers: MessageHandlers = {
     gcAsk: (from, message) => this.#responder.ask(from, message),
     expiryAsk: (from, message) => this.#responder.ask(from, message),
+    removalAsk: (from, message) => this.#responder.ask(from, message),
     gcAgree: (from, message) => this.#responder.agree(from, message),
     gcDrop: (from, message) => this.#responder.drop(from, message),
   }
@@ -84,15 +102,17 @@ export class TombstoneGc implements Service {
   #round: GcRound | undefined
   #readingCandidates = false
   #flush: FlushBarrier | undefined
-  #flushing: ((complete: boolean) => void)[] = []
+  #flushing: Flushing | undefined
   /** Callers that came during a flush. Their messages may be behind it, so they need the next one. */
-  #flushNext: ((complete: boolean) => void)[] = []
+  #flushNext: Flushing[] = []
   #nextMs = 0
   /** Expired values wait for a round. */
   #hasExpired = false
   /** Expired values had the last turn. */
   #wasExpiry = false
   #stoppedBy: readonly StoppedBy[] = []
+  #expiryStoppedBy: readonly ExpiryStoppedBy[] = []
+  readonly #blockers: RecentBlockers<StoppedBy>
   #history: GcHistory | undefined
 
   constructor(deps: TombstoneGcDeps) {
@@ -100,6 +120,7 @@ export class TombstoneGc implements Service {
     this.#history = deps.begun
     const { clock, guard, membership, conversations, replica, reads, reply } = deps
     this.expiredRows = new ExpiredRows(deps)
+    this.#blockers = new RecentBlockers(LEFT_OUT_FOR * deps.everyMs)
     this.#responder = new GcResponder({
       guard,
       membership,
@@ -109,9 +130,9 @@ export class TombstoneGc implements Service {
       reply,
       isRemembered: deps.isRemembered,
       now: () => clock.monotonicMs(),
-      pastMs: () => this.expiredRows.pastMs(),
+      pastMs: () => this.expiredRows.agreedMs(),
       history: () => this.#history,
-      flush: (done) => this.#flushAll(done),
+      flush: (without, done) => this.#flushAll({ without, done }),
     })
     if (this.#history !== undefined) this.#responder.saveHistory(this.#history, () => {})
   }
@@ -134,6 +155,25 @@ export class TombstoneGc implements Service {
   /** The members that blocked the last attempt to collect this node's tombstones. */
   get stoppedBy(): readonly StoppedBy[] {
     return this.#deps.replica.tombstones.count > 0 ? this.#stoppedBy : []
+  }
+
+  /** The members that expired values wait for. */
+  get expiryStoppedBy(): readonly ExpiryStoppedBy[] {
+    if (this.leftOut === undefined) return this.#absent()
+    return this.expiredRows.lagMs > 0 ? this.#expiryStoppedBy : []
+  }
+
+  /** The members without which expired values are removed now; undefined if too many are missing for that. */
+  get leftOut(): readonly StoppedBy[] | undefined {
+    const { membership, clock, hasRemovals } = this.#deps
+    const absent = this.#absent()
+    if (!hasRemovals()) return absent.length === 0 ? absent : undefined
+    const isAbsent = ({ member }: StoppedBy) => absent.some((one) => one.member === member)
+    const all = [...absent, ...this.#blockers.at(clock.monotonicMs()).filter((one) => !isAbsent(one))]
+    return [all, absent].find((members) => {
+      const ids = members.map(({ member }) => member)
+      return !ids.includes(membership.self) && mayLeaveOut(membership.state, ids)
+    })
   }
 
   get isBusy(): boolean {
@@ -179,7 +219,7 @@ export class TombstoneGc implements Service {
     if (!governor.may('reaping')) return
     const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.prunable > 0
     // Expiry makes tombstones. They go first once their table is half full, because an overflow costs a disk scan.
-    const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isHalfFull)
+    const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isAboutToOverflow)
     this.#wasExpiry = this.#hasExpired && !yields
     if (this.#wasExpiry) return this.#beginExpiry()
     if (!hasTombstones) return
@@ -191,7 +231,8 @@ export class TombstoneGc implements Service {
   #begin(): void {
     const { replica, membership, guard, afterMs, pruneAfterMs } = this.#deps
     if (guard.state !== 'open' || !membership.confirmed) return
-    this.#stoppedBy = this.#absent()
+    // A round with a member that hangs would keep expired values waiting until its deadline.
+    this.#stoppedBy = this.leftOut ?? this.#absent()
     if (this.#stoppedBy.length > 0) return
     const { ring, self } = membership
     // Keys of a moving partition wait until the move is over.
@@ -219,14 +260,16 @@ export class TombstoneGc implements Service {
   }
 
   #beginExpiry(): void {
-    const { membership, guard, hasExpiry } = this.#deps
+    const { membership, guard, hasExpiry, hasRemovals } = this.#deps
     const isPossible = guard.state === 'open' && membership.confirmed && hasExpiry()
     if (!isPossible) return this.expiredRows.pause()
-    if (this.#absent().length > 0) return this.expiredRows.blocked()
+    const { leftOut } = this
+    if (leftOut === undefined) return this.expiredRows.blocked()
+    const without = hasRemovals() ? leftOut.map(({ member }) => member) : undefined
     this.#readingCandidates = true
-    this.expiredRows.find(this.#keysPerRound, (keys) => {
+    this.expiredRows.find(this.#keysPerRound, without, (keys) => {
       this.#readingCandidates = false
-      if (keys.length > 0) this.#startRound(keys)
+      if (keys.length > 0) this.#startRound(keys, without)
     })
   }
 
@@ -263,17 +306,21 @@ export class TombstoneGc implements Service {
     return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.ownersOf(rowKey) }]
   }
 
-  #startRound(keys: readonly GcCandidate[]): void {
+  #startRound(keys: readonly GcCandidate[], without?: readonly string[]): void {
     const { membership, conversations, clock } = this.#deps
     const id = conversations.nextId()
-    const members = presentMembers(membership.state).map((member) => member.id)
+    const members = this.#membersWithout(without ?? [])
     const deadlineMs = clock.monotonicMs() + limits.gcRoundMs
     const { self, digest: state } = membership
-    const round = new GcRound({ id, self, members, state, keys, deadlineMs })
+    const round = new GcRound({ id, self, members, without, state, keys, deadlineMs })
     this.#round = round
     this.counts.rounds++
     this.#spend(1 + keys.length / READS_PER_UNIT)
     this.#run((out) => round.start(out))
+  }
+
+  #membersWithout(without: readonly string[]): string[] {
+    return presentMembers(this.#deps.membership.state).flatMap(({ id }) => (without.includes(id) ? [] : [id]))
   }
 
   #run(step: (out: GcEffect[]) => void): void {
@@ -287,13 +334,23 @@ export class TombstoneGc implements Service {
   }
 
   #expiryEnded({ collected, stoppedBy }: GcOutcome): void {
-    const { replica } = this.#deps
+    const { replica, clock } = this.#deps
+    const hadAll = (this.#round?.task.without ?? []).length === 0
     this.#round = undefined
+    this.#expiryStoppedBy = stoppedBy.map(({ member, reason }) => {
+      return { member, reason: reason === 'refused' ? 'clock' : reasonOf(reason) }
+    })
+    // A clock is to be heard, membership spreads by itself, and a member that is away or back is seen to be.
+    const blockers = stoppedBy
+      .filter(({ reason }) => reason === 'silent' || reason === 'unavailable')
+      .map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
+    if (blockers.length > 0) this.#blockers.set(blockers, clock.monotonicMs())
     this.counts.expired += collected.length
     this.#spend(collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     this.expiredRows.finished(stoppedBy.length === 0)
-    if (replica.tombstones.isHalfFull) this.expiredRows.pause()
+    // Without all members tombstone GC cannot catch up, so there is nothing to wait for.
+    if (hadAll && replica.tombstones.isAboutToOverflow) this.expiredRows.pause()
   }
 
   #ended({ collected, stoppedBy }: GcOutcome): void {
@@ -320,16 +377,16 @@ export class TombstoneGc implements Service {
   }
 
   /** Runs one flush at a time. A caller that comes during a flush waits for the next one. */
-  #flushAll(done: (complete: boolean) => void): void {
+  #flushAll(flushing: Flushing): void {
     if (this.#flush !== undefined) {
-      this.#flushNext.push(done)
+      this.#flushNext.push(flushing)
       return
     }
     const { membership, conversations, clock } = this.#deps
-    const others = presentMembers(membership.state).flatMap(({ id }) => (id === membership.self ? [] : [id]))
+    const others = this.#membersWithout([membership.self, ...flushing.without])
     const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.gcFlushMs)
     this.#flush = flush
-    this.#flushing.push(done)
+    this.#flushing = flushing
     this.#runFlush((out) => flush.start(out))
   }
 
@@ -346,18 +403,11 @@ export class TombstoneGc implements Service {
     const flushed = this.#flushing
     const next = this.#flushNext
     this.#flush = undefined
-    this.#flushing = []
+    this.#flushing = undefined
     this.#flushNext = []
-    for (const done of flushed) done(complete)
-    for (const done of next) this.#flushAll(done)
+    flushed?.done(complete)
+    for (const flushing of next) this.#flushAll(flushing)
   }
-}
-
-/** True if the key was written once, and expiry has removed that version. A delete would have left a tombstone and a second dot. */
-function isOnlyVersionExpired(object: Uint8Array): boolean {
-  if (siblingCount(object) > 0) return false
-  const [entry, another] = decodeClock(objectClock(object))
-  return another === undefined && entry?.contiguous === 1 && entry.beyond.length === 0
 }
 
 function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {

@@ -83,8 +83,9 @@ export class Tombstones {
     return this.#live
   }
 
-  get isHalfFull(): boolean {
-    return !this.#hasCapacity(1 / 2)
+  /** True if the table is half full, and a disk scan for the rest can still be avoided. */
+  get isAboutToOverflow(): boolean {
+    return this.isComplete && !this.#hasCapacity(1 / 2)
   }
 
   /** Why this object is a candidate for GC; undefined if it is not. */

@@ -5,6 +5,7 @@
  *     keep(object, for A)       row ∪ object, targets + A      a hint, from the node that coordinates the write
  *     write(fields, for A B C)  a dot minted into the row      this node coordinates: no owner can be reached
  *     release(A, number 7)      targets − A                    A holds durably what the record held when its number was 7
+ *     expire(what is left)      row ∪ what is left             the members have agreed to remove expired values
  *
  * A release with an outdated number does nothing, so the hint stays for the newer write. A process never reuses a
  * number, even for a record that replaces one that was removed, or was damaged during its replay. The record is
@@ -19,10 +20,13 @@ import {
   mergeRow,
   rowActor,
   rowObject,
+  withoutEnded,
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
+import type { Expiry } from '../../wire/tombstone-gc.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 import { type ActorSource, type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
+import { isOnlyVersionExpired } from './expiry.js'
 import type { FallbackRecord } from './record.js'
 
 export interface HintWrite {
@@ -52,7 +56,17 @@ export interface HintRelease {
   readonly number: number
 }
 
-export type HintOperation = HintWrite | HintKeep | HintRelease
+/** Removes expired values from a hint that has agreed to it, and has not changed since (expiry.ts). */
+export interface HintExpire {
+  readonly kind: 'expire'
+  /** Identifies the caller that waits. */
+  readonly ticket: number
+  readonly expiry: Expiry
+  /** See `Removal.left`. */
+  readonly left: Uint8Array
+}
+
+export type HintOperation = HintWrite | HintKeep | HintRelease | HintExpire
 
 /** One key's part of a batch. */
 export interface HintCommit {
@@ -224,6 +238,8 @@ export class HintQueues {
         return this.#keep(queue, operation, out)
       case 'release':
         return this.#releaseTarget(queue, operation, out)
+      case 'expire':
+        return this.#expire(queue, operation, out)
       default:
         operation satisfies never
     }
@@ -242,7 +258,7 @@ export class HintQueues {
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
-    const object = code === CODES.ALREADY ? rowObject(row) : NOTHING
+    const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
     if (code === CODES.ALREADY) this.#change(queue, row, targets, operation)
   }
@@ -261,6 +277,26 @@ export class HintQueues {
     else if (targets.every((target) => queue.record.targets.includes(target)))
       this.#awaitCommit(queue, operation, out)
     else this.#change(queue, row, targets, operation)
+  }
+
+  /**
+   * If the key's only version ever has expired, its hints go: the targets hold nothing that it replaced. Otherwise they
+   * stay without the values, and act like those of a delete.
+   */
+  #expire(queue: HintQueue, operation: HintExpire, out: HintEffect[]): void {
+    const { row, targets } = queue.record
+    const { expiry, left } = operation
+    if (targets.length > 0 && left.length > 0 && isOnlyVersionExpired(left)) {
+      for (const target of targets) queue.gone.add(target)
+      queue.record = EMPTY
+      return this.#markDirty(queue, operation)
+    }
+    if (row.length === 0) return this.#awaitCommit(queue, operation, out)
+    const object = left.length > 0 ? left : withoutEnded(rowObject(row), expiry.endMs, expiry.newest)
+    const bytes = Buffer.allocUnsafe(mergeBound(row, object))
+    const length = mergeRow(row, object, false, bytes)
+    if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)
+    else this.#awaitCommit(queue, operation, out)
   }
 
   /** Also removes a hint whose target the record does not list. */

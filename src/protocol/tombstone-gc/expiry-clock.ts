@@ -34,11 +34,19 @@ export class ExpiryClock {
   }
 
   /**
-   * True if this end lies long before the start or jump, which was not long ago. The node may have been off for so long, or its
-   * clock is far ahead. A single node has no peer to tell it which, so it waits.
+   * Like `pastMs`, but steady or not: for the answer to another node's proposal. That node's clock is steady, so this one only
+   * has to agree. Otherwise a node that restarts often would stop all removal.
    */
-  doubts(endMs: number): boolean {
+  get agreedMs(): number {
+    return Math.floor(this.#wallMs - this.#graceMs)
+  }
+
+  /**
+   * Ends before this time are in doubt; 0: none. They lie long before the start or jump, which was not long ago. The node may
+   * have been off for so long, or its clock is far ahead. A single node has no peer to tell it which, so it waits.
+   */
+  get doubtedBeforeMs(): number {
     const longMs = LONG_GAP * this.#graceMs
-    return this.#steadyForMs < longMs && endMs < this.#wallMs - this.#steadyForMs - longMs
+    return this.#steadyForMs < longMs ? Math.max(0, Math.floor(this.#wallMs - this.#steadyForMs - longMs)) : 0
   }
 }

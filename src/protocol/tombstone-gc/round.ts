@@ -17,6 +17,9 @@
  * has already answered. The flush ensures that such messages arrive before the second question, and a member then
  * withdraws any key touched since its check. docs/correctness.md has the whole argument.
  *
+ * A round for expired values may leave one member out (attendance.ts), and its last step also goes to members that
+ * may hold hints (hints/expiry.ts).
+ *
  * A member that does not answer stops the round. Nothing is lost, and the next round starts over. Riak asks only the
  * owners (riak_kv#1094): there a tombstone left on a fallback came back and deleted a recreated key.
  */
@@ -33,8 +36,10 @@ export interface GcCandidate extends GcKey {
 export interface GcTask {
   readonly id: number
   readonly self: string
-  /** Ids of all members, this node's too. */
+  /** Ids of the members that take part, this node's too. */
   readonly members: readonly string[]
+  /** Given if the keys have a `removal`: the ids of the other members. */
+  readonly without?: readonly string[] | undefined
   /** Digest of the membership state that names them. */
   readonly state: Uint8Array
   readonly keys: readonly GcCandidate[]
@@ -71,7 +76,9 @@ export class GcRound {
   }
 
   start(out: GcEffect[]): void {
-    const { id, members, state, keys } = this.task
+    const { id, members, without, state, keys } = this.task
+    if (without !== undefined)
+      return this.#askAll(members, () => ({ type: 'removalAsk', id, state, without, keys }), out)
     const type = keys.some((key) => key.expiry !== undefined || key.skipsHistory) ? 'expiryAsk' : 'gcAsk'
     this.#askAll(members, () => ({ type, id, state, keys }), out)
   }
@@ -156,7 +163,9 @@ export class GcRound {
   }
 
   #dropAt(nodes: readonly string[], out: GcEffect[]): void {
-    const { id, keys } = this.task
+    const { id, keys, without } = this.task
+    if (without !== undefined)
+      return this.#askAll(nodes, () => ({ type: 'gcDrop', id, clean: this.#clean }), out)
     const owners = nodes.filter((node) =>
       keys.some((key, index) => hasKey(this.#clean, index) && key.owners.includes(node)),
     )

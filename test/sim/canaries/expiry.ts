@@ -17,6 +17,16 @@ const SESSIONS: ConfigOverrides = {
   only: ['partition-single', 'reset'],
 }
 
+/** Five nodes, of which one stays away. */
+const ABSENCE: ConfigOverrides = {
+  nodes: 5,
+  leavesOut: true,
+  absence: 'dead',
+  splits: 0,
+  hintBytes: 64 * 1024 * 1024,
+  exchangeEveryMs: 2_000,
+}
+
 function canary(
   name: string,
   description: string,
@@ -91,4 +101,49 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
   canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
     { file: 'src/node/expiry/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
   ]),
+  canary(
+    'expiry-waits-for-all',
+    'Expired values stay on all disks while one member is away.',
+    [{ file: 'src/protocol/tombstone-gc/attendance.js', find: 'hostsOf(ids) === 1', replace: 'false' }],
+    ABSENCE,
+  ),
+  canary(
+    'expiry-leaves-out-two',
+    'Expired values are removed without two members, which may be all that hold a touch.',
+    [
+      {
+        file: 'src/protocol/tombstone-gc/attendance.js',
+        find: 'hostsOf(ids) === 1',
+        replace: 'hostsOf(ids) <= 2',
+      },
+    ],
+    { ...ABSENCE, nodes: 3, absence: 'none' },
+  ),
+  canary(
+    'hinted-touch-ignored',
+    'A hint agrees to the removal of a version that it holds with a later end.',
+    [{ file: 'src/protocol/hints/expiry.js', find: 'isTouched(dot, expiryMs)', replace: 'false' }],
+    {
+      ...ABSENCE,
+      nodes: 4,
+      n: 2,
+      absence: 'none',
+      sloppiness: 2,
+      exchangeEveryMs: 10_000,
+      calmMs: 400,
+      only: ['kill'],
+    },
+  ),
+  canary(
+    'hints-keep-expired-values',
+    'Expired values leave the rows and stay in the hints, which fill the member that returns.',
+    [
+      {
+        file: 'src/node/tombstone-gc/gc-responder.js',
+        find: 'replica.hints.count.hints > 0',
+        replace: 'false',
+      },
+    ],
+    ABSENCE,
+  ),
 ]

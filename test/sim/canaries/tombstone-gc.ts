@@ -3,7 +3,7 @@ import type { Canary } from './canary.js'
 
 const TOMBSTONE_GC = 'src/node/tombstone-gc/tombstone-gc.js'
 const ANSWERS = 'src/node/tombstone-gc/gc-responder.js'
-const MEMBERS = 'const members = presentMembers(membership.state).map((member) => member.id);'
+const MEMBERS = 'const members = this.#membersWithout(without ?? []);'
 
 /** Many deletes, keys that go idle now and then, and quick tombstone GC. */
 const TOMBSTONES = {
@@ -59,7 +59,11 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     focus: ABSENT,
     rare: true,
     patches: [
-      { file: TOMBSTONE_GC, find: 'this.#stoppedBy = this.#absent();', replace: 'this.#stoppedBy = [];' },
+      {
+        file: TOMBSTONE_GC,
+        find: 'this.#stoppedBy = this.leftOut ?? this.#absent();',
+        replace: 'this.#stoppedBy = [];',
+      },
       {
         file: TOMBSTONE_GC,
         find: MEMBERS,
@@ -68,8 +72,8 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
       },
       {
         file: TOMBSTONE_GC,
-        find: '(id === membership.self ? [] : [id])',
-        replace: '(id === membership.self || !this.#deps.peers.isUp(id) ? [] : [id])',
+        find: 'this.#membersWithout([membership.self, ...flushing.without])',
+        replace: 'this.#membersWithout([membership.self]).filter((id) => this.#deps.peers.isUp(id))',
       },
     ],
   },
@@ -147,7 +151,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: ANSWERS,
-        find: 'this.#deps.flush((complete) => {',
+        find: 'this.#deps.flush(without, (complete) => {',
         replace: '((done) => done(true))((complete) => {',
       },
     ],

@@ -4,8 +4,11 @@
  *   nothing is shown after its end     by the clock of the node that answers, so by no more than the clocks differ
  *   no acknowledged touch is lost      quorum reads show it, and no disk lets the value go before every clock has passed it
  *   nothing comes back                 after a delete, after its removal, or from behind an expired newer value
- *   nothing stays on a disk            `leftovers`
+ *   nothing stays on a disk            `leftovers`; while a member is away, `expiredOn`
+ *
+ * Where a round may leave a member out, one clock may be behind, and a touch has to arrive within the grace period.
  */
+import { fallbackKey, readFallback } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
 import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
@@ -15,6 +18,9 @@ import type { Violations } from './violation.js'
 /** These buckets are judged here and by no other checker. The second has `resolve: newest`. */
 export const SESSIONS = 'sessions'
 export const CACHE = 'cache'
+
+/** Shorter than a touch may take: rounds with all members must be safe without it. */
+export const EXPIRY_GRACE_MS = 400
 
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -27,7 +33,7 @@ export interface Value {
   readonly endMs: number
   /** Quorum reads must show it until then; 0 before it is acknowledged. */
   promisedMs: number
-  /** Acknowledged ones, each with the latest time that its node's clock had ever shown. */
+  /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
   readonly touches: { readonly endMs: number; readonly clockMs: number }[]
   mayBeReplaced: boolean
   isReplaced: boolean
@@ -63,6 +69,21 @@ export class ExpiryCheck {
     this.#world = world
     this.#violations = violations
     this.#founders = [...world.hosts]
+  }
+
+  /** The number of values that a disk has removed as expired. */
+  get removed(): number {
+    return [...this.#values.values()].filter(({ hasExpired }) => hasExpired).length
+  }
+
+  /**
+   * A touch is acknowledged now by a node whose clock had shown `clockMs`. It saves a value that ends after the result.
+   * If a member may be left out, that takes two clocks that cannot have agreed to the removal yet.
+   */
+  promisesFrom(clockMs: number): number {
+    if (!this.#world.config.leavesOut) return clockMs
+    const clocks = this.#voters().map(({ clock }) => clock.latestWallMs)
+    return (clocks.sort((one, other) => one - other)[1] ?? NEVER) - EXPIRY_GRACE_MS
   }
 
   /** A put begins. Returns its value, which is the name. */
@@ -144,6 +165,39 @@ export class ExpiryCheck {
     return [...rows, ...indexed.map(({ name }) => `the expiry index of ${name}`)]
   }
 
+  /**
+   * Values that had ended at `wallMs` and are in a row of these hosts or, for these sessions, in a hint. A key is
+   * excused if a hint has a write or touch that the row lacks: only the member that is away could take it.
+   */
+  expiredOn(hosts: readonly SimHost[], wallMs: number, sessions: readonly Session[]): string[] {
+    const rows = this.#rows().filter(({ host }) => hosts.includes(host))
+    return rows.flatMap(({ host, engineKey, row: { object } }) => {
+      const { key } = rowNameOf(engineKey)!
+      const hints = hosts.flatMap(({ name, disk }) => {
+        const record = disk.get(fallbackKey(engineKey.slice(1)))
+        const row = record && readFallback(record).row
+        return row === undefined || row.length === 0 ? [] : [{ name, object: readRow(row).object }]
+      })
+      const ends = this.#valuesOf(object)
+      const isAhead = (hinted: ReadObject) =>
+        !object.clock.covers(hinted.clock) ||
+        [...this.#valuesOf(hinted)].some(([value, endMs]) => endMs > (ends.get(value) ?? NEVER))
+      if (hints.some((hint) => isAhead(hint.object))) return []
+      const hasEnded = (one: ReadObject) => [...this.#valuesOf(one).values()].some((endMs) => endMs <= wallMs)
+      if (hasEnded(object)) return [`${key} on ${host.name}`]
+      const isJudged = ends.size === 0 && sessions.some((session) => session.key === key)
+      return hints.flatMap((hint) =>
+        isJudged && hasEnded(hint.object) ? [`${key} in a hint on ${hint.name}`] : [],
+      )
+    })
+  }
+
+  /** The members that every round so far had to ask. */
+  #voters(): SimHost[] {
+    const { hosts, leaving } = this.#world
+    return this.#founders.filter((one) => hosts.includes(one) && !leaving.has(one))
+  }
+
   #rows() {
     return this.#world.hosts.flatMap((host) =>
       host.disk
@@ -155,10 +209,9 @@ export class ExpiryCheck {
 
   #expired(host: SimHost, value: Value, endMs: number): void {
     value.hasExpired = true
-    const { hosts, leaving } = this.#world
-    const behind = this.#founders.find(
-      (one) => hosts.includes(one) && !leaving.has(one) && one.clock.latestWallMs < endMs,
-    )
+    const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < endMs)[
+      this.#world.config.leavesOut ? 1 : 0
+    ]
     if (behind !== undefined)
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.

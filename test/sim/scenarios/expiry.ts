@@ -6,11 +6,15 @@ import type { WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
+import { LongAbsenceScenario } from './long-absence.js'
 
 const HOUR_MS = 3_600_000
 const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
 const CLIENTS = 4
 const REQUESTS = 600
+/** After the faults, while a member is still away. */
+const CALM_REQUESTS = 150
+const SETTLE_MS = 20_000
 const TIMEOUT_MS = 3_000
 const PATIENCE_MS = 180_000
 const NOTHING = new Uint8Array(0)
@@ -27,7 +31,9 @@ export class ExpiryScenario {
   readonly #prng: Prng
   readonly #caller: Caller
   readonly #check: ExpiryCheck
-  readonly #sessions: Session[] = []
+  readonly #absence: LongAbsenceScenario | undefined
+  #sessions: Session[] = []
+  #named = 0
   /** The number of each put, by bucket, key and value. */
   readonly #puts = new Map<string, number>()
   #left = REQUESTS
@@ -37,6 +43,8 @@ export class ExpiryScenario {
     this.#prng = prng
     this.#caller = new Caller(deps, prng.split('ways'))
     this.#check = new ExpiryCheck(deps.world, deps.violations)
+    const isAway = deps.world.config.absence !== 'none'
+    this.#absence = isAway ? new LongAbsenceScenario(deps, prng.split('absence')) : undefined
     deps.world.onExpiringRow = (...change) => this.#check.written(...change)
   }
 
@@ -74,10 +82,39 @@ export class ExpiryScenario {
 
   start(): void {
     for (let client = 0; client < CLIENTS; client++) this.#goOn()
+    this.#absence?.start()
   }
 
   stop(): void {
     this.#left = 0
+    this.#absence?.stop()
+  }
+
+  /** All faults end but the absence of one member. New sessions follow, and all that have expired must leave the other disks. */
+  outlastAbsence(runUntil: RunUntil): boolean {
+    const absence = this.#absence
+    if (absence === undefined) return true
+    const { world, counters } = this.#deps
+    const others = world.hosts.filter((host) => host !== absence.host)
+    world.timeline.trace.act(world.timeline.nowMs, `all faults end, but ${absence.host.name} stays away`)
+    world.fabric.calm()
+    world.heal(this.#prng)
+    runUntil(world.timeline.nowMs + SETTLE_MS, () => false)
+    this.#setClocks(0, 0)
+    this.#sessions = []
+    this.#left = CALM_REQUESTS
+    for (let client = 0; client < CLIENTS; client++) this.#goOn()
+    runUntil(world.timeline.nowMs + PATIENCE_MS, () => this.isDone)
+    this.stop()
+    runUntil(world.timeline.nowMs + TIMEOUT_MS, () => false)
+    const wallMs = Math.min(...others.map(({ clock }) => clock.wallMs()))
+    // A hint that misses the last step of a round keeps its value, which takes a fault.
+    const calm = world.config.absence === 'dead' ? this.#sessions : []
+    const find = () => this.#check.expiredOn(others, wallMs, calm)
+    const isClean = this.#awaitNone(runUntil, `while ${absence.host.name} is away there stays`, find)
+    counters.count('values removed while a member stayed away', this.#check.removed)
+    absence.end()
+    return isClean
   }
 
   /** After the faults: touches reach all replicas without a read. Then all ends pass, and the disks must be clean. */
@@ -115,8 +152,7 @@ export class ExpiryScenario {
         host.clock.jump(-prng.pick([100, 2_000, 10_000]))
       }
       const isNew = this.#sessions.length === 0 || prng.chance(0.07)
-      if (isNew)
-        this.#sessions.push(new Session(prng.pick([SESSIONS, SESSIONS, CACHE]), `s${this.#sessions.length}`))
+      if (isNew) this.#sessions.push(new Session(prng.pick([SESSIONS, SESSIONS, CACHE]), `s${this.#named++}`))
       const session = prng.pick(this.#sessions.slice(isNew ? -1 : prng.pick([-3, -3, -12])))
       const turn = {
         host,
@@ -170,7 +206,7 @@ export class ExpiryScenario {
       for (const [value, endMs] of judge(object, wallMs)) {
         counters.count('touches acknowledged')
         if (endMs < expiryMs) violations.add('expiry', `a touch has not raised the end of ${value.name}`)
-        value.touches.push({ endMs, clockMs })
+        value.touches.push({ endMs, clockMs: this.#check.promisesFrom(clockMs) })
         if (!sloppy) value.promisedMs = Math.max(value.promisedMs, endMs)
       }
     })
