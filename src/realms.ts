@@ -8,6 +8,7 @@ function hasTag(value: unknown, tag: string): boolean {
 }
 
 export function isBytes(value: unknown): value is Uint8Array {
+  // biome-ignore lint/plugin: this is the replacement
   return value instanceof Uint8Array || (ArrayBuffer.isView(value) && hasTag(value, '[object Uint8Array]'))
 }
 

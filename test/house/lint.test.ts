@@ -1,37 +1,153 @@
+/** The rules of the house in biome.json get sources that break them, to show that they can fail. */
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { ROOT } from './repository.js'
 
-/** Biome reports functions of more than 70 lines. This is advice, and never fails the build. */
-const RULE = 'complexity/noExcessiveLinesPerFunction'
+const HOUSE_RULE = /plugin|Restricted|noConsole|Eval|noImportCycles|useMaxParams|noExcessiveLines/
 
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-lint-'))
-test.after.always(() => rmSync(scratch, { recursive: true, force: true }))
-
-function biome(folder: string): { status: number | null; out: string } {
-  const script = createRequire(import.meta.url).resolve('@biomejs/biome/bin/biome')
-  const args = [script, 'lint', `--only=${RULE}`, '--max-diagnostics=20', '--colors=off', '.']
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
-  return { status, out: stdout + stderr }
-}
-
-function functionOf(lines: number): string {
-  return `export function f(g: (n: number) => void): { a: number } {\n${'  g(1)\n'.repeat(lines - 1)}  return { a: 1 }\n}\n`
-}
-
-test('a function of 71 lines is named, as advice; one of 70 is not', (t) => {
-  const config = JSON.parse(readFileSync(path.join(ROOT, 'biome.json'), 'utf8')) as Record<string, unknown>
+/** Lints these files in a copy of the configuration. Returns `level rule` of the house's findings for each file. */
+function lint(files: readonly (readonly [path: string, code: string])[]): string[][] {
+  const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-lint-'))
+  const config = JSON.parse(readFileSync(path.join(ROOT, 'biome.json'), 'utf8')) as object
   writeFileSync(path.join(scratch, 'biome.json'), JSON.stringify({ ...config, vcs: { enabled: false } }))
-  writeFileSync(path.join(scratch, 'function.ts'), functionOf(70))
-  const fine = biome(scratch)
-  t.is(fine.status, 0, fine.out)
-  t.notRegex(fine.out, /noExcessiveLinesPerFunction/)
-  writeFileSync(path.join(scratch, 'function.ts'), functionOf(71))
-  const told = biome(scratch)
-  t.is(told.status, 0, told.out)
-  t.regex(told.out, /noExcessiveLinesPerFunction/)
+  cpSync(path.join(ROOT, 'test/house/plugins'), path.join(scratch, 'test/house/plugins'), { recursive: true })
+  for (const [file, code] of files) {
+    mkdirSync(path.dirname(path.join(scratch, file)), { recursive: true })
+    writeFileSync(path.join(scratch, file), code)
+  }
+  const script = createRequire(import.meta.url).resolve('@biomejs/biome/bin/biome')
+  const args = [script, 'lint', '--reporter=github', '--max-diagnostics=none', '.']
+  const { stdout } = spawnSync(process.execPath, args, { cwd: scratch, encoding: 'utf8' })
+  rmSync(scratch, { recursive: true })
+  const found = [...stdout.replaceAll('\\', '/').matchAll(/^::(\w+) title=([^,]+),file=([^,]+)/gm)]
+  return files.map(([file]) =>
+    found
+      .filter(([, , rule, where]) => where!.endsWith(file) && HOUSE_RULE.test(rule!))
+      .map(([, level, rule]) => `${level} ${rule}`),
+  )
+}
+
+/** The cases that Biome refuses. Each gets a file of its own, except those whose rule goes by the file's name. */
+function refused(cases: readonly (readonly [path: string, code: string])[]) {
+  const isNamed = (file: string) => /^src\/(main|limits|errors)\.ts$/.test(file)
+  const found = lint(
+    cases.map(([file, code], at) => [isNamed(file) ? file : file.replace('.ts', `${at}.ts`), code]),
+  )
+  return cases.filter((_, at) => found[at]!.some((finding) => finding.startsWith('error')))
+}
+
+const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = [
+  ['src/protocol/read.ts', '../node/turn.js'],
+  ['src/protocol/read.ts', '../ports/clock.js'],
+  ['src/protocol/read.ts', 'node:crypto'],
+  ['src/protocol/read.ts', 'pino'],
+  ['src/protocol/read.ts', '#native'],
+  ['src/wire/frame.ts', 'node:buffer'],
+  ['src/wire/frame.ts', '../protocol/effects.js'],
+  ['src/node/turn.ts', '../io/clock.js'],
+  ['src/node/turn.ts', '../server/state.js'],
+  ['src/node/turn.ts', 'node:fs'],
+  ['src/node/turn.ts', '../../native/load.cjs'],
+  ['src/io/clock.ts', '../node/turn.js'],
+  ['src/server/state.ts', '../io/log.js'],
+  ['src/server/state.ts', '../config.js'],
+  ['src/ports/clock.ts', 'node:perf_hooks'],
+  ['src/kernel/row.ts', '../wire/bytes.js'],
+  ['src/client/connect.ts', 'node:http'],
+  ['src/client/connect.ts', '../kernel/index.js'],
+  ['src/limits.ts', 'node:os'],
+  ['src/errors.ts', './cli/errors.js'],
+  ['src/cli/commands/put.ts', '../../main.js'],
+  ['src/server/state.ts', '../../test/unit/x.js'],
+  ['src/wire/frame.ts', '../ports/clock.js'],
+  ['src/node/turn.ts', 'node:fs/promises'],
+  ['src/node/turn.ts', '@scope/package'],
+  ['src/fifo.ts', './node/turn.js'],
+]
+
+const REFUSED_CODE: readonly (readonly [path: string, code: string])[] = [
+  ['src/protocol/read.ts', 'const at = Date.now()'],
+  ['src/node/turn.ts', 'const at = new Date()'],
+  ['src/server/state.ts', 'const at = Date.now()'],
+  ['src/node/turn.ts', 'performance.now()'],
+  ['src/node/turn.ts', 'const n = Math.random()'],
+  ['src/server/state.ts', `crypto.randomBytes(8)`],
+  ['src/node/turn.ts', 'setTimeout(run, 5)'],
+  ['src/protocol/read.ts', 'setImmediate(run)'],
+  ['src/node/turn.ts', 'queueMicrotask(run)'],
+  ['src/protocol/read.ts', 'async function f() {}'],
+  ['src/wire/frame.ts', 'await x'],
+  ['src/wire/frame.ts', 'new Promise(() => {})'],
+  ['src/node/turn.ts', 'process.env.X'],
+  ['src/server/state.ts', 'process.exit(1)'],
+  ['src/io/log.ts', 'console.log(1)'],
+  ['src/protocol/read.ts', 'fetch(url)'],
+  ['bench/main.ts', 'eval(text)'],
+  ['bench/main.ts', 'new Function(text)'],
+  ['src/server/state.ts', `import { randomBytes } from 'node:crypto'`],
+  ['src/protocol/read.ts', 'class A { async f() {} }'],
+  ['src/protocol/read.ts', 'const f = async () => {}'],
+  ['src/protocol/read.ts', `import type { Turn } from '../node/turn.js'`],
+  ['src/protocol/read.ts', `export * from '../node/turn.js'`],
+  ['src/protocol/read.ts', `import('../node/turn.js')`],
+  ['src/io/files.ts', 'handle.datasync()'],
+  ['src/io/clock.ts', 'setTimeout(run, 5)'],
+  ['src/client/codec.ts', 'value instanceof Uint8Array'],
+]
+
+const ALLOWED: readonly (readonly [path: string, line: string])[] = [
+  ['src/main.ts', `import x from './cli/command-table.js'`],
+  ['src/cli/commands/start.ts', `import x from '../../io/clock.js'`],
+  ['src/server/state.ts', `import x from '../node/requests.js'`],
+  ['src/server/state.ts', `import x from 'fastify'`],
+  ['src/node/turn.ts', `import x from '../protocol/effects.js'`],
+  ['src/protocol/read.ts', `import x from '../kernel/index.js'`],
+  ['src/wire/handshake.ts', `import type { Hello } from '../ports/network.js'`],
+  ['src/io/log.ts', `import x from 'pino'`],
+  ['src/io/engines/rocksdb.ts', `import x from '#native'`],
+  ['src/kernel/binding.ts', `import x from '#native'`],
+  ['src/kernel/binding.ts', `import type * as G from '../../native/kernel/index.js'`],
+  ['src/client/connect.ts', `import x from '../limits.js'`],
+  ['src/io/clock.ts', 'Date.now()'],
+  ['src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'],
+  ['src/server/state.ts', 'new Date(wallMs).toUTCString()'],
+  ['src/cli/commands/dev.ts', 'process.exit(0)'],
+  ['src/client/pool.ts', `import { setTimeout } from '../real-timers.js'\nsetTimeout(run, 5)`],
+]
+
+test('imports against the direction and banned calls are errors, and their lookalikes are not', (t) => {
+  const imports = REFUSED_IMPORTS.map(([file, from]) => [file, `import { x } from '${from}'`] as const)
+  t.deepEqual(refused([...imports, ...REFUSED_CODE, ...ALLOWED]), [...imports, ...REFUSED_CODE])
+})
+
+test('no two folders of src/ may import each other, so a new folder needs its rules', (t) => {
+  const entries = readdirSync(path.join(ROOT, 'src'), { withFileTypes: true })
+  const layers = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
+  const importOf = (from: string, to: string) =>
+    [`src/${from}/a.ts`, `import { x } from '../${to}/b.js'`] as const
+  const pairs = layers.flatMap((one, at) => layers.slice(at + 1).map((other) => [one, other] as const))
+  const errors = new Set(refused(pairs.flatMap(([a, b]) => [importOf(a, b), importOf(b, a)])).map(String))
+  t.deepEqual(
+    pairs.filter(([a, b]) => !errors.has(String(importOf(a, b))) && !errors.has(String(importOf(b, a)))),
+    [],
+  )
+})
+
+test('a cycle of imports is an error; a long function and six parameters get advice', (t) => {
+  const functionOf = (lines: number) => `export function f(): void {\n${'  g(1)\n'.repeat(lines)}}\n`
+  const found = lint([
+    ['src/node/a.ts', `import './b.js'`],
+    ['src/node/b.ts', `import './a.js'`],
+    ['src/node/long.ts', functionOf(71)],
+    ['src/node/short.ts', functionOf(70)],
+    ['src/node/six.ts', 'export function f(a, b, c, d, e, f) {}'],
+    ['src/node/five.ts', 'export function f(a, b, c, d, e) {}'],
+  ])
+  const cycle = ['error lint/suspicious/noImportCycles']
+  const long = ['warning lint/complexity/noExcessiveLinesPerFunction']
+  t.deepEqual(found, [cycle, cycle, long, [], ['notice lint/complexity/useMaxParams'], []])
 })

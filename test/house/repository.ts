@@ -55,6 +55,11 @@ export function lineAt(text: string, offset: number): number {
   return text.slice(0, offset).split('\n').length
 }
 
+/** Blanks comments, and keeps every offset. It relies on the formatter, which puts a space before a comment. */
+export function withoutComments(code: string): string {
+  return code.replace(/(?<=^| )(?:\/\/.*|\/\*[\s*][\s\S]*?\*\/)/gm, (comment) => comment.replace(/./g, ' '))
+}
+
 /** Formats findings as `src/limits.ts:12 what`. */
 export function printed(findings: readonly Finding[]): string[] {
   return findings.map(({ path: file, line, what }) => `${file}:${line} ${what}`)

@@ -1,10 +1,8 @@
 import test from 'ava'
 import { printed, type Source } from './repository.js'
-import { longParameterLists, typesUsedOnce } from './rules/advice.js'
-import { bannedCalls } from './rules/banned-calls.js'
+import { typesUsedOnce } from './rules/advice.js'
 import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
-import { directions } from './rules/directions.js'
 import { anchorsOf, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
@@ -19,120 +17,6 @@ function file(path: string, text: string): Source {
 function joined(...halves: string[]): string {
   return halves.join('')
 }
-
-const against: readonly (readonly [path: string, imported: string])[] = [
-  ['src/protocol/read.ts', '../node/turn.js'],
-  ['src/protocol/read.ts', '../ports/clock.js'],
-  ['src/protocol/read.ts', 'node:crypto'],
-  ['src/protocol/read.ts', 'pino'],
-  ['src/protocol/read.ts', '#native'],
-  ['src/wire/frame.ts', 'node:buffer'],
-  ['src/wire/frame.ts', '../protocol/effects.js'],
-  ['src/node/turn.ts', '../io/clock.js'],
-  ['src/node/turn.ts', '../server/state.js'],
-  ['src/node/turn.ts', 'node:fs'],
-  ['src/node/turn.ts', '../../native/load.cjs'],
-  ['src/io/clock.ts', '../node/turn.js'],
-  ['src/server/state.ts', '../io/log.js'],
-  ['src/server/state.ts', '../config.js'],
-  ['src/ports/clock.ts', 'node:perf_hooks'],
-  ['src/kernel/row.ts', '../wire/bytes.js'],
-  ['src/client/connect.ts', 'node:http'],
-  ['src/client/connect.ts', '../kernel/index.js'],
-  ['src/limits.ts', 'node:os'],
-  ['src/limits.ts', './cli/errors.js'],
-  ['src/cli/commands/put.ts', '../../main.js'],
-  ['src/server/state.ts', '../../test/unit/x.js'],
-]
-
-for (const [path, imported] of against) {
-  test(`directions: ${path} may not import ${imported}`, (t) => {
-    const found = directions([file(path, `import { x } from '${imported}'`)])
-    t.is(found.length, 1)
-    t.is(found[0]!.line, 1)
-  })
-}
-
-const along: readonly (readonly [path: string, line: string])[] = [
-  ['src/main.ts', `import x from './cli/command-table.js'`],
-  ['src/cli/commands/start.ts', `import x from '../../io/clock.js'`],
-  ['src/server/state.ts', `import x from '../node/requests.js'`],
-  ['src/server/state.ts', `import x from 'fastify'`],
-  ['src/node/turn.ts', `import x from '../protocol/effects.js'`],
-  ['src/protocol/read.ts', `import x from '../kernel/index.js'`],
-  ['src/wire/handshake.ts', `import type { Hello } from '../ports/network.js'`],
-  ['src/io/log.ts', `import x from 'pino'`],
-  ['src/io/engines/rocksdb.ts', `import x from '#native'`],
-  ['src/kernel/binding.ts', `import x from '#native'`],
-  ['src/kernel/binding.ts', `import type * as G from '../../native/kernel/index.js'`],
-  ['src/client/connect.ts', `import x from '../limits.js'`],
-]
-
-for (const [path, line] of along) {
-  test(`directions: ${path} may have ${line}`, (t) => {
-    t.deepEqual(printed(directions([file(path, line)])), [])
-  })
-}
-
-test('directions: a folder that is no layer is refused', (t) => {
-  t.is(directions([file('src/stuff/x.ts', '')]).length, 1)
-})
-
-test('directions: ports reach the wire as types only', (t) => {
-  t.is(directions([file('src/wire/x.ts', `import { realClock } from '../ports/clock.js'`)]).length, 1)
-})
-
-const banned: readonly (readonly [path: string, code: string])[] = [
-  ['src/protocol/read.ts', 'const at = Date.now()'],
-  ['src/node/turn.ts', 'const at = new Date()'],
-  ['src/server/state.ts', 'const at = Date.now()'],
-  ['src/node/turn.ts', 'performance.now()'],
-  ['src/node/turn.ts', 'const n = Math.random()'],
-  ['src/server/state.ts', `crypto.randomBytes(8)`],
-  ['src/node/turn.ts', 'setTimeout(run, 5)'],
-  ['src/protocol/read.ts', 'setImmediate(run)'],
-  ['src/node/turn.ts', 'queueMicrotask(run)'],
-  ['src/protocol/read.ts', 'async function f() {}'],
-  ['src/wire/frame.ts', 'await x'],
-  ['src/wire/frame.ts', 'new Promise(() => {})'],
-  ['src/node/turn.ts', 'process.env.X'],
-  ['src/server/state.ts', 'process.exit(1)'],
-  ['src/io/log.ts', 'console.log(1)'],
-  ['src/protocol/read.ts', 'fetch(url)'],
-  ['bench/main.ts', joined('eval', '(text)')],
-]
-
-for (const [path, code] of banned) {
-  test(`banned calls: ${code} in ${path}`, (t) => {
-    const found = bannedCalls([file(path, `\n${code}`)])
-    t.is(found.length, 1)
-    t.is(found[0]!.line, 2)
-    t.regex(found[0]!.what, /: use /)
-  })
-}
-
-test('banned calls: allowed where a port is made real, in words, and in strings', (t) => {
-  const fine = [
-    file('src/io/clock.ts', 'export const wallMs = () => Date.now()'),
-    file('src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'),
-    file('src/server/state.ts', 'const shown = new Date(wallMs).toUTCString()'),
-    file('src/cli/commands/dev.ts', 'process.exit(0)'),
-  ]
-  t.deepEqual(printed(bannedCalls(fine)), [])
-})
-
-test('advice: six parameters are found; five, and calls with more, are not', (t) => {
-  const lines = [
-    'function six(a: A, b: B, c: C, d: D, e: E, f: () => void): void {}',
-    '  #six<T>(a, b, c, d, e, f) {}',
-    'function five({ a, z }: A, b: Map<K, V>, c: (x: X, y: Y) => void, d: D, e: E, ): void {}',
-    '  six(a, b, c, d, e, f)',
-  ]
-  t.deepEqual(
-    longParameterLists([file('src/a.ts', lines.join('\n'))]).map(({ line }) => line),
-    [1, 2],
-  )
-})
 
 test('advice: a type that is used once is found, whatever imports and comments say', (t) => {
   const sources = [

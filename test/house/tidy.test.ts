@@ -1,6 +1,6 @@
 import test from 'ava'
 import { printed, repositorySources } from './repository.js'
-import { longParameterLists, typesUsedOnce } from './rules/advice.js'
+import { typesUsedOnce } from './rules/advice.js'
 import { RULES } from './rules/index.js'
 
 /** Style is a failing test: the whole repository, by each rule of the house. What each rule catches is shown in rules.test.ts. */
@@ -28,16 +28,14 @@ for (const [name, rule] of Object.entries(RULES)) {
 /** A newcomer's first run should not drown in advice: `ADVICE=all` prints every line. */
 const ADVICE_LINES = process.env.ADVICE === 'all' ? undefined : 5
 
-for (const rule of [longParameterLists, typesUsedOnce]) {
-  test(`advice: ${rule.name} points at lines of the source`, (t) => {
-    const found = rule(sources)
-    t.log(`${found.length} places`)
-    for (const line of printed(found).slice(0, ADVICE_LINES)) t.log(line)
-    const lineOf = (path: string, line: number) =>
-      sources.find((source) => source.path === path)?.text.split('\n')[line - 1]
-    t.deepEqual(
-      found.filter(({ path, line }) => !/\(|type|interface/.test(lineOf(path, line) ?? '')),
-      [],
-    )
-  })
-}
+test('advice: types that are used once are named by their lines', (t) => {
+  const found = typesUsedOnce(sources)
+  t.log(`${found.length} places`)
+  for (const line of printed(found).slice(0, ADVICE_LINES)) t.log(line)
+  const lineOf = (path: string, line: number) =>
+    sources.find((source) => source.path === path)?.text.split('\n')[line - 1]
+  t.deepEqual(
+    found.filter(({ path, line }) => !/type|interface/.test(lineOf(path, line) ?? '')),
+    [],
+  )
+})

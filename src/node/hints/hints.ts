@@ -28,7 +28,7 @@ import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
-import { localFault } from '../replica/replica.js'
+import { localFault } from '../replica/local-fault.js'
 import { afterPrefix } from '../storage/format.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {

@@ -24,6 +24,7 @@ import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones, type UnseenRanges } from '../tombstone-gc/tombstones.js'
+import { localFault } from './local-fault.js'
 
 /** The result of a local read. `known` is false if there may be an unreadable row. */
 export interface LocalRow {
@@ -300,11 +301,6 @@ function merged(row: LocalRow, kept: RecordRead): LocalRow {
   const bytes = Buffer.allocUnsafe(mergeObjectsBound(row.object, kept))
   const length = mergeObjects(row.object, kept, bytes)
   return length > 0 ? { ...row, object: bytes.subarray(0, length) } : row
-}
-
-export function localFault(kind: StorageFault['kind'] | undefined): LocalFault | undefined {
-  if (kind === undefined) return undefined
-  return kind === 'full' || kind === 'overloaded' ? kind : 'unavailable'
 }
 
 const FIRST_ROWS = 4

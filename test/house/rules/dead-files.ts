@@ -22,7 +22,7 @@ export function deadFiles(sources: readonly Source[], entries: readonly string[]
     const source = byPath.get(path)
     if (source === undefined || reached.has(path)) continue
     reached.add(path)
-    waiting.push(...importsOf(source).flatMap(({ target }) => target ?? []))
+    waiting.push(...importsOf(source))
   }
   return sources
     .filter(({ path }) => path.startsWith('src/') && path.endsWith('.ts') && !reached.has(path))

@@ -1,19 +1,13 @@
 import type { Finding, Source } from '../repository.js'
-import { bannedCalls } from './banned-calls.js'
 import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
-import { directions } from './directions.js'
 import { documents } from './documents.js'
 import { names } from './file-names.js'
-import { foreignGlobals } from './foreign-globals.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
 
-/** Every rule of the house: from all sources to what is wrong with them. */
+/** The rules of the house that Biome lacks (biome.json has the others): from all sources to what is wrong with them. */
 export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Finding[]>> = {
-  'imports run one way': directions,
-  'banned calls have replacements': bannedCalls,
-  'embedded code does not trust the globals of a test runner': foreignGlobals,
   'files are named for what they hold': names,
   'every test file asserts something': assertions,
   'no test is switched off': switchedOff,

@@ -1,6 +1,5 @@
-import { blanked } from '../blank.js'
 import { importsOf } from '../imports.js'
-import { type Finding, lineAt, type Source } from '../repository.js'
+import { type Finding, lineAt, type Source, withoutComments } from '../repository.js'
 
 const ASSERTION =
   /\bt\.(is|not|deepEqual|notDeepEqual|like|true|false|truthy|falsy|assert|throws|throwsAsync|notThrows|notThrowsAsync|regex|notRegex|fail)\s*\(/
@@ -17,9 +16,9 @@ export function assertions(sources: readonly Source[]): Finding[] {
 function asserts(source: Source, byPath: ReadonlyMap<string, Source>, seen: Set<string>): boolean {
   if (seen.has(source.path)) return false
   seen.add(source.path)
-  if (ASSERTION.test(blanked(source.text))) return true
-  return importsOf(source).some(({ target }) => {
-    const imported = target === undefined ? undefined : byPath.get(target)
+  if (ASSERTION.test(withoutComments(source.text))) return true
+  return importsOf(source).some((target) => {
+    const imported = byPath.get(target)
     return imported?.path.startsWith('test/') === true && asserts(imported, byPath, seen)
   })
 }
@@ -29,13 +28,13 @@ export function switchedOff(sources: readonly Source[]): Finding[] {
   return sources
     .filter(({ path }) => /^(test|bench|src)\/.*\.ts$/.test(path))
     .flatMap((source) =>
-      [...blanked(source.text).matchAll(/(?<![?:]\s*)\btest\b[\w.]*\.(only|skip|todo|failing)\b/g)].map(
-        (match) => ({
-          path: source.path,
-          line: lineAt(source.text, match.index),
-          what: `.${match[1]}: make it run, or take it out`,
-        }),
-      ),
+      [
+        ...withoutComments(source.text).matchAll(/(?<![?:]\s*)\btest\b[\w.]*\.(only|skip|todo|failing)\b/g),
+      ].map((match) => ({
+        path: source.path,
+        line: lineAt(source.text, match.index),
+        what: `.${match[1]}: make it run, or take it out`,
+      })),
     )
 }
 
