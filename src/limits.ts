@@ -304,8 +304,12 @@ export const limits = {
    * run.
    */
   storageFloorBytes: 128 * MiB,
-  /** Default reserve for reopening after a full disk: both write buffers and a margin. */
-  storageReserveBytes: 136 * MiB,
+  /** The reserve for reopening after a full disk holds two write buffers and this margin. */
+  storageReserveMarginBytes: 8 * MiB,
+  /** A write buffer of RocksDB takes a thirty-second of the disk, within these bounds. */
+  writeBufferBytes: { least: 4 * MiB, most: 64 * MiB },
+  /** The most that one compaction of RocksDB writes: its own limit of 25 tables, and the tables at both ends. */
+  compactionBytes: 2_048 * MiB,
   /** Commits applied to hash trees per native call, and buffered during one scan page: about 2 ms of work. */
   treeUpdates: 2_048,
   /** A page of a tree's scan: every row's checksum is verified in one turn. */

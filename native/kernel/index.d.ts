@@ -71,7 +71,7 @@ export declare function logGet(handle: number, keys: Array<Uint8Array>): Promise
 export declare function logGetNow(handle: number, keys: Array<Uint8Array>): (Buffer | undefined)[] | null
 
 /** Opens the log in an existing, locked directory. Returns its handle. */
-export declare function logOpen(directory: string, readOnly: boolean): Promise<number>
+export declare function logOpen(directory: string, readOnly: boolean, floorBytes: number): Promise<number>
 
 /** Rows as `[length of the key u32][length of the value u32][key][value]`, little endian, and whether nothing follows them. */
 export declare function logScan(handle: number, from: Uint8Array, to: Uint8Array | undefined | null, maxRows: number, maxBytes: number): Promise<[Buffer, boolean]>

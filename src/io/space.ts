@@ -22,8 +22,8 @@ export interface FileSystemCalls {
 
 /** Measures free space under a data directory, and keeps the reserve file. */
 export class DiskSpace implements Space {
+  readonly reserveBytes: number
   readonly #path: string
-  readonly #reserveBytes: number
   readonly #calls: FileSystemCalls
   #unitBytes: number | undefined
 
@@ -34,7 +34,7 @@ export class DiskSpace implements Space {
     calls: FileSystemCalls = { statfs, fragmentBytes, allocateBlocks },
   ) {
     this.#path = reservePath
-    this.#reserveBytes = reserveBytes
+    this.reserveBytes = reserveBytes
     this.#calls = calls
   }
 
@@ -51,7 +51,7 @@ export class DiskSpace implements Space {
   }
 
   holdReserve(done: Completion<void>): void {
-    toCompletion(this.#reserveBytes > 0 ? this.#fill() : Promise.resolve(), done)
+    toCompletion(this.reserveBytes > 0 ? this.#fill() : Promise.resolve(), done)
   }
 
   releaseReserve(done: Completion<void>): void {
@@ -63,7 +63,7 @@ export class DiskSpace implements Space {
     const file = await open(this.#path, 'a')
     try {
       const { size } = await file.stat()
-      if (size < this.#reserveBytes) await this.#lengthen(file, size)
+      if (size < this.reserveBytes) await this.#lengthen(file, size)
     } catch (error) {
       await rm(this.#path, { force: true })
       throw error
@@ -74,13 +74,13 @@ export class DiskSpace implements Space {
 
   async #lengthen(file: FileHandle, size: number): Promise<void> {
     let from = size
-    while (from < this.#reserveBytes) {
-      const to = Math.min(from + ALLOCATED_BYTES, this.#reserveBytes)
+    while (from < this.reserveBytes) {
+      const to = Math.min(from + ALLOCATED_BYTES, this.reserveBytes)
       if (!this.#calls.allocateBlocks(file.fd, from, to)) break
       await nextTurn()
       from = to
     }
-    if (from < this.#reserveBytes) await append(file, this.#reserveBytes - from)
+    if (from < this.reserveBytes) await append(file, this.reserveBytes - from)
   }
 }
 

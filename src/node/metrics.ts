@@ -22,7 +22,7 @@ export const METRICS = {
   storage_queued_bytes: 'Bytes of the writes that wait for the disk',
   storage_queued_reads: 'Reads that wait for the disk',
   storage_cache_bytes: 'Memory of the row cache',
-  storage_free_bytes: 'Free disk space; -1 before it was measured',
+  storage_free_bytes: 'Free disk space, less what is set aside for compaction; -1 before it was measured',
   storage_stalled_seconds: 'How long an overdue write to the disk has taken so far; 0 if there is none',
   storage_open: '1 while the database is open for writes',
   wire_version: 'The wire version that all members use together',

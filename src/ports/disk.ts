@@ -17,10 +17,19 @@ export interface SideFile {
  * releases when the engine needs space to recover from a full disk.
  */
 export interface Space {
+  /** The part of the last measurement that the engine needs to compact. Absent if the floor is enough. */
+  readonly compactionBytes?: number
+  /** The size of the reserve. */
+  readonly reserveBytes?: number
   /** Bytes that this process could still write there now; the reserve, while it is held, is not among them. */
   measure(done: Completion<number>): void
   /** Allocates the reserve unless it exists. Fails with `full` if it does not fit. */
   holdReserve(done: Completion<void>): void
   /** Frees the reserve. Also succeeds if there is none. */
   releaseReserve(done: Completion<void>): void
+}
+
+/** The free space that is compared with the floor. Compaction may use half of the floor, and the rest is set aside. */
+export function bytesForRows(freeBytes: number, compactionBytes: number, floorBytes: number): number {
+  return freeBytes - Math.max(0, compactionBytes - floorBytes / 2)
 }

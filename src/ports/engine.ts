@@ -22,7 +22,7 @@ export class EngineError extends Error {
   }
 }
 
-export type BatchOperation =
+export type BatchOperation = (
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | {
       readonly type: 'del'
@@ -30,6 +30,10 @@ export type BatchOperation =
       /** Many more deletions are likely, as with expiry, so an engine may put off its compaction. */
       readonly moreFollow?: true
     }
+) & {
+  /** The size of the value that this replaces or deletes, if known. It tells an engine when to compact. */
+  readonly replacedBytes?: number
+}
 
 export interface ScanRange {
   /** First key, included. */

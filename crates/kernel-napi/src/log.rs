@@ -110,11 +110,12 @@ pub fn log_examine(directory: String) -> AsyncTask<Work<u32>> {
 
 /// Opens the log in an existing, locked directory. Returns its handle.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
-pub fn log_open(directory: String, read_only: bool) -> AsyncTask<Work<u32>> {
+pub fn log_open(directory: String, read_only: bool, floor_bytes: f64) -> AsyncTask<Work<u32>> {
     work(move || {
         let directory = Path::new(&directory);
         let log =
             if read_only { Log::open_read_only(directory, CALLS) } else { Log::open(directory, CALLS) }?;
+        log.set_floor(floor_bytes as u64);
         Ok(with_logs(|logs| {
             logs.last += 1;
             logs.open.insert(logs.last, log);

@@ -2,6 +2,7 @@
 
 use crate::Log;
 use crate::state::Part;
+use std::sync::atomic::Ordering;
 
 /// This many adjacent segments are merged if they fit into half a segment.
 const SMALL_NEIGHBOURS: usize = 8;
@@ -25,8 +26,15 @@ impl Log {
         let state = self.state();
         let mut parts: Vec<(u32, &Part)> = state.parts.iter().map(|(&number, part)| (number, part)).collect();
         parts.sort_by_key(|(_, part)| part.segment.span.first);
-        let is_pressed = free < LOW_SPACE_BYTES.min(disk / 2);
-        let least = if is_pressed { 8 } else { 2 };
+        let floor = self.floor_bytes.load(Ordering::Relaxed);
+        let is_full = free < floor.saturating_add(floor / 4);
+        let is_pressed = free < LOW_SPACE_BYTES.min(disk / 2).max(floor.saturating_mul(2));
+        // A segment is compacted once one in this many of its bytes is dead.
+        let least = match (is_full, is_pressed) {
+            (true, _) => 32,
+            (false, true) => 8,
+            (false, false) => 2,
+        };
         // The new segment needs its space before the old ones are deleted.
         let fits = |run: &[(u32, &Part)]| 2 * sum(run, |part| part.live) <= free;
         let is_worth = |part: &Part| may(part) && part.dead() * least >= part.length;

@@ -40,6 +40,7 @@ use std::{
     fs::File,
     io,
     path::{Path, PathBuf},
+    sync::atomic::{AtomicU64, Ordering},
     sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread::JoinHandle,
 };
@@ -74,6 +75,8 @@ pub struct Log {
     directory: PathBuf,
     calls: Calls,
     segment_bytes: u64,
+    /// The free space below which the caller stops writing values.
+    floor_bytes: AtomicU64,
     state: RwLock<State>,
     /// `None`: open for reading alone, or closed.
     writer: Mutex<Option<Writer>>,
@@ -119,12 +122,18 @@ impl Log {
             directory: directory.to_owned(),
             calls,
             segment_bytes,
+            floor_bytes: AtomicU64::new(0),
             state: RwLock::new(state),
             writer: Mutex::new(None),
             signal: Signal::default(),
             worker: Mutex::new(None),
             trouble: Mutex::new(None),
         }
+    }
+
+    /// Sets the free space below which the caller stops writing values. Near it, smaller savings are compacted.
+    pub fn set_floor(&self, bytes: u64) {
+        self.floor_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Ends what runs in the background and finishes the newest segment. Nothing is written afterwards.

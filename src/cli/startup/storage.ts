@@ -2,12 +2,14 @@
 
 import { X509Certificate } from 'node:crypto'
 import { mkdirSync, readdirSync, renameSync } from 'node:fs'
+import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseMysqlUrl } from '../../config-parsers.js'
 import type { MysqlServer } from '../../io/engines/mysql-session.js'
 import type { MysqlTable } from '../../io/engines/mysql-table.js'
 import { makeDirectory, syncDirectoryNow } from '../../io/files.js'
 import { memoryEngineBytes, type ProcessMemory } from '../../io/resources.js'
+import type { DiskSpace } from '../../io/space.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
 import { limits } from '../../limits.js'
 import type { SideFile, Space } from '../../ports/disk.js'
@@ -42,8 +44,11 @@ export async function storagePorts(
   switch (engine) {
     case 'rocksdb': {
       const { RocksdbEngine } = await import('../../io/engines/rocksdb.js')
-      const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), { maxOpenFiles: tables })
-      return { engine: rocksdb, ...(await onDisk(dataDirectory)), floorBytes }
+      const { RocksdbSpace } = await import('../../io/engines/rocksdb-room.js')
+      const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory)
+      const options = { maxOpenFiles: tables, writeBufferBytes, floorBytes }
+      const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), options)
+      return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), floorBytes }
     }
     case 'lmdb': {
       const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../../io/engines/lmdb.js')
@@ -54,11 +59,8 @@ export async function storagePorts(
     }
     case 'log': {
       const { LogEngine } = await import('../../io/engines/log.js')
-      return {
-        engine: new LogEngine(join(dataDirectory, 'rows')),
-        ...(await onDisk(dataDirectory)),
-        floorBytes,
-      }
+      const { sideFile, space } = await onDisk(dataDirectory)
+      return { engine: new LogEngine(join(dataDirectory, 'rows'), floorBytes), sideFile, space, floorBytes }
     }
     case 'mysql': {
       const { loadMysql } = await import('../../io/engines/mysql-session.js')
@@ -91,12 +93,22 @@ async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<S
   return { engine: memory, sideFile: new MemorySideFile(), space: memory, floorBytes }
 }
 
-async function onDisk(dataDirectory: string): Promise<{ sideFile: SideFile; space: Space }> {
+/** A small disk gets small write buffers, and so a small reserve. */
+async function onDisk(
+  dataDirectory: string,
+): Promise<{ sideFile: SideFile; space: DiskSpace; writeBufferBytes: number }> {
   const { DiskSideFile } = await import('../../io/side-file.js')
   const { DiskSpace } = await import('../../io/space.js')
+  const { least, most } = limits.writeBufferBytes
+  // Some file systems cannot tell their size.
+  const disk = await statfs(dataDirectory).catch(() => undefined)
+  const share = disk?.blocks ? Math.floor((disk.blocks * disk.bsize) / 32) : most
+  const writeBufferBytes = Math.max(least, Math.min(most, share))
+  const reserveBytes = 2 * writeBufferBytes + limits.storageReserveMarginBytes
   return {
     sideFile: new DiskSideFile(join(dataDirectory, 'boots')),
-    space: new DiskSpace(join(dataDirectory, 'reserve'), limits.storageReserveBytes),
+    space: new DiskSpace(join(dataDirectory, 'reserve'), reserveBytes),
+    writeBufferBytes,
   }
 }
 

@@ -227,6 +227,10 @@ export class LmdbSpace implements Space {
     this.#disk = disk
   }
 
+  get reserveBytes(): number {
+    return this.#disk.reserveBytes ?? 0
+  }
+
   measure(done: Completion<number>): void {
     this.#disk.measure((error, freeBytes) => done(error, freeBytes + this.#engine.freeBytesInside))
   }

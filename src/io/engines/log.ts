@@ -28,14 +28,17 @@ const NOTHING = new Uint8Array(0)
 export class LogEngine implements Engine {
   readonly name = 'log'
   readonly #directory: string
+  readonly #floorBytes: number
   readonly #gate = new Gate()
   #log = 0
   #unlock = () => {}
   #trouble: string | null = null
   #tellTrouble: (reason: string | null) => void = () => {}
 
-  constructor(directory: string) {
+  /** `floorBytes`: the free space below which the node refuses rows. Near it the engine compacts sooner. */
+  constructor(directory: string, floorBytes = 0) {
     this.#directory = directory
+    this.#floorBytes = floorBytes
   }
 
   examine(done: Completion<boolean>): void {
@@ -98,7 +101,7 @@ export class LogEngine implements Engine {
   async #open(readOnly: boolean): Promise<void> {
     const unlock = lockDirectory(this.#directory, LOG_FILES)
     try {
-      this.#log = await native(logOpen(this.#directory, readOnly))
+      this.#log = await native(logOpen(this.#directory, readOnly, this.#floorBytes))
     } catch (error) {
       unlock()
       throw error

@@ -1,7 +1,7 @@
 /**
- * Compacts ranges with many deletions. RocksDB does that itself only after enough new writes. Until then deleted
- * rows keep their disk space, and iterators step over each one, even past the end of their range (the binding has no
- * iterator upper bound).
+ * Compacts ranges with many deletions. RocksDB does that itself only after enough new writes. Until then
+ * iterators step over each deleted row, even past the end of their range (the binding has no iterator upper bound).
+ * Disk space is the job of rocksdb-reclaim.ts.
  *
  * Deleted keys are sampled. After many deletions the sample is cut into slices with equal numbers of deletions, and
  * the slices that are small on disk are compacted:
@@ -16,8 +16,8 @@ export interface CompactionDeps {
   /** Bytes that a range takes on the disk. */
   size(from: Buffer, to: Buffer): Promise<number>
   compact(from: Buffer, to: Buffer): Promise<void>
-  /** True if the disk can take a rewrite of `bytes` before the old files are deleted. */
-  hasFreeSpace(bytes: number): Promise<boolean>
+  /** True if the disk can take the new tables before the old ones are deleted. */
+  hasFreeSpace(): Promise<boolean>
 }
 
 export interface CompactionBounds {
@@ -49,9 +49,6 @@ const BOUNDS: CompactionBounds = {
   postponeMs: 30_000,
   maxPostponeMs: 600_000,
 }
-
-/** An allowance for the tables at both ends of a range, which are rewritten too, on several levels. */
-const BESIDE_BYTES = 256 * MiB
 
 interface Range {
   readonly from: Buffer
@@ -114,8 +111,8 @@ export class RocksdbCompaction {
     this.#working = true
     this.#sinceRun = 0
     try {
-      for (const { from, to, bytes } of await this.#crowded()) {
-        if (this.#stopped || !(await this.#deps.hasFreeSpace(bytes + BESIDE_BYTES))) break
+      for (const { from, to } of await this.#crowded()) {
+        if (this.#stopped || !(await this.#deps.hasFreeSpace())) break
         await this.#deps.compact(from, to)
       }
     } catch {

@@ -22,11 +22,12 @@ import {
 } from '../../ports/engine.js'
 import { setImmediate } from '../../real-timers.js'
 import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../files.js'
-import { DiskSpace } from '../space.js'
 import { Gate, refuse, toPromise } from './gate.js'
 import { type CompactionDeps, RocksdbCompaction } from './rocksdb-compaction.js'
 import { walHasGap } from './rocksdb-log.js'
+import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './rocksdb-reclaim.js'
 import { repairTables } from './rocksdb-repair.js'
+import { RocksdbRoom } from './rocksdb-room.js'
 import { RocksdbTables } from './rocksdb-tables.js'
 
 const KiB = 1024
@@ -38,6 +39,8 @@ interface RocksdbOptions {
   /** The size of a memtable, of which there are up to two. A reopen on a full disk needs space for them. */
   readonly writeBufferBytes?: number
   readonly maxOpenFiles?: number
+  /** The free space below which the node refuses rows. Near it the engine compacts sooner. */
+  readonly floorBytes?: number
   /**
    * Runs after each synced batch, before it completes, with the path of a file on that drive. Set by default where
    * RocksDB's own sync is not enough.
@@ -49,14 +52,15 @@ const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
   blockCacheBytes: 64 * MiB,
   writeBufferBytes: 64 * MiB,
   maxOpenFiles: 4096,
+  floorBytes: 0,
   ...(NEEDS_FLUSH && { flush: flushDrive }),
 }
 
 /** A file of every database that RocksDB opens once and keeps no lock on. */
 const ANY_FILE = 'IDENTITY'
 
-const FIRST_KEY = Buffer.of(0)
-const LAST_KEY = Buffer.of(255)
+/** What a row takes in a table beside its key and value: lengths, sequence number, index and filter. */
+const ROW_OVERHEAD_BYTES = 32
 
 const NO_ROWS: ScanResult = { rows: [], done: false }
 
@@ -65,19 +69,25 @@ const SCAN_AHEAD_BYTES = MiB
 
 export class RocksdbEngine implements Engine {
   readonly name = 'rocksdb'
+  readonly room: RocksdbRoom
   readonly #directory: string
   readonly #options: typeof DEFAULTS
   readonly #gate = new Gate()
   readonly #tables: RocksdbTables
-  readonly #space: DiskSpace
   #database: RocksDatabase | undefined
   #compaction: RocksdbCompaction | undefined
+  #reclaim: RocksdbReclaim | undefined
+  #tellTrouble: (reason: string | null) => void = () => {}
 
   constructor(directory: string, options: RocksdbOptions = {}) {
     this.#directory = directory
     this.#options = { ...DEFAULTS, ...options }
     this.#tables = new RocksdbTables(directory)
-    this.#space = new DiskSpace(join(directory, ANY_FILE), 0)
+    this.room = new RocksdbRoom(directory, (name) => this.#database?.getProperty(name))
+  }
+
+  onTrouble(tell: (reason: string | null) => void): void {
+    this.#tellTrouble = tell
   }
 
   examine(done: Completion<boolean>): void {
@@ -116,6 +126,8 @@ export class RocksdbEngine implements Engine {
       if (!error) {
         this.#database = database
         this.#compaction = new RocksdbCompaction(this.#compactionDeps())
+        this.#reclaim = readOnly ? undefined : new RocksdbReclaim(this.#reclaimDeps())
+        this.room.opened()
         this.#gate.open()
       }
       done(error ? rocksdbError(error, this.#directory) : undefined)
@@ -135,6 +147,7 @@ export class RocksdbEngine implements Engine {
     const database = this.#database
     this.#database = undefined
     this.#compaction?.stop()
+    this.#reclaim?.stop()
     if (database === undefined) refuse(done)
     else this.#gate.shut(() => database.close((error) => done(failure(error))))
   }
@@ -156,10 +169,14 @@ export class RocksdbEngine implements Engine {
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {
     const batch = this.#enter(done)?.batch()
     if (batch === undefined) return
+    let [bytes, replacedBytes] = [0, 0]
     for (const operation of operations) {
       const key = asBuffer(operation.key)
-      if (operation.type === 'put') batch.put(key, asBuffer(operation.value))
-      else {
+      if (operation.replacedBytes) replacedBytes += key.length + operation.replacedBytes
+      if (operation.type === 'put') {
+        batch.put(key, asBuffer(operation.value))
+        bytes += key.length + operation.value.length
+      } else {
         batch.del(key)
         if (operation.moreFollow) this.#compaction?.postpone()
         this.#compaction?.deleted(key)
@@ -171,6 +188,7 @@ export class RocksdbEngine implements Engine {
       done(error)
     }
     batch.write({ sync }, (error) => {
+      if (!error) this.#reclaim?.wrote(bytes, replacedBytes)
       if (error || !sync || flush === undefined) end(failure(error))
       else toCompletion(flush(join(this.#directory, ANY_FILE)), end)
     })
@@ -190,20 +208,40 @@ export class RocksdbEngine implements Engine {
   }
 
   #compactionDeps(): CompactionDeps {
-    const size = (from: Buffer, to: Buffer) =>
-      this.#call<number>((database, done) => database.approximateSize(from, to, done))
     return {
-      size,
-      compact: async (from, to) => {
-        // A compaction reads tables as an iterator does.
-        await this.#tables.checkAll()
-        await this.#call<void>((database, done) => database.compactRange(from, to, done))
-      },
-      hasFreeSpace: async (bytes) => {
-        const anew = Math.min(bytes, await size(FIRST_KEY, LAST_KEY))
-        const freeBytes = await toPromise<number>((done) => this.#space.measure(done))
-        return freeBytes > 2 * anew + 2 * this.#options.writeBufferBytes
-      },
+      size: (from, to) => this.#call<number>((database, done) => database.approximateSize(from, to, done)),
+      compact: (from, to) => this.#compact(from, to),
+      hasFreeSpace: async () => hasRoomToCompact(await this.room.measure()),
+    }
+  }
+
+  #reclaimDeps(): ReclaimDeps {
+    return {
+      floorBytes: this.#options.floorBytes,
+      room: () => this.room.measure(),
+      tables: () => this.room.tables,
+      liveBytes: (mostBytes) => this.#liveBytes(mostBytes),
+      compact: (from, to) => this.#compact(from, to),
+      trouble: (reason) => this.#tellTrouble(reason),
+    }
+  }
+
+  /** RocksDB runs these one at a time, and pauses its own compactions meanwhile. */
+  async #compact(from: Buffer, to: Buffer): Promise<void> {
+    // A compaction reads tables as an iterator does.
+    await this.#tables.checkAll()
+    await this.#call<void>((database, done) => database.compactRange(from, to, done))
+  }
+
+  async #liveBytes(mostBytes: number): Promise<number> {
+    let from: Uint8Array = Buffer.of(0)
+    let bytes = 0
+    for (;;) {
+      const range = { from, maxRows: 1_024, maxBytes: SCAN_AHEAD_BYTES }
+      const { rows, done } = await toPromise<ScanResult>((scanned) => this.scan(range, scanned))
+      for (const { key, value } of rows) bytes += key.length + value.length + ROW_OVERHEAD_BYTES
+      if (done || bytes > mostBytes) return bytes
+      from = Buffer.concat([rows.at(-1)!.key, Buffer.of(0)])
     }
   }
 
@@ -399,6 +437,7 @@ interface RocksDatabase {
   ): void
   batch(): RocksBatch
   iterator(options: RocksIteratorOptions): RocksIterator
+  getProperty(name: string): string
   /** Counts only tables, not memtables. */
   approximateSize(from: Buffer, to: Buffer, callback: Callback<number>): void
   compactRange(from: Buffer, to: Buffer, callback: Callback<void>): void

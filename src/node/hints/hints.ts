@@ -195,11 +195,14 @@ export class Hints {
   }
 
   #write(commit: HintCommit): void {
-    const { rowKey, record, gone } = commit
+    const { rowKey, before, record, gone } = commit
     const isKept = record.targets.length > 0
     const kept = isKept ? encodeFallback(record) : undefined
     const entry = encodeHint({ holdsRow: record.row.length > 0, bytes: kept?.length ?? 0 })
-    const operations: WriteOperation[] = [{ type: 'record', space: 'fallback', key: rowKey, value: kept }]
+    const replacedBytes = before.targets.length > 0 ? fallbackBytes(before) : 0
+    const operations: WriteOperation[] = [
+      { type: 'record', space: 'fallback', key: rowKey, value: kept, replacedBytes },
+    ]
     const hint = (target: string, value: Uint8Array | undefined) =>
       operations.push({ type: 'record', space: 'hint', key: hintKey(target, rowKey), value })
     for (const target of record.targets) hint(target, entry)

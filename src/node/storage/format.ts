@@ -14,7 +14,7 @@
 
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
-import type { Lost, RecordSpace, WriteOperation } from './types.js'
+import type { Lost, RecordSpace, RowRead, WriteOperation } from './types.js'
 
 const DATA = 0x64
 const INDEX = 0x69
@@ -169,12 +169,17 @@ export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'dama
  */
 const COMMIT_BYTES = 8
 
-function recordOperation(key: Uint8Array, value: Uint8Array | undefined, commit: number): BatchOperation {
-  if (value === undefined) return { type: 'del', key }
+function recordOperation(
+  key: Uint8Array,
+  value: Uint8Array | undefined,
+  commit: number,
+  replacedBytes = 0,
+): BatchOperation {
+  if (value === undefined) return { type: 'del', key, replacedBytes }
   const payload = Buffer.allocUnsafe(COMMIT_BYTES + value.length)
   payload.writeBigUInt64LE(BigInt(commit))
   payload.set(value, COMMIT_BYTES)
-  return { type: 'put', key, value: sealRecord(key, payload) }
+  return { type: 'put', key, value: sealRecord(key, payload), replacedBytes }
 }
 
 /** Decodes a record written by `recordOperation`. */
@@ -321,12 +326,23 @@ export function appendOperations(
         appendRow(batch, operation, commit)
         break
       case 'drop':
-        batch.push({ type: 'del', key: rowKeyToEngine(operation.rowKey) })
+        batch.push({
+          type: 'del',
+          key: rowKeyToEngine(operation.rowKey),
+          replacedBytes: sizeOf(operation.before),
+        })
         batch.push({ type: 'del', key: indexKeyOf(operation.rowKey) })
         appendExpiry(batch, operation, commit)
         break
       case 'record':
-        batch.push(recordOperation(recordKey(operation.space, operation.key), operation.value, commit))
+        batch.push(
+          recordOperation(
+            recordKey(operation.space, operation.key),
+            operation.value,
+            commit,
+            operation.replacedBytes,
+          ),
+        )
         break
       case 'index':
         batch.push(indexOperation(operation.rowKey))
@@ -374,6 +390,10 @@ export function bytesOf(operations: readonly WriteOperation[]): number {
   return bytes
 }
 
+function sizeOf(row: RowRead): number {
+  return row === undefined || row === 'unreadable' ? 0 : row.length
+}
+
 function appendRow(
   batch: BatchOperation[],
   operation: WriteOperation & { type: 'row' },
@@ -381,7 +401,12 @@ function appendRow(
 ): void {
   const { rowKey, row, isNew } = operation
   sealRow(rowKey, row, commit)
-  batch.push({ type: 'put', key: rowKeyToEngine(rowKey), value: row })
+  batch.push({
+    type: 'put',
+    key: rowKeyToEngine(rowKey),
+    value: row,
+    replacedBytes: sizeOf(operation.before),
+  })
   if (isNew) batch.push(indexOperation(rowKey))
   appendExpiry(batch, operation, commit)
 }

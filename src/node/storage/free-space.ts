@@ -1,15 +1,16 @@
 /**
  * Free disk space: the floor, the reserve file, bytes reserved for admitted writes, and the trend.
  *
- * Below the floor rows are refused, while deletes, removals and compaction go on because they free space. Between
- * measurements, written bytes are subtracted as if nothing had been freed. Near the floor every commit triggers a
- * measurement, so that this estimate refuses no write. The reserve file is held while space is plentiful, and released
- * if the engine fills the disk anyway.
+ * Below the floor rows are refused, while deletes, removals and compaction go on because they free space. Space that
+ * the engine needs to compact does not count as free for rows. Between measurements, written bytes are subtracted as
+ * if nothing had been freed. An engine may take several times as much, so the more is written the sooner the next
+ * measurement comes, and near the floor after every commit. The reserve file is held while space is plentiful, and
+ * released if the engine fills the disk anyway.
  */
 
 import { CODES } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import type { Space } from '../../ports/disk.js'
+import { bytesForRows, type Space } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -19,6 +20,9 @@ import type { GuardStats } from './types.js'
 
 /** The share of the floor that deletes may use. The rest is left for the engine. */
 const FOR_REMOVALS = 3 / 4
+
+/** Writing this share of the space above the floor triggers a measurement. */
+const UNMEASURED = 1 / 8
 
 interface FreeSpaceDeps {
   readonly space: Space
@@ -31,6 +35,8 @@ interface FreeSpaceDeps {
 export class FreeSpace {
   readonly #deps: FreeSpaceDeps
   #freeBytes = Number.POSITIVE_INFINITY
+  /** Bytes written since the last measurement began. */
+  #unmeasuredBytes = 0
   #low = false
   #held = false
   #measuring = false
@@ -44,7 +50,7 @@ export class FreeSpace {
 
   /** True if rows must be refused. `bytesAhead` are accepted but not written yet. */
   isLow(bytesAhead: number): boolean {
-    return this.#low || this.#freeBytes - bytesAhead < this.#deps.floorBytes
+    return this.#low || this.#forRows - bytesAhead < this.#deps.floorBytes
   }
 
   /** True if even deletes must be refused. */
@@ -67,7 +73,9 @@ export class FreeSpace {
   wrote(bytes: number): void {
     if (!this.#running) return
     this.#setFreeBytes(this.#freeBytes - bytes)
-    if (this.#isNear) this.measureNow()
+    this.#unmeasuredBytes += bytes
+    const isDue = this.#unmeasuredBytes > (this.#forRows - this.#deps.floorBytes) * UNMEASURED
+    if (this.#isNear || isDue) this.measureNow()
   }
 
   measureNow(): void {
@@ -81,8 +89,13 @@ export class FreeSpace {
     this.#setFreeBytes(0)
   }
 
+  get #forRows(): number {
+    const { space, floorBytes } = this.#deps
+    return Math.max(0, bytesForRows(this.#freeBytes, space.compactionBytes ?? 0, floorBytes))
+  }
+
   get #isNear(): boolean {
-    return this.#freeBytes < 2 * this.#deps.floorBytes
+    return this.#forRows < 2 * this.#deps.floorBytes
   }
 
   /** Releases the reserve, if it is held. */
@@ -96,10 +109,12 @@ export class FreeSpace {
 
   #measure(done: () => void): void {
     this.#measuring = true
+    this.#unmeasuredBytes = 0
     this.#deps.space.measure((error, freeBytes) => {
       this.#measuring = false
       this.#measured++
-      if (error === undefined) this.#setFreeBytes(freeBytes)
+      // The measurement may have missed the commits that ended meanwhile.
+      if (error === undefined) this.#setFreeBytes(freeBytes - this.#unmeasuredBytes)
       if (this.#running)
         this.#cancel = this.#deps.scheduler.after(limits.storageMeasureMs, () => this.#measure(() => {}))
       this.#holdReserve()
@@ -108,14 +123,15 @@ export class FreeSpace {
   }
 
   /** Leaving the low state takes a little more than the floor, to prevent flapping. */
-  #setFreeBytes(freeBytes: number): void {
+  #setFreeBytes(diskFreeBytes: number): void {
     const { floorBytes, log, stats } = this.#deps
-    this.#freeBytes = freeBytes
+    this.#freeBytes = diskFreeBytes
+    const freeBytes = this.#forRows
     stats.freeBytes = freeBytes
     const low = freeBytes < (this.#low ? floorBytes + floorBytes / 8 : floorBytes)
     if (low === this.#low) return
     this.#low = low
-    if (low) log.error('storage-full', { freeBytes, floorBytes })
+    if (low) log.error('storage-full', { freeBytes, floorBytes, diskFreeBytes })
     else log.info('storage-has-room', { freeBytes, floorBytes })
   }
 
@@ -125,9 +141,11 @@ export class FreeSpace {
    */
   #holdReserve(): void {
     const early = this.#measured < limits.storageReserveAfter
-    if (this.#held || early || this.#isNear || !this.#running) return
+    const { space, floorBytes } = this.#deps
+    const fits = this.#forRows - (space.reserveBytes ?? 0) >= 1.5 * floorBytes
+    if (this.#held || early || this.#isNear || !fits || !this.#running) return
     this.#held = true
-    this.#deps.space.holdReserve((error) => this.#reserveTried(error))
+    space.holdReserve((error) => this.#reserveTried(error))
   }
 
   #reserveTried(error: EngineError | undefined): void {

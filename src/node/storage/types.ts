@@ -154,9 +154,16 @@ export type WriteOperation =
       /** The earliest expiry in this row and in the one it replaces, for the expiry index. Absent or 0 means never. */
       readonly endMs?: number
       readonly endBeforeMs?: number
+      /** The row that this replaces. Its size tells the engine when to compact. */
+      readonly before?: RowRead
     }
   /** Removes the row and its entries in both indexes. */
-  | { readonly type: 'drop'; readonly rowKey: Uint8Array; readonly endBeforeMs?: number }
+  | {
+      readonly type: 'drop'
+      readonly rowKey: Uint8Array
+      readonly endBeforeMs?: number
+      readonly before?: RowRead
+    }
   /** Rewrites an unreadable index row. */
   | { readonly type: 'index'; readonly rowKey: Uint8Array }
   /** A fallback's record, a hint or an entry of the expiry index; `undefined` removes. */
@@ -165,6 +172,8 @@ export type WriteOperation =
       readonly space: RecordSpace
       readonly key: Uint8Array
       readonly value: Uint8Array | undefined
+      /** The size of the record that this replaces, if it may be large. */
+      readonly replacedBytes?: number
     }
   /** The node's own small records, by name (1 to 64 ASCII characters); `undefined` removes. */
   | { readonly type: 'system'; readonly name: string; readonly value: Uint8Array | undefined }
@@ -254,7 +263,7 @@ export interface GuardStats {
   /** Keys that wait for a look-up. */
   queuedReads: number
   cacheBytes: number
-  /** As last measured; -1 before the first measurement. */
+  /** As last measured, less what is set aside for compaction; -1 before the first measurement. */
   freeBytes: number
 }
 

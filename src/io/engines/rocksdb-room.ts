@@ -1,0 +1,132 @@
+/**
+ * The disk space that RocksDB needs to compact.
+ *
+ * A compaction writes its new tables before it deletes the old ones. Row keys are hashes, so a small table of
+ * deletions overlaps all tables below it, and one compaction may rewrite the whole database, up to RocksDB's own limit.
+ * The binding has no option to make it smaller. So that much space is kept free: without it, RocksDB's own compactions
+ * fill the disk, and deleted rows cannot be removed.
+ */
+
+import { readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { limits } from '../../limits.js'
+import type { Space } from '../../ports/disk.js'
+import type { Completion } from '../../ports/engine.js'
+import { toCompletion } from '../files.js'
+import { DiskSpace } from '../space.js'
+import { toPromise } from './gate.js'
+
+export interface Table {
+  readonly number: number
+  readonly bytes: number
+  readonly firstKey: Buffer
+}
+
+export interface Room {
+  /** Free space, including the tables that a compaction is writing or about to delete. */
+  readonly freeBytes: number
+  /** Tables and memtables. A memtable takes about as much in the write-ahead log. */
+  readonly storedBytes: number
+  /** The most that one compaction writes. */
+  readonly compactionBytes: number
+}
+
+/** Reads a property of the database. Undefined while it is closed. */
+type Property = (name: string) => string | undefined
+
+export class RocksdbRoom {
+  readonly #directory: string
+  readonly #property: Property
+  readonly #disk: DiskSpace
+  #version: string | undefined
+  #tables: readonly Table[] = []
+
+  constructor(directory: string, property: Property) {
+    this.#directory = directory
+    this.#property = property
+    this.#disk = new DiskSpace(join(directory, 'CURRENT'), 0)
+  }
+
+  /** Call after an open, which starts RocksDB's version numbers again. */
+  opened(): void {
+    this.#version = undefined
+  }
+
+  /** The live tables. While the database is closed, those last seen. */
+  get tables(): readonly Table[] {
+    const version = this.#property('rocksdb.current-super-version-number')
+    if (version === undefined || version === this.#version) return this.#tables
+    this.#version = version
+    this.#tables = parseTables(this.#property('rocksdb.sstables') ?? '')
+    return this.#tables
+  }
+
+  async measure(): Promise<Room> {
+    const tables = this.tables
+    const passingBytes = await this.#passingBytes(tables)
+    const freeBytes = await toPromise<number>((done) => this.#disk.measure(done))
+    // A compaction has ended meanwhile, so its tables may have been counted twice.
+    if (tables !== this.tables) return this.measure()
+    const memtableBytes = Number(this.#property('rocksdb.cur-size-all-mem-tables') ?? 0)
+    const storedBytes = tables.reduce((sum, { bytes }) => sum + bytes, memtableBytes)
+    const compactionBytes = Math.min(storedBytes, limits.compactionBytes)
+    return { freeBytes: freeBytes + Math.min(passingBytes, compactionBytes), storedBytes, compactionBytes }
+  }
+
+  /** The size of the table files that are not live. */
+  async #passingBytes(tables: readonly Table[]): Promise<number> {
+    const live = new Set(tables.map(({ number }) => number))
+    // A process without a free file descriptor must still measure.
+    const names = await readdir(this.#directory).catch(() => [])
+    let bytes = 0
+    for (const name of names) {
+      if (!name.endsWith('.sst') || live.has(Number.parseInt(name, 10))) continue
+      // It may have been deleted since the listing.
+      bytes += (await stat(join(this.#directory, name)).catch(() => undefined))?.size ?? 0
+    }
+    return bytes
+  }
+}
+
+/** A line of `rocksdb.sstables`: ` 17:4096[1 .. 124]['64AB' seq:1, type:1 .. '73CD' seq:124, type:1](0)`. */
+const TABLE_LINE = /^ (\d+):(\d+)\[\d+ \.\. \d+\]\['([0-9A-F]*)'/gm
+
+function parseTables(text: string): Table[] {
+  return Array.from(text.matchAll(TABLE_LINE), ([, number, bytes, firstKey]) => ({
+    number: Number(number),
+    bytes: Number(bytes),
+    firstKey: Buffer.from(firstKey!, 'hex'),
+  }))
+}
+
+/** The disk's free space, with the part of it that RocksDB needs to compact. */
+export class RocksdbSpace implements Space {
+  compactionBytes = 0
+  readonly #room: RocksdbRoom
+  readonly #disk: DiskSpace
+
+  constructor(room: RocksdbRoom, disk: DiskSpace) {
+    this.#room = room
+    this.#disk = disk
+  }
+
+  get reserveBytes(): number {
+    return this.#disk.reserveBytes
+  }
+
+  measure(done: Completion<number>): void {
+    const measured = this.#room.measure().then(({ freeBytes, compactionBytes }) => {
+      this.compactionBytes = compactionBytes
+      return freeBytes
+    })
+    toCompletion(measured, done)
+  }
+
+  holdReserve(done: Completion<void>): void {
+    this.#disk.holdReserve(done)
+  }
+
+  releaseReserve(done: Completion<void>): void {
+    this.#disk.releaseReserve(done)
+  }
+}
