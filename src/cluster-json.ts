@@ -164,6 +164,61 @@ export interface ConditionJson {
   } | null
   /** The load of the main thread in the last ten minutes. */
   readonly busyPercent?: number | null
+  /** The kinds of clients' requests of which some have failed here in the last minute. */
+  readonly clients?: readonly ClientsJson[] | null
+  /** Members that answer this node's probes, but few of its requests. */
+  readonly unanswered?: readonly UnansweredJson[] | null
+  /** Members that have restarted in the last hour, as far as this node has seen. */
+  readonly restarts?: readonly RestartsJson[] | null
+  /** Losses of data that no operator has acknowledged. */
+  readonly losses?: readonly LossJson[] | null
+}
+
+export type RequestKind = 'read' | 'write'
+
+export interface ClientsJson {
+  readonly kind: RequestKind
+  /** All of this kind, served or not. */
+  readonly requests: number
+  /** The failed ones by error code, the most frequent first. */
+  readonly causes: readonly { readonly code: string; readonly requests: number }[]
+  readonly lastFailedSeconds: number
+  /** Requests served since the last failure. */
+  readonly servedSince: number
+}
+
+/** Reads and writes of replicas that were sent to one member in the last 20 seconds or so. */
+export interface UnansweredJson {
+  readonly id: string
+  readonly requests: number
+  readonly unanswered: number
+}
+
+export interface RestartsJson {
+  readonly id: string
+  readonly starts: number
+  /** The starts that followed no clean stop. */
+  readonly crashes: number
+  readonly lastSeconds: number
+}
+
+/** The removal of a member left `partitions` of `of` without any copy. */
+export interface LossJson {
+  readonly id: string
+  readonly name: string
+  readonly partitions: number
+  readonly of: number
+  readonly atMs: number
+}
+
+/** What removing or replacing a member costs. */
+export interface LossForecastJson {
+  /** The partitions of which it has the last copy, and the number of all. */
+  readonly partitions: number
+  readonly of: number
+  /** Partitions whose other copies are all on members that cannot be reached, and the names of those. */
+  readonly atRisk: number
+  readonly atRiskOn: readonly string[]
 }
 
 /** Requests for keys since the node started. */

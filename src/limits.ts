@@ -437,6 +437,14 @@ export const limits = {
   eventStreamPingMs: 15_000,
   /** Streams of the cluster's state. Each may hold one complete state unsent, megabytes in a large cluster. */
   clusterViewers: 256,
+  /** The doctor judges clients' requests over this time: long enough to run it after an error. Its text says "minute". */
+  clientOutcomesMs: 60_000,
+  /** Restarts count for this long, so that a crash every quarter of an hour shows. The doctor's text says "hour". */
+  restartsMs: 3_600_000,
+  /** Restarts kept for each member, far more than any alarm needs. */
+  restartsCounted: 100,
+  /** Acknowledgements of lost data that wait for the local disk. */
+  lossAcknowledgements: 64,
   /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
   /**

@@ -36,6 +36,8 @@ const database: Database = {
   nodeId: NODE_ID,
   requestLimit: 1000,
   admits: () => true,
+  answered: () => {},
+  acknowledgeLoss: () => {},
   retryAfterSeconds: () => 1,
   get: answerLater,
   write: (request: WriteRequest, done) => answerLater(request, done),

@@ -54,16 +54,44 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} has lost rows that it held'
+      - alert: RotundaDataLost
+        expr: max(rotunda_lost_partitions) > 0
+        labels: { severity: page }
+        annotations:
+          summary: 'the removal of a member left {{ $value }} partitions without any copy: restore a backup'
+      - alert: RotundaMemberKeepsStarting
+        expr: max by (member) (rotunda_member_crashes) >= 3 or max by (member) (rotunda_member_restarts) >= 6
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.member }} has started {{ $value }} times or more within an hour'
+      - alert: RotundaMemberUnresponsive
+        expr: max by (member) (max_over_time(rotunda_member_unresponsive[2m])) > 0
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.member }} answers probes, but not requests'
+      - alert: RotundaMostRequestsFail
+        expr: >-
+          sum by (instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[2m])) > 0
+          and on (instance, kind) (
+            sum by (instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[2m]))
+            > 0.5 * sum by (instance, kind) (rate(rotunda_client_requests_total[2m]))
+          )
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'most {{ $labels.kind }}s at {{ $labels.instance }} fail: {{ $labels.outcome }}'
       - alert: RotundaRequestsFail
         expr: >-
-          sum by (instance) (rate(rotunda_http_requests_total{operation!="health",status=~"5.."}[5m]))
-          > 0.01 * sum by (instance) (rate(rotunda_http_requests_total{operation!="health"}[5m]))
-          or sum by (instance) (rate(rotunda_websocket_requests_total{status=~"5.."}[5m]))
-          > 0.01 * sum by (instance) (rate(rotunda_websocket_requests_total[5m]))
+          sum by (instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[5m])) > 0
+          and on (instance, kind) (
+            sum by (instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[5m]))
+            > 0.01 * sum by (instance, kind) (rate(rotunda_client_requests_total[5m]))
+          )
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: 'more than 1 % of the requests to {{ $labels.instance }} fail'
+          summary: 'more than 1 % of the {{ $labels.kind }}s at {{ $labels.instance }} fail: {{ $labels.outcome }}'
       - alert: RotundaOverloaded
         expr: rate(rotunda_requests_shed_total[5m]) > 0 or rotunda_queue_delay_seconds > 0.012
         for: 10m

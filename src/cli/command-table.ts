@@ -445,6 +445,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
       'Its partitions get new owners, which are filled from the other replicas.',
+      'If it has the last copy of partitions, the command says so first, and on a terminal waits ten seconds for Ctrl-C.',
     ],
     examples: ['rotunda remove n3'],
     load: async () => (await import('./commands/membership.js')).removeMember,
@@ -462,6 +463,17 @@ const TABLE: readonly Command[] = [
     ],
     examples: ['rotunda replace n3 n4'],
     load: async () => (await import('./commands/membership.js')).replaceMember,
+  },
+  {
+    name: 'acknowledge-loss',
+    summary: 'End the reports of data that was lost by the removal of a member.',
+    operands: [MEMBER],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [
+      'MEMBER is the removed member that "rotunda doctor" names. This restores nothing: run "rotunda restore" first.',
+    ],
+    examples: ['rotunda acknowledge-loss n3'],
+    load: async () => (await import('./commands/membership.js')).acknowledgeLoss,
   },
   {
     name: 'weight',

@@ -3,8 +3,9 @@
  * once confirmed. Progress is shown by rebalance-panel.ts.
  */
 
-import type { ClusterJson } from '../cluster-json.js'
+import type { ClusterJson, LossForecastJson } from '../cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
+import { forecastText, lossText, wayBackText } from '../diagnostics/losses.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
 
@@ -18,6 +19,7 @@ interface Plan {
   }[]
   readonly movedPartitions: number
   readonly movedBytes: number | null
+  readonly loss?: LossForecastJson
   readonly members: readonly {
     readonly name: string
     readonly before: Share | null
@@ -128,8 +130,14 @@ function planOf({ kind }: Change, values: Values): Promise<Plan> {
 }
 
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
-async function make({ kind }: Change, values: Values): Promise<void> {
-  await ask(`v1/cluster/${kind}`, { method: 'POST', body: JSON.stringify(values) })
+async function make({ kind }: Change, values: Values): Promise<Shown> {
+  const request = { method: 'POST', body: JSON.stringify(values) } as const
+  const { loss } = await ask<Pick<Plan, 'loss'>>(`v1/cluster/${kind}`, request)
+  const name = `${values.member}`
+  if (loss !== undefined && loss.partitions > 0)
+    return { is: 'told', mood: 'refused', text: `${lossText({ name, ...loss })}. ${wayBackText(name)}` }
+  const text = 'Recorded. What moves because of it is shown above, for as long as it takes.'
+  return { is: 'told', mood: 'done', text }
 }
 
 type Shown =
@@ -188,6 +196,8 @@ export class ChangesPanel {
     const { change, values, plan } = shown
     const text = change.elsewhere?.(values, peersOf(cluster))
     return [
+      plan.loss !== undefined &&
+        html('p', { class: 'refused' }, html('strong', {}, forecastText(`${values.member}`, plan.loss))),
       html('p', {}, html('strong', {}, moved(plan))),
       plan.moving > 0 &&
         html(
@@ -230,12 +240,7 @@ export class ChangesPanel {
   async #make(change: Change, values: Values): Promise<void> {
     this.#show({ is: 'told', mood: 'note', text: 'Having it recorded …' })
     await make(change, values).then(
-      () =>
-        this.#show({
-          is: 'told',
-          mood: 'done',
-          text: 'Recorded. What moves because of it is shown above, for as long as it takes.',
-        }),
+      (shown) => this.#show(shown),
       (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),
     )
   }
@@ -307,7 +312,7 @@ function peersOf({ members }: ClusterJson): string {
 function moved({ movedPartitions, movedBytes }: Plan): string {
   if (movedPartitions === 0) return 'No partition moves.'
   const bytes = movedBytes === null ? '' : `, about ${bytesText(movedBytes)}`
-  return `${count(movedPartitions, 'copy').replace(/copys$/, 'copies')} of partitions move${movedPartitions === 1 ? 's' : ''}${bytes}. Clients go on meanwhile.`
+  return `${count(movedPartitions, 'copy').replace(/copys$/, 'copies')} of partitions move${movedPartitions === 1 ? 's' : ''}${bytes}. They move in the background.`
 }
 
 function shares({ members }: Plan): Node {

@@ -7,8 +7,8 @@ import { type Severity, verdictOf } from './verdict.js'
 const SIGNS = { well: '✓', soon: '!', now: '!' } as const
 const URGENCY = { now: 'Now', soon: 'Soon', later: 'Later' } as const
 
-export function healthPanel({ cluster, ring, findings }: Snapshot): Child[] {
-  const { mood, sentence: text, remedy, meaning, others } = verdictOf(cluster, ring, findings)
+export function healthPanel({ cluster, ring, findings, look }: Snapshot): Child[] {
+  const { mood, sentence: text, remedy, meaning, others } = verdictOf(cluster, ring, findings, look)
   return [
     sentence({
       mood,

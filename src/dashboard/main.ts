@@ -127,7 +127,7 @@ function overview(seen: Snapshot): Child[] {
   ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, keysPanel.partition)
   return [
     html('div', { id: 'verdict' }, seen.isLost ? lost(seen) : healthPanel(seen), bucketsPanel.notice()),
-    rebalancePanel(hosts.cluster, seen.arrived),
+    rebalancePanel(hosts.cluster, seen),
     html(
       'section',
       { id: 'ring', class: 'card', 'aria-label': 'Members' },

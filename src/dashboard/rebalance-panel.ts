@@ -4,11 +4,11 @@
  */
 
 import type { ClusterJson } from '../cluster-json.js'
-import { barText, shareMoved } from '../diagnostics/rebalance.js'
+import { barText, blockingDisks, shareMoved } from '../diagnostics/rebalance.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
 
-export function rebalancePanel({ move, members }: ClusterJson, arrived: Snapshot['arrived']): Child {
+export function rebalancePanel({ move, members }: ClusterJson, { arrived, look }: Snapshot): Child {
   if (move == null) return undefined
   const share = shareMoved(move, arrived)
   return html(
@@ -22,6 +22,10 @@ export function rebalancePanel({ move, members }: ClusterJson, arrived: Snapshot
       'aria-label': 'Partitions that have arrived',
     }),
     html('p', {}, barText(move, arrived)),
+    look &&
+      blockingDisks(look).map(({ name, trouble }) =>
+        html('p', { class: 'refused' }, `The disk of ${name} ${trouble}: transfers that need it wait.`),
+      ),
   )
 }
 

@@ -4,6 +4,10 @@ import type { ClusterJson, RingJson } from '../cluster-json.js'
 import { hostName } from '../core-names.js'
 import { count } from '../diagnostics/amounts.js'
 import type { Finding } from '../diagnostics/finding.js'
+import { joinNames } from '../diagnostics/members.js'
+import { blockingDisks } from '../diagnostics/rebalance.js'
+import { failedRequests } from '../diagnostics/requests.js'
+import type { Survey, SurveyedMember } from '../diagnostics/survey.js'
 
 export type Severity = 'well' | 'soon' | 'now'
 
@@ -18,8 +22,13 @@ export interface Verdict {
   readonly others: readonly Finding[]
 }
 
-export function verdictOf(cluster: ClusterJson, ring: RingJson, findings: readonly Finding[]): Verdict {
-  const meaning = meaningOf(cluster, ring)
+export function verdictOf(
+  cluster: ClusterJson,
+  ring: RingJson,
+  findings: readonly Finding[],
+  survey?: Survey,
+): Verdict {
+  const meaning = meaningOf(cluster, ring, survey)
   for (const mood of ['now', 'soon'] as const) {
     const [first, ...more] = findings.filter(({ urgency }) => urgency === mood)
     if (first === undefined) continue
@@ -51,8 +60,12 @@ function inWords(number: number): string {
   return WORDS[number] ?? `${number}`
 }
 
-/** The effect on clients, judged by which members this node can reach. */
-function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions }: RingJson): string {
+/** The effect on clients. What they get, or would get, comes before the copies that this node can reach. */
+function meaningOf(
+  { n, r, w, members }: ClusterJson,
+  { members: owners, partitions }: RingJson,
+  survey: Survey | undefined,
+): string {
   if (n === 0) return 'It serves nobody until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)
@@ -60,6 +73,12 @@ function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions
   const reached = hosts(owners.filter((_, index) => there[index]))
   if (reached < r)
     return `Reads and writes are refused: ${reached} of ${count(hosts(owners), 'member')} can be reached, and ${r} are needed.`
+  const blocked = survey === undefined ? [] : blockingDisks(survey).map(({ name }) => name)
+  const storing = hosts(owners.filter(({ name }, index) => there[index] && !blocked.includes(hostName(name))))
+  if (storing < w)
+    return `Writes are refused: ${storing} of ${count(hosts(owners), 'member')} can store them, and a write needs ${w}.`
+  const trouble = survey && troubleOf(survey)
+  if (trouble !== undefined) return trouble
   const copies = partitions.map((indices) => indices.filter((index) => there[index]).length)
   const least = Math.min(...copies)
   if (least >= n)
@@ -67,4 +86,28 @@ function meaningOf({ n, r, members }: ClusterJson, { members: owners, partitions
   if (least >= r) return `Clients go on: each key has at least ${least} of its ${n} copies within reach.`
   const few = copies.filter((number) => number < r).length
   return `Clients go on, thanks to fallbacks (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write until their owners are back.`
+}
+
+/** What the members report that rules out good news for clients. */
+function troubleOf(survey: Survey): string | undefined {
+  const failing = failedRequests(survey).filter(({ isOver }) => !isOver)
+  const kinds = (['read', 'write'] as const).flatMap((kind) => {
+    const names = failing.filter((one) => one.kind === kind).map(({ name }) => name)
+    return names.length === 0 ? [] : `${kind}s fail at ${joinNames(names)}`
+  })
+  if (kinds.length > 0) return `Clients get errors: ${kinds.join('; ')}.`
+  // A member whose only trouble is its disk passes writes on to the others.
+  const unready = hostsOf(survey, ({ report }) => {
+    const { reasons = [], storage } = report?.condition ?? {}
+    return reasons.length > 0 && storage?.state === 'open' && storage.stalledSeconds === 0
+  })
+  if (unready.length > 0) return `Clients of ${joinNames(unready)} are refused or kept waiting.`
+  const silent = hostsOf(survey, ({ liveness, report }) => liveness === 'up' && report === undefined)
+  if (silent.length > 0) return `It is not known what the clients of ${joinNames(silent)} get.`
+  const hasLoss = survey.members.some(({ report }) => report?.condition?.losses?.length)
+  return hasLoss ? 'Clients are served, but do not find the lost keys.' : undefined
+}
+
+function hostsOf({ members }: Survey, isMeant: (member: SurveyedMember) => boolean): readonly string[] {
+  return [...new Set(members.filter(isMeant).map(({ name }) => hostName(name)))]
 }

@@ -12,6 +12,7 @@ import {
   secrets,
 } from './configuration.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
+import { lostData } from './losses.js'
 import { joinNames } from './members.js'
 import {
   away,
@@ -22,6 +23,7 @@ import {
   unableToServe,
   unknown,
 } from './reachability.js'
+import { failingClients, unansweredRequests } from './requests.js'
 import {
   certificates,
   clientAuthorities,
@@ -32,12 +34,16 @@ import {
   openFiles,
   processor,
 } from './resources.js'
+import { restartLoops } from './restarts.js'
 import type { Survey } from './survey.js'
 
 /** Keyed by topic, as the "All is well" line prints it. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   members: [network, secrets, unableToServe, clusters, away, cutOff, pendingJoins, unknown],
+  restarts: [restartLoops],
   disks: [freeSpace, disk],
+  requests: [unansweredRequests, failingClients],
+  'lost data': [lostData],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],

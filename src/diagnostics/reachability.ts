@@ -5,6 +5,7 @@ import { hostName, isCoreName } from '../core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
 import { joinNames } from './members.js'
+import { PROBES_ONLY_REMEDY } from './requests.js'
 import type { Survey, SurveyedMember } from './survey.js'
 import { supportsMemberProxy } from './survey.js'
 
@@ -177,12 +178,23 @@ function missingReports({ members }: Survey): readonly Finding[] {
     (member) => member.liveness === 'up' && member.report === undefined && !isOlder(member),
   )
   const older = members.filter(isOlder).map(({ name }) => name)
-  const findings: Finding[] = silent.map((member) => ({
-    urgency: 'soon',
-    members: [member.name],
-    problem: `${member.name} is up, but did not say how it is: its disk, clock and memory are not known`,
-    remedy: `Ask it itself: rotunda doctor --url ${urlOf(member)}`,
-  }))
+  // A node that is starting or stopping passes no question on, so the silence proves nothing.
+  const wasAsked =
+    members.find(({ liveness }) => liveness === 'self')?.report?.condition?.reasons.length === 0
+  const findings = silent.map((member): Finding => {
+    const found = {
+      members: [member.name],
+      problem: `${member.name} is up, but did not say how it is: its disk, clock and memory are not known`,
+    }
+    const askIt = `Ask it itself: rotunda doctor --url ${urlOf(member)}`
+    return wasAsked
+      ? {
+          urgency: 'now',
+          ...found,
+          remedy: `It answers probes, so its requests may fail unseen. ${PROBES_ONLY_REMEDY}. ${askIt}`,
+        }
+      : { urgency: 'soon', ...found, remedy: askIt }
+  })
   if (older.length > 0)
     findings.push({
       urgency: 'later',

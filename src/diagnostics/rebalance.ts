@@ -1,6 +1,9 @@
 /** Measures the progress of a rebalance, and formats it for `rotunda status` and progress bars. */
 import type { MoveJson } from '../cluster-json.js'
 import { bytesText, count, duration } from './amounts.js'
+import { processesByHost } from './members.js'
+import { diskTrouble } from './resources.js'
+import type { Survey } from './survey.js'
 
 /** The rate is averaged over this window, once the samples span `MIN_WINDOW_MS`. */
 const WINDOW_MS = 10_000
@@ -82,6 +85,24 @@ function blockerLines({ waitsFor }: MoveJson): string[] {
     return `${what}${task === 'receive' ? '' : ' and has to transfer them'}: start it, or ask "rotunda doctor"`
   })
   return away.length > NAMED ? [...lines, `… and for ${away.length - NAMED} more`] : lines
+}
+
+/** The members whose disks take no rows. They answer probes, so `waitsFor` takes them to be at work. */
+export function blockingDisks({ members }: Survey): readonly { name: string; trouble: string }[] {
+  return processesByHost(members).flatMap((host) => {
+    const [trouble] = host.flatMap(
+      ({ report }) => (report?.condition && diskTrouble(report.condition.storage)) ?? [],
+    )
+    return trouble === undefined ? [] : { name: host[0].name, trouble }
+  })
+}
+
+/** One line for each such disk. */
+export function diskLines(survey: Survey): string[] {
+  return blockingDisks(survey).map(
+    ({ name, trouble }) =>
+      `the disk of ${name} ${trouble}: transfers that need it wait; ask "rotunda doctor"`,
+  )
 }
 
 /** Uses bytes if they are known. Stays below 1, because the rebalance ends only when no partition moves. */

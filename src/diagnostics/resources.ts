@@ -132,6 +132,13 @@ function isFull({ freeBytes, floorBytes }: ConditionJson['storage']): boolean {
   return freeBytes !== null && freeBytes < floorBytes
 }
 
+/** Why a disk takes no rows now, as the end of a sentence on it. Undefined if it takes them. */
+export function diskTrouble(storage: ConditionJson['storage']): string | undefined {
+  if (storage.stalledSeconds > 0) return `has not finished a write for ${duration(storage.stalledSeconds)}`
+  if (isFull(storage)) return 'is full'
+  return storage.state === 'open' ? undefined : `takes no writes (the storage is ${storage.state})`
+}
+
 function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storage']): number {
   if (freeBytes === null || shrinking === null || shrinking.bytes === 0) return Number.POSITIVE_INFINITY
   return ((freeBytes - floorBytes) * shrinking.seconds) / shrinking.bytes
@@ -154,7 +161,7 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
     return {
       urgency: 'now',
       problem: `${name}'s disk has not finished a write for ${duration(stalledSeconds)}`,
-      remedy: 'Look at the disk and at what else writes to it; other members take the writes meanwhile',
+      remedy: 'Look at the disk and at what else writes to it; no partition moves to or from it meanwhile',
     }
   if (tablesDamaged > 0)
     return {

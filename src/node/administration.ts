@@ -2,6 +2,7 @@
  * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
  * requests.ts, failures are values and `done` is called once.
  */
+import type { LossForecastJson } from '../cluster-json.js'
 import type { Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
@@ -114,6 +115,8 @@ export interface Planned {
   readonly members: readonly PlannedShare[]
   /** Partitions that this node holds and knows the size of. Their mean is used for the others. */
   readonly known: number
+  /** Set for a removal or replacement that leaves partitions without a copy within reach. */
+  readonly loss?: LossForecastJson | undefined
 }
 
 export interface Changed {
@@ -123,6 +126,18 @@ export interface Changed {
   /** The new Q and N. N may exceed the number of members. */
   readonly partitions: number
   readonly copies: number
+  /** As in `Planned`. */
+  readonly loss?: LossForecastJson | undefined
+}
+
+export interface LossAcknowledgement {
+  /** The name or id of the member whose removal lost the data. */
+  readonly member: string
+  readonly deadlineMs: number
+}
+
+export interface LossAcknowledged {
+  readonly status: 'ok'
 }
 
 /** `member` is an id. */
@@ -231,6 +246,8 @@ export interface Administration {
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void
   /** Records an operator's change. */
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void
+  /** Ends the reports of a loss of data, on all members. */
+  acknowledgeLoss(request: LossAcknowledgement, done: (outcome: LossAcknowledged | Failure) => void): void
   /** Computes what a change would move, without recording it. */
   plan(request: PlanRequest): Planned | Failure
   cluster(): ClusterView

@@ -2,8 +2,9 @@
 import { limits } from '../limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
+import { presentMembers } from '../protocol/membership/state.js'
 import type { Measurements } from './administration.js'
-import type { Series } from './metrics.js'
+import type { MetricName, Series } from './metrics.js'
 import type { RunningNode } from './running.js'
 import { SLICE_KINDS } from './slices.js'
 import type { StorageGuard } from './storage/index.js'
@@ -94,7 +95,29 @@ export function measurements(
   entropyMeasurements(running, out)
   gcMeasurements(running, out)
   watchMeasurements(running, out)
+  healthMeasurements(running, out)
   return out
+}
+
+function healthMeasurements(running: RunningNode, out: Map<Series, number>): void {
+  const { clientOutcomes, replicaAnswers, restarts, losses, membership } = running
+  for (const [kind, outcome, requests] of clientOutcomes.totals)
+    out.set(`client_requests_total{kind="${kind}",outcome="${outcome}"}`, requests)
+  const names = new Map(presentMembers(membership.state).map(({ id, name }) => [id, name]))
+  const ofMember = (metric: MetricName, id: string, value: number) => {
+    const name = names.get(id)?.replace(/[",{}]/g, '_')
+    if (name !== undefined) out.set(`${metric}{member="${name}"}`, value)
+  }
+  // The node's own series are always there, so that dashboards find the metrics.
+  for (const metric of ['member_unresponsive', 'member_restarts', 'member_crashes'] as const)
+    ofMember(metric, membership.self, 0)
+  for (const { id } of replicaAnswers.unanswered) ofMember('member_unresponsive', id, 1)
+  for (const { id, starts, crashes } of restarts.recent) {
+    ofMember('member_restarts', id, starts)
+    ofMember('member_crashes', id, crashes)
+  }
+  const lost = losses.open.reduce((sum, { partitions }) => sum + partitions, 0)
+  out.set('lost_partitions', lost)
 }
 
 function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): void {

@@ -1,4 +1,6 @@
 /** A node's life cycle (start, join, stop) and its entry points for the server. */
+import type { RequestKind } from '../cluster-json.js'
+import type { ErrorCode } from '../errors.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import { limits } from '../limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
@@ -16,6 +18,8 @@ import type {
   CopyRequest,
   Explained,
   ExplainRequest,
+  LossAcknowledged,
+  LossAcknowledgement,
   Measurements,
   Planned,
   PlanRequest,
@@ -193,6 +197,12 @@ export class RotundaNode implements Database {
     return this.#running?.requests.admission.retryAfterSeconds() ?? 1
   }
 
+  /** Refusals during a start or stop are part of a planned restart. `health` reports a node that stays unready. */
+  answered(kind: RequestKind, error: ErrorCode | undefined): void {
+    if (error === 'NOT_READY' && this.#serving() === undefined) return
+    this.#running?.clientOutcomes.count(kind, error)
+  }
+
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
@@ -296,7 +306,22 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.membershipService.changes.record(request, done)
+    running.membershipService.changes.record(request, (outcome) => done(this.#namingStalledDisk(outcome)))
+  }
+
+  #namingStalledDisk(outcome: Changed | Failure): Changed | Failure {
+    const seconds = Math.round(this.#guard.stalledMs / 1_000)
+    if (outcome.status === 'ok' || seconds === 0 || !/^(TIMEOUT|NOT_READY)$/.test(outcome.code))
+      return outcome
+    const disk = `The disk of ${this.#options.name} has not finished a write for ${seconds} s.`
+    return { ...outcome, message: `${outcome.message} ${disk}` }
+  }
+
+  acknowledgeLoss(request: LossAcknowledgement, done: (outcome: LossAcknowledged | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.losses.acknowledge(request, done)
   }
 
   plan(request: PlanRequest): Planned | Failure {

@@ -91,6 +91,8 @@ export interface NodeOptions {
   readonly reapHistory?: boolean
   /** Stores API tokens and shares them with other members. Default: false. */
   readonly tokens?: boolean
+  /** Keeps records of its own restarts and of lost partitions, for the doctor. Default: false. */
+  readonly keepsIncidents?: boolean
   /** Reads the change log that a clean stop has saved, so that watches need no restart. Default: false. */
   readonly resumesChangeLog?: boolean
   /** Memory for the keys of recent commits. Default `limits.changeLogBytes`. */
@@ -159,6 +161,7 @@ export type RunningOptions = Pick<
   | 'prunableAfterMs'
   | 'speaks'
   | 'tokens'
+  | 'keepsIncidents'
   | 'changeLogBytes'
   | 'watchQueueKeys'
   | 'watchPageKeys'

@@ -1,5 +1,5 @@
 /** The node's system records in its database, such as identity, membership and rebuild progress. */
-import { ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
+import { asFlag, ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
 
 export const RECORDS = {
   identity: 'identity',
@@ -18,6 +18,10 @@ export const RECORDS = {
   tokens: 'tokens',
   /** The end of the change log, for watches. Written at a clean stop. Earlier builds ignore it. */
   changeLog: 'changes',
+  /** This node's recent restarts. Earlier builds ignore it. */
+  restarts: 'restarts',
+  /** Partitions that removals left without a copy. Earlier builds ignore it. */
+  losses: 'losses',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const
@@ -75,4 +79,49 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
   if (storage < 1) throw new WireError('there is no such storage version')
   reader.end()
   return { ...identity, storage }
+}
+
+export interface Restart {
+  /** Wall time. */
+  readonly atMs: number
+  /** The stop before it was not clean. */
+  readonly crashed: boolean
+}
+
+const RESTART_BYTES = 8 + 1
+
+export function encodeRestarts(restarts: readonly Restart[]): Uint8Array {
+  const writer = new ByteWriter(128)
+  writer.u8(1)
+  writer.u32(restarts.length)
+  for (const { atMs, crashed } of restarts) {
+    writer.u53(atMs)
+    writer.u8(crashed ? 1 : 0)
+  }
+  return writer.take()
+}
+
+/** Throws WireError for any invalid input. */
+export function decodeRestarts(bytes: Uint8Array): readonly Restart[] {
+  const reader = new ByteReader(bytes)
+  if (reader.u8() !== 1) throw new WireError('the version of the restarts is unknown')
+  const restarts = Array.from({ length: reader.count(RESTART_BYTES) }, () => {
+    return { atMs: reader.u53(), crashed: asFlag(reader.u8()) }
+  })
+  reader.end()
+  return restarts
+}
+
+/** Decodes a record that the node can do without, because peers know it too. A missing or damaged one is empty. */
+export function listIn<Item>(
+  bytes: Uint8Array | 'unreadable' | undefined,
+  decode: (bytes: Uint8Array) => readonly Item[],
+): readonly Item[] {
+  if (bytes === undefined || bytes === 'unreadable') return []
+  try {
+    return decode(bytes)
+  } catch (error) {
+    if (error instanceof WireError) return []
+    throw error
+  }
 }

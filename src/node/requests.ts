@@ -4,7 +4,8 @@
  * never exceptions. `done` is called exactly once, possibly before the call returns.
  */
 
-import type { Failure } from '../errors.js'
+import type { RequestKind } from '../cluster-json.js'
+import type { ErrorCode, Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { BucketRange, KeyRange } from '../wire/messages.js'
 import type { Administration } from './administration.js'
@@ -157,6 +158,8 @@ export interface DataRequests {
   admits(inProgress: number): boolean
   /** The Retry-After for a refused client. It varies, so that clients do not return together. */
   retryAfterSeconds(): number
+  /** Notes the answer to a client's request for keys, also of one that the server refused by itself. */
+  answered(kind: RequestKind, error: ErrorCode | undefined): void
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void

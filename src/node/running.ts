@@ -7,12 +7,17 @@ import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
+import type { Message } from '../wire/messages.js'
 import { WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
+import { ClientOutcomes } from './health/client-outcomes.js'
+import { ReplicaAnswers } from './health/replica-answers.js'
+import { Restarts } from './health/restarts.js'
 import { HintReplay } from './hints/hint-replay.js'
 import { BucketSettings } from './membership/bucket-settings.js'
+import { LossRegister } from './membership/loss-register.js'
 import { MembershipService, StartupMembers } from './membership/membership-service.js'
 import { PeerMonitor, Peers } from './membership/peers.js'
 import { TokenService } from './membership/tokens.js'
@@ -70,6 +75,10 @@ export class RunningNode implements NodeServices {
   readonly watchReads: QuorumReads
   readonly watches: Watches
   readonly trends = new Trends(this)
+  readonly clientOutcomes: ClientOutcomes
+  readonly replicaAnswers = new ReplicaAnswers(this.peers)
+  readonly restarts: Restarts
+  readonly losses: LossRegister
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
   readonly #guard: StorageGuard
@@ -154,6 +163,17 @@ export class RunningNode implements NodeServices {
     this.tokens = options.tokens
       ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
       : undefined
+    this.clientOutcomes = new ClientOutcomes(clock)
+    this.restarts = new Restarts({ clock, membership, guard })
+    const send = (to: string, message: Message) => {
+      outbox.post(to, 'control', message)
+      wake()
+    }
+    this.losses = new LossRegister({ log, guard, membership, peers, send, wireWith })
+    if (options.keepsIncidents) {
+      this.restarts.recordStart(started.report)
+      this.losses.load()
+    }
     const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
     this.prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
     const hintReplay = new HintReplay({
@@ -276,6 +296,10 @@ export class RunningNode implements NodeServices {
       this.bucketNames,
       this.buckets,
       ...(this.tokens === undefined ? [] : [this.tokens]),
+      this.clientOutcomes,
+      this.replicaAnswers,
+      this.restarts,
+      this.losses,
       memberProxy,
       membershipService,
       this.prunable,
@@ -315,6 +339,7 @@ export class RunningNode implements NodeServices {
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens?.tick(Number.POSITIVE_INFINITY)
+    this.losses.tick(Number.POSITIVE_INFINITY)
     this.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()
   }

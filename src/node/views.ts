@@ -268,5 +268,9 @@ export function conditionOf(deps: ConditionDeps): Condition {
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
     means: ports.host?.resources(),
     busyPercent: trends.busy.percent,
+    clients: running.clientOutcomes.failing,
+    unanswered: running.replicaAnswers.unanswered,
+    restarts: running.restarts.recent,
+    losses: running.losses.open,
   }
 }

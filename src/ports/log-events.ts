@@ -33,6 +33,7 @@ export const LOG_EVENTS = {
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
   'must-stop': 'this node cannot go on and must stop',
+  'partitions-lost': 'the removal of a member left partitions without any copy: restore a backup',
   'peer-answers-again': 'a suspected member answers again',
   'peer-down': 'the connection to a member was closed',
   'peer-refused': 'a connection from another node was refused',

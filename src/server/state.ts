@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
-import type { RotundaError } from '../errors.js'
+import type { ErrorCode, RotundaError } from '../errors.js'
 import { limits } from '../limits.js'
 import type { Database } from '../node/requests.js'
 import type { Audit } from '../ports/audit.js'
@@ -13,7 +13,7 @@ import type { Random } from '../ports/random.js'
 import { setTimeout } from '../real-timers.js'
 import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
-import { type MetricFamily, RequestMetrics } from './request-metrics.js'
+import { type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 
 const ROOM_RETRY_MS = 20
@@ -173,6 +173,13 @@ export class ServerState {
     const retries = [...this.#awaitingRoom]
     this.#awaitingRoom.clear()
     for (const retry of retries) retry()
+  }
+
+  /** Tells the node what a client got. Only requests for keys count. */
+  noteOutcome(operation: Operation, error: ErrorCode | undefined): void {
+    if (operation === 'get' || operation === 'list') this.database.answered('read', error)
+    else if (operation === 'put' || operation === 'delete' || operation === 'touch' || operation === 'clear')
+      this.database.answered('write', error)
   }
 
   /** Adds the listen address to the allowed hosts. */

@@ -135,6 +135,13 @@ export interface TokensKnown {
   readonly tokens: Uint8Array
 }
 
+/** All records of partitions that removals left without a copy. Wire version 11. */
+export interface LossesKnown {
+  readonly type: 'lossesKnown'
+  readonly id: number
+  readonly losses: Uint8Array
+}
+
 export type MembershipMessage =
   | GossipDigest
   | GossipState
@@ -149,6 +156,7 @@ export type MembershipMessage =
   | TokensDigest
   | TokensProposed
   | TokensKnown
+  | LossesKnown
 
 const TEXT_BYTES = 1024
 const PREPARED = ['ready', 'busy', 'data', 'stale'] as const
@@ -164,6 +172,9 @@ export function encodeMembership(writer: ByteWriter, message: MembershipMessage)
       return
     case 'tokensProposed':
       writer.raw(message.tokens)
+      return
+    case 'lossesKnown':
+      writer.raw(message.losses)
       return
     case 'tokensKnown':
       writer.u8(message.asks ? 1 : 0)
@@ -213,6 +224,8 @@ export function decodeMembership(
       return { type, id, digest: body.raw(16) }
     case 'tokensProposed':
       return { type, id, tokens: readRest(body) }
+    case 'lossesKnown':
+      return { type, id, losses: readRest(body) }
     case 'tokensKnown':
       return { type, id, asks: asFlag(body.u8()), tokens: readRest(body) }
     case 'gossipState':

@@ -105,6 +105,7 @@ const MESSAGE_NUMBERS = {
   watchScan: 96,
   watchRows: 97,
   removalAsk: 100,
+  lossesKnown: 110,
 } as const
 export type MessageType = keyof typeof MESSAGE_NUMBERS
 
@@ -303,6 +304,7 @@ function encodeBody(writer: ByteWriter, message: Message): void {
     case 'tokensDigest':
     case 'tokensProposed':
     case 'tokensKnown':
+    case 'lossesKnown':
     case 'gossipState':
     case 'joinRequest':
     case 'joinAnswer':
@@ -418,6 +420,7 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
     case 'tokensDigest':
     case 'tokensProposed':
     case 'tokensKnown':
+    case 'lossesKnown':
     case 'gossipState':
     case 'joinRequest':
     case 'joinAnswer':

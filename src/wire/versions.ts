@@ -33,6 +33,7 @@ export interface SupportedVersions {
  * - 10: watches (messages 90 to 97). Cluster-wide.
  * - 11: clones and split clusters are told apart from members. Pairwise.
  *   Expired values are removed from hints too, and while a member is away (message 100). Cluster-wide.
+ *   Losses of data by removals are told (message 110). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 11 }, storage: { min: 1, max: 1 } }
 
@@ -75,6 +76,9 @@ export const WIRE_OF_WATCHES = 10
 
 /** From this wire version on expired values are removed from hints too, and while a member is away. */
 export const WIRE_OF_REMOVALS = 11
+
+/** From this wire version on members tell each other of partitions that a removal left without a copy. */
+export const WIRE_OF_LOSSES = 11
 
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

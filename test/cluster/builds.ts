@@ -78,6 +78,14 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   ],
   /** Before members reported their health. */
   unconditioned: [{ file: 'src/node/views.js', find: 'return condition();', replace: 'return undefined;' }],
+  /** Behind a link that drops large packets: probes pass, and values do not. */
+  'small-frames': [
+    {
+      file: 'src/node/running.js',
+      find: 'this.counts.framesIn++;',
+      replace: 'if (bytes.length > 20_000) return;',
+    },
+  ],
   /** On a host whose clock is a minute ahead. */
   hurried: [{ file: 'src/io/clock.js', find: 'Date.now()', replace: 'Date.now() + 60_000' }],
   /** With a storage version of its own beside the present one. */

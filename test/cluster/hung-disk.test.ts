@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../src/limits.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
+import { rotunda } from './run.js'
 import { TestNode } from './test-node.js'
 import { canTrace, Tracer } from './tracer.js'
 import { until } from './until.js'
@@ -96,6 +97,20 @@ underTracer(
     }
   },
 )
+
+underTracer('a leave that waits for a hung disk names it', async (t) => {
+  const cluster = await TestCluster.start(t)
+  const [n1, , n3] = cluster.nodes as [TestNode, TestNode, TestNode]
+  for (let i = 0; i < 10; i++) await http('PUT', kv(n1.url, 'b', `k${i}`), { body: 'v' })
+  const tracer = await Tracer.slowSyncs(n3.pid, 120_000)
+  t.teardown(() => tracer.abandon())
+  const named = /the disk of n3 has not finished a write for \d+ s/i
+  const left = await rotunda(['leave', 'n3', '--wait', '--url', n1.url], {
+    signalWhen: (said) => named.test(said) && 'SIGINT',
+  })
+  t.regex(`${left.stdout}`, named)
+  t.regex((await rotunda(['weight', 'n1', '2', '--url', n3.url])).stderr, named)
+})
 
 /** More than a node's I/O threads. */
 const ALL_THREADS = 64

@@ -62,3 +62,9 @@ withPromtool('Prometheus takes the rules (needs promtool)', (t) => {
   const { status, stdout, stderr } = spawnSync('promtool', ['check', 'rules', file], { encoding: 'utf8' })
   t.is(status, 0, stdout + stderr)
 })
+
+withPromtool('the alerts fire for what clients get, and not for a rolling restart (needs promtool)', (t) => {
+  const file = fileURLToPath(new URL('test/conformance/alert-cases.yml', root))
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })
+  t.is(status, 0, stdout + stderr)
+})

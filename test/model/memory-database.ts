@@ -250,6 +250,12 @@ export class MemoryDatabase implements Database {
     }
   }
 
+  answered(): void {}
+
+  acknowledgeLoss(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
+    setImmediate(() => done({ status: 'ok' }))
+  }
+
   cluster(): ClusterView {
     const { n } = this
     const member = {

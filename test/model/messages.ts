@@ -151,6 +151,7 @@ export const message = fc.oneof(
   of('tokensDigest', { digest: bytes(16, 16) }),
   of('tokensProposed', { tokens: bytes(200) }),
   of('tokensKnown', { asks: fc.boolean(), tokens: bytes(200) }),
+  of('lossesKnown', { losses: bytes(200) }),
   of('birth', {
     word: fc.constantFrom('ask' as const, 'yes' as const, 'no' as const, 'withdrawn' as const),
     place: fc.nat(0xffff),

@@ -3,6 +3,7 @@ import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
 import { verdictOf } from '../../src/dashboard/verdict.js'
 import type { Finding } from '../../src/diagnostics/finding.js'
+import type { Survey } from '../../src/diagnostics/survey.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */
 function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
@@ -15,7 +16,13 @@ function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
   const partitions = up.map((_, first) =>
     Array.from({ length: n }, (_each, rank) => (first + rank) % up.length),
   )
-  const cluster = { members, n, r: Math.floor(n / 2) + 1, q: up.length } as unknown as ClusterJson
+  const cluster = {
+    members,
+    n,
+    r: Math.floor(n / 2) + 1,
+    w: Math.floor(n / 2) + 1,
+    q: up.length,
+  } as unknown as ClusterJson
   return [cluster, { members, partitions, q: up.length, n, ringDigest: '' }]
 }
 
@@ -72,4 +79,27 @@ test('what it means for clients', (t) => {
   )
   t.regex(meaning([true, true, true, true, false, false], 3), /in 2 of 6 partitions a read may miss/)
   t.is(meaning([true], 1), 'There is one copy of each key.')
+})
+
+test('it has no good news for clients while their requests fail, or would', (t) => {
+  const storage = { state: 'open', stalledSeconds: 0, freeBytes: 9, floorBytes: 1 }
+  /** n2 is away, n0 is well, and n1 has this condition. */
+  const meaning = (condition: object | undefined) => {
+    const [cluster, ring] = seen([true, true, false], 3)
+    const reports = [{}, condition].map((own) => own && { condition: { reasons: [], storage, ...own } })
+    const members = cluster.members.map((member, index) => ({ ...member, report: reports[index] }))
+    return verdictOf(cluster, ring, [], { asked: 'n0', members } as unknown as Survey).meaning
+  }
+  t.regex(meaning({}), /^Clients go on/)
+  for (const trouble of [{ freeBytes: 0 }, { stalledSeconds: 3 }, { state: 'fenced' }])
+    t.is(
+      meaning({ storage: { ...storage, ...trouble } }),
+      'Writes are refused: 1 of 3 members can store them, and a write needs 2.',
+    )
+  const causes = [{ code: 'QUORUM_UNMET', requests: 5 }]
+  const writes = { kind: 'write', requests: 9, causes, lastFailedSeconds: 0, servedSince: 0 }
+  t.is(meaning({ clients: [writes] }), 'Clients get errors: writes fail at n1.')
+  t.regex(meaning({ clients: [{ ...writes, lastFailedSeconds: 20, servedSince: 4 }] }), /^Clients go on/)
+  t.is(meaning({ reasons: ['a node is joining'] }), 'Clients of n1 are refused or kept waiting.')
+  t.is(meaning(undefined), 'It is not known what the clients of n1 get.')
 })

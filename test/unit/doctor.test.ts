@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { exposure } from '../../src/cli/startup/node-config.js'
-import type { ConditionJson, MemberJson } from '../../src/cluster-json.js'
+import type { ClientsJson, ConditionJson, MemberJson } from '../../src/cluster-json.js'
 import { antiEntropy, hints, tombstoneGc } from '../../src/diagnostics/background.js'
 import { findingsOf } from '../../src/diagnostics/checks.js'
 import {
@@ -15,6 +15,7 @@ import {
   refusedNodes,
 } from '../../src/diagnostics/configuration.js'
 import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../src/diagnostics/reachability.js'
+import { diskLines } from '../../src/diagnostics/rebalance.js'
 import {
   certificates,
   clientAuthorities,
@@ -84,6 +85,75 @@ const problems = (found: readonly { readonly problem: string }[]) => found.map((
 
 test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
+})
+
+const failing = (requests: number, failed: number, more: Partial<ClientsJson> = {}): ClientsJson => ({
+  ...{ kind: 'write', requests, causes: [{ code: 'TIMEOUT', requests: failed }] },
+  ...{ lastFailedSeconds: 0, servedSince: 0, ...more },
+})
+const urgencies = (seen: Survey) => findingsOf(seen).map(({ urgency, members }) => `${urgency} ${members}`)
+
+test('failures at clients are urgent while they last, and a few among many are none', (t) => {
+  const of = (clients: ClientsJson) => urgencies(survey(well('n1'), well('n2', { clients: [clients] })))
+  t.deepEqual(of(failing(1, 1)), ['now n2'])
+  t.deepEqual(of(failing(300, 3)), ['now n2'])
+  t.deepEqual(of(failing(301, 3)), [])
+  t.deepEqual(of(failing(10, 2)), [])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 30 })), ['now n2'])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 9, servedSince: 10 })), ['now n2'])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 10, servedSince: 10 })), ['later n2'])
+})
+
+test('the failures of a member are summed over its processes, by cause', (t) => {
+  const full = failing(9, 9, { causes: [{ code: 'STORAGE_FULL', requests: 9 }] })
+  const found = findingsOf(
+    survey(well('n1', { clients: [failing(8, 4)] }), {
+      ...well('n1/2', { clients: [full] }),
+      address: 'n1:7400',
+    }),
+  ).filter(({ urgency }) => urgency === 'now')
+  t.deepEqual(problems(found), [
+    '13 of 17 writes at n1 failed in the last minute: 9 refused for full disks (STORAGE_FULL), 4 timed out (TIMEOUT)',
+  ])
+  t.regex(found[0]!.remedy, /^Make room/)
+})
+
+test('a member that answers only probes is urgent, unless the asked node passes nothing on', (t) => {
+  const unanswered = [{ id: 'id-n3', requests: 10, unanswered: 9 }]
+  t.deepEqual(
+    problems(findingsOf(survey(well('n1', { unanswered }), well('n2', { unanswered }), well('n3')))),
+    ['n3 answers probes, but not requests: 18 of the last 20 from n1 and n2 got no answer'],
+  )
+  const silent = { ...member('n2'), report: undefined }
+  t.deepEqual(urgencies(survey(well('n1'), silent)), ['now n2'])
+  t.deepEqual(urgencies(survey(well('n1', { reasons: ['the node is stopping'] }), silent)), [
+    'now n1',
+    'soon n2',
+  ])
+})
+
+test('a member that keeps starting is named, and three rolling restarts are no alarm', (t) => {
+  const of = (starts: number, crashes: number, lastSeconds = 5) =>
+    urgencies(survey(well('n1', { restarts: [{ id: 'id-n2', starts, crashes, lastSeconds }] }), well('n2')))
+  t.deepEqual([of(3, 0), of(5, 2)], [[], []])
+  t.deepEqual([of(3, 3), of(6, 0), of(3, 3, 600)], [['now n2'], ['now n2'], ['soon n2']])
+})
+
+test('a loss of data is reported once, if any member knows it', (t) => {
+  const losses = [{ id: 'id-n5', name: 'n5', partitions: 26, of: 256, atMs: 0 }]
+  const found = findingsOf(survey(well('n1'), well('n2', { losses }), well('n3', { losses })))
+  t.deepEqual(problems(found), [
+    'Data is lost: the removal of n5 left 26 of 256 partitions (about 10 % of the keys) without any copy, and these keys read as missing since 1970-01-01 00:00:00 UTC',
+  ])
+  t.regex(found[0]!.remedy, /rotunda restore .* rotunda acknowledge-loss n5$/)
+})
+
+test('a rebalance names the disks that hold it up', (t) => {
+  const lines = (storage: Partial<ConditionJson['storage']>) => diskLines(stored(storage)).join()
+  t.is(lines({}), '')
+  t.regex(lines({ stalledSeconds: 12 }), /^the disk of n1 has not finished a write for 12 s/)
+  t.regex(lines({ freeBytes: 0 }), /^the disk of n1 is full/)
+  t.regex(lines({ state: 'fenced' }), /^the disk of n1 takes no writes/)
 })
 
 test('the most urgent comes first, whatever was looked at first', (t) => {

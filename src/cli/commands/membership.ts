@@ -1,16 +1,17 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, MemberJson } from '../../cluster-json.js'
+import type { ClusterJson, LossForecastJson, MemberJson } from '../../cluster-json.js'
 import type { Invocation } from '../../config.js'
 import { hostName } from '../../core-names.js'
 import { count } from '../../diagnostics/amounts.js'
+import { forecastText, lossText, wayBackText } from '../../diagnostics/losses.js'
 import { joinNames } from '../../diagnostics/members.js'
 import { urlOf } from '../../diagnostics/reachability.js'
 import { Fault, UsageError } from '../errors.js'
 import { ask, type HttpResponse, json } from '../remote/http.js'
-import { look, untilMoved } from '../remote/rebalance-progress.js'
-import { printJson, printLine } from '../terminal.js'
+import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
+import { printError, printJson, printLine } from '../terminal.js'
 
 /** The response to every kind of change. */
 export interface Changed {
@@ -18,6 +19,7 @@ export interface Changed {
   readonly moving: number
   readonly q: number
   readonly n: number
+  readonly loss?: LossForecastJson
 }
 
 const DONE: Readonly<Record<string, string>> = {
@@ -50,6 +52,12 @@ export async function record(
   })
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
+  if (changed.loss !== undefined && changed.loss.partitions > 0) {
+    const name = operands[0]!
+    const text = `${lossText({ name, ...changed.loss })}. ${wayBackText(name)}`
+    if (settings.json) printError(text)
+    else await printLine(text)
+  }
   const recordedBy = answer.headers['rotunda-member'] as string | undefined
   if (settings.wait && kind === 'leave') await untilLeft(operands[0]!, recordedBy, settings)
   else if (settings.wait) await untilMoved(url, recordedBy, timeoutMs, settings.json)
@@ -64,15 +72,54 @@ function movingText(moving: number): string {
 
 export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
 
-export const removeMember = (invocation: Invocation): Promise<number> =>
-  change('remove', invocation, forced(invocation))
+export async function removeMember(invocation: Invocation): Promise<number> {
+  await warnOfLoss(invocation)
+  return change('remove', invocation, forced(invocation))
+}
+
+/** Time to press Ctrl-C before data is lost. It is no question, which would hang a script that runs in a terminal. */
+const LAST_CHANCE_SECONDS = 10
+
+/** Says which partitions the member's removal leaves without a copy. If there is no plan, the change reports why. */
+async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
+  const { url, timeout: timeoutMs } = settings
+  const member = operands[0]!
+  const query = { change: 'remove', member }
+  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
+  if (answer.status !== 200) return
+  const { loss } = json<Pick<Changed, 'loss'>>(answer, url, [])
+  if (loss === undefined) return
+  printError(`warning: ${forecastText(member, loss)}`)
+  if (loss.partitions === 0 || !process.stdin.isTTY || !process.stderr.isTTY) return
+  printError(`going on in ${LAST_CHANCE_SECONDS} s; Ctrl-C changes nothing`)
+  await sleep(LAST_CHANCE_SECONDS * 1_000)
+}
+
+/** `rotunda acknowledge-loss`: ends the reports of the data that a removal has lost. */
+export async function acknowledgeLoss({ settings, operands }: Invocation): Promise<number> {
+  const { url, timeout: timeoutMs } = settings
+  const member = operands[0]!
+  const answer = await ask(url, {
+    method: 'POST',
+    path: '/v1/cluster/acknowledge-loss',
+    query: { timeout: timeoutMs?.toString() },
+    body: Buffer.from(JSON.stringify({ member })),
+    timeoutMs,
+  })
+  const content = json<{ readonly acknowledged: true }>(answer, url, ['acknowledged'])
+  if (settings.json) await printJson(content)
+  else
+    await printLine(`The loss of data by the removal of ${member} is acknowledged, and no longer reported.`)
+  return 0
+}
 
 /** Earlier builds refuse the field, so it is only sent when it is set. */
 function forced({ settings }: Invocation): { force?: true } {
   return settings.force ? { force: true } : {}
 }
 
-export function replaceMember(invocation: Invocation): Promise<number> {
+export async function replaceMember(invocation: Invocation): Promise<number> {
+  await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
   const start = `start that with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
   const told = () => `${member} is replaced, for ever. Its place waits for ${by}: ${start}.`
@@ -140,6 +187,7 @@ async function untilLeft(
     if (performance.now() - toldMs < LINE_MS) continue
     toldMs = performance.now()
     await tell(`${name} ${lastWork(cluster, leaver)}: keep its directory.`)
+    if (!isSilent) for (const line of await blockingDiskLines(asked)) await tell(line)
   }
 
   const untilMs = performance.now() + STOP_TIMEOUT_MS

@@ -1,6 +1,7 @@
-import type { RingJson } from '../../cluster-json.js'
+import type { LossForecastJson, RingJson } from '../../cluster-json.js'
 import type { Invocation } from '../../config.js'
 import { bytesText } from '../../diagnostics/amounts.js'
+import { forecastText } from '../../diagnostics/losses.js'
 import { UsageError } from '../errors.js'
 import { ask, json } from '../remote/http.js'
 import { printJson, printLine, table, wrapped } from '../terminal.js'
@@ -80,6 +81,7 @@ interface Plan {
   readonly movedPartitions: number
   readonly movedBytes: number | null
   readonly bytesKnownOf: number
+  readonly loss?: LossForecastJson
   readonly members: readonly {
     readonly name: string
     readonly before: Share | null
@@ -128,11 +130,11 @@ export async function plan(invocation: Invocation): Promise<number> {
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
   const content = json<Plan>(answer, url, ['moves', 'members'])
   if (asJson) await printJson(content)
-  else await printLine(planText(content))
+  else await printLine(planText(content, query.member ?? ''))
   return 0
 }
 
-function planText(plan: Plan): string {
+function planText(plan: Plan, member: string): string {
   const { moves, members, moving } = plan
   const already =
     moving > 0 && `${moving} partitions are on their way already; this begins where they arrive.`
@@ -155,7 +157,8 @@ function planText(plan: Plan): string {
       Number((after?.due ?? 0).toFixed(1)),
     ]),
   )
-  const lines = [already, summary(plan), moves.length > 0 && `\n${moved}`, `\n${shares}`, balance(plan)]
+  const loss = plan.loss !== undefined && forecastText(member, plan.loss)
+  const lines = [loss, already, summary(plan), moves.length > 0 && `\n${moved}`, `\n${shares}`, balance(plan)]
   return lines.filter((line) => line !== false).join('\n')
 }
 

@@ -4,8 +4,9 @@ import type { Invocation } from '../../config.js'
 import { isCoreName } from '../../core-names.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks } from '../../diagnostics/configuration.js'
+import { lostData } from '../../diagnostics/losses.js'
 import { joinNames, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
-import { moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
+import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { Fault } from '../errors.js'
 import { ask, json } from '../remote/http.js'
 import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
@@ -55,11 +56,11 @@ async function statusNow({
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
   const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
-  const [arrived, wrongClocks] = await Promise.all([
+  const [arrived, warnings] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
-    clockLines(url, cluster).catch(ignoreFault),
+    warningLines(url, cluster).catch(ignoreFault),
   ])
-  return which + statusText(cluster, owned, arrived, wrongClocks ?? [])
+  return which + statusText(cluster, owned, arrived, warnings ?? [])
 }
 
 /** The table is worth showing without the lines that take further requests. */
@@ -87,10 +88,14 @@ async function measureMove(
   return arrivals.arrived
 }
 
-async function clockLines(url: URL, { condition }: ClusterJson): Promise<string[]> {
+/** What only the members themselves know: disks that hold up a change, lost data and wrong clocks. */
+async function warningLines(url: URL, { condition, move, members }: ClusterJson): Promise<string[]> {
   if (condition == null) return []
   const look = await surveyCluster(url, CLOCK_MS)
-  return typeof look === 'string' ? [] : clocks(look).map(({ problem }) => problem)
+  if (typeof look === 'string') return []
+  const isChanging = move != null || members.some(({ status }) => status === 'leaving')
+  const problems = [...lostData(look), ...clocks(look)].map(({ problem }) => problem)
+  return [...(isChanging ? diskLines(look) : []), ...problems]
 }
 
 /** For each member's id the number of partitions that it holds a copy of. */
@@ -104,7 +109,7 @@ function statusText(
   cluster: ClusterJson,
   owned: ReadonlyMap<string, number>,
   arrived: TransferProgress | undefined,
-  wrongClocks: readonly string[],
+  warnings: readonly string[],
 ): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
@@ -143,7 +148,7 @@ function statusText(
         `${joinNames(names)} tell clients the same address, ${address}: give each its own with --advertise`,
     ),
     ...refused,
-    ...wrongClocks,
+    ...warnings,
     ...(cluster.condition?.exposure ?? []).map((sentence) => `unsafe: ${sentence}`),
     '',
     table(

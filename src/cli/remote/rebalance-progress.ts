@@ -4,15 +4,17 @@ import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,
   bytesToArrive,
+  diskLines,
   type MovedBytes,
   moveLines,
   shareMoved,
   TransferMeter,
   type TransferProgress,
 } from '../../diagnostics/rebalance.js'
-import { isInteractive, printLine } from '../terminal.js'
+import { Fault } from '../errors.js'
+import { isInteractive, oneLine, printLine } from '../terminal.js'
 import { ask, type HttpResponse, json } from './http.js'
-import { isFromMember, type KnownMember, MemberRoutes } from './member-routes.js'
+import { isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'
 
 const POLL_MS = 500
 /** The interval of progress lines without a terminal. */
@@ -28,13 +30,30 @@ export async function untilMoved(
   const reporter = isSilent ? SILENT : isInteractive() ? await progressBar() : lines()
   const arrivals = new TransferMeter()
   const routes = new MemberRoutes(url)
+  let disks: readonly string[] = []
+  let surveyAtMs = performance.now() + LINE_MS / 2
   for (;;) {
     const cluster = json<ClusterJson>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
     const { transfers, move } = cluster
     if (transfers === 0 || move == null) return reporter.end()
     if (!isSilent) arrivals.look(performance.now(), await bytesAwaited(routes, cluster))
-    await reporter.show(move, arrivals.arrived)
+    if (!isSilent && performance.now() >= surveyAtMs) {
+      disks = await blockingDiskLines(url)
+      surveyAtMs = performance.now() + LINE_MS / 2
+    }
+    await reporter.show(move, arrivals.arrived, disks)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+  }
+}
+
+/** Names the disks that hold up a rebalance. Empty if the node cannot be asked just now. */
+export async function blockingDiskLines(url: URL): Promise<readonly string[]> {
+  try {
+    const survey = await surveyCluster(url, TIMEOUT_MS)
+    return typeof survey === 'string' ? [] : diskLines(survey).map(oneLine)
+  } catch (error) {
+    if (error instanceof Fault) return []
+    throw error
   }
 }
 
@@ -54,7 +73,7 @@ export async function look(
 }
 
 interface ProgressReporter {
-  show(move: MoveJson, arrived: TransferProgress | undefined): void | Promise<void>
+  show(move: MoveJson, arrived: TransferProgress | undefined, disks: readonly string[]): void | Promise<void>
   end(): void | Promise<void>
 }
 
@@ -63,10 +82,10 @@ const SILENT: ProgressReporter = { show() {}, end() {} }
 function lines(): ProgressReporter {
   let toldMs = Number.NEGATIVE_INFINITY
   return {
-    async show(move, arrived) {
+    async show(move, arrived, disks) {
       if (performance.now() - toldMs < LINE_MS) return
       toldMs = performance.now()
-      for (const line of moveLines(move, arrived)) await printLine(line)
+      for (const line of [...moveLines(move, arrived), ...disks]) await printLine(line)
     },
     end: () => printLine('All partitions are where they belong.'),
   }
@@ -89,8 +108,8 @@ async function progressBar(): Promise<ProgressReporter> {
   }
   let [total, bytes] = [0, 0]
   return {
-    show(move, arrived) {
-      const text = barText(move, arrived)
+    show(move, arrived, disks) {
+      const text = disks[0] ?? barText(move, arrived)
       const value = Math.floor(FULL * shareMoved(move, arrived))
       if (total === 0) {
         process.once('SIGINT', interrupted)

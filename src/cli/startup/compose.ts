@@ -106,6 +106,7 @@ export async function composeNode(
     reapHistory: true,
     resumesChangeLog: true,
     tokens: true,
+    keepsIncidents: true,
     exposure: exposure(config),
     build: VERSION,
   }

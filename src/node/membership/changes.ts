@@ -9,10 +9,12 @@
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
  */
 
+import type { LossForecastJson } from '../../cluster-json.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { isPartitionCount } from '../../protocol/membership/change-codec.js'
+import { forecastLoss } from '../../protocol/membership/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { noMajorityText, RemovalVote, turnoutOf } from '../../protocol/membership/removal-vote.js'
 import {
@@ -94,7 +96,14 @@ export class MembershipChanges {
     if (refusal !== undefined) return done(refusal)
     if (request.kind === 'remove' && request.force !== true) return this.#beginVote(request, id, done)
     const { weight, zone } = { ...weightAndZone(membership.state, id), ...given(request) }
-    this.#write({ kind: request.kind, member: id, weight, zone }, request.deadlineMs, done)
+    const answer = request.kind === 'remove' ? this.#withLoss(id, done) : done
+    this.#write({ kind: request.kind, member: id, weight, zone }, request.deadlineMs, answer)
+  }
+
+  /** Adds the cost of removing the member to the answer. Call it before the removal. */
+  #withLoss(member: string, done: Waiting['done']): Waiting['done'] {
+    const loss = lossOfRemoval(member, this.#deps.membership, this.#deps.peers)
+    return (outcome) => done(outcome.status === 'ok' && loss !== undefined ? { ...outcome, loss } : outcome)
   }
 
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
@@ -122,7 +131,7 @@ export class MembershipChanges {
     const newcomer = placeholderFacts(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
     const replaced = withReplacement(state, self, { old: old.id, newcomer }, clock.wallMs())
-    this.#offer(replaced, { isIn, deadlineMs, done })
+    this.#offer(replaced, { isIn, deadlineMs, done: this.#withLoss(old.id, done) })
   }
 
   #beginVote(request: ChangeRequest, member: string, done: Waiting['done']): void {
@@ -317,6 +326,18 @@ export function resolveMember(
     code: 'BAD_PARAM',
     message: ambiguousNameText(nameTakenText, [member, ...others]),
   }
+}
+
+/** What removing or replacing a member costs. Undefined if all its partitions keep a copy within reach. */
+export function lossOfRemoval(
+  member: string,
+  { state, ring, self }: Membership,
+  peers: Pick<Peers, 'isConnected'>,
+): LossForecastJson | undefined {
+  const { lost, atRisk, atRiskOn } = forecastLoss(state, member, (id) => id === self || peers.isConnected(id))
+  if (lost + atRisk === 0) return undefined
+  const names = atRiskOn.map((id) => factsOf(state, id)?.name ?? id).sort()
+  return { partitions: lost, of: ring.partitions, atRisk, atRiskOn: names }
 }
 
 /** The requested number of copies or partitions. A split doubles the partitions by default. */

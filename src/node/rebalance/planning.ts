@@ -11,7 +11,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
-import { amountOf, amountRefusal, resolveMember } from '../membership/changes.js'
+import { amountOf, amountRefusal, lossOfRemoval, resolveMember } from '../membership/changes.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 
@@ -50,6 +50,7 @@ export function plan(
     ),
     members: sharesOf(membership, preview, nameOf),
     known: sizes.known,
+    ...(gone !== undefined && { loss: lossOfRemoval(gone, membership, peers) }),
   }
 }
 

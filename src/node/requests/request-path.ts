@@ -21,6 +21,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
+import type { ReplicaAnswers } from '../health/replica-answers.js'
 import type { MembershipService, StartupMembers } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { Counts } from '../metrics.js'
@@ -53,6 +54,7 @@ export interface NodeServices {
   readonly rebuilder: Rebuilder
   readonly transfers: Rebalancer
   readonly tombstoneGc: TombstoneGc
+  readonly replicaAnswers: ReplicaAnswers
 }
 
 /**
@@ -72,6 +74,11 @@ const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 /** True if the effect writes only tombstones. */
 function isRemoval(effect: Effect & { kind: 'write' | 'merge' }): boolean {
   return effect.kind === 'write' ? effect.write.tombstone : liveCount(effect.object) === 0
+}
+
+/** True for the requests that `replicaWritten` or `replicaRow` answers. */
+function isForReplica({ type }: Message): boolean {
+  return type === 'replicaWrite' || type === 'replicaRead' || type === 'hintedWrite'
 }
 
 function committed(fault: (KeyEffect & { kind: 'committed' })['fault'], buffered: boolean): Input {
@@ -290,6 +297,7 @@ export class RequestPath {
         return
       case 'replicaWritten':
       case 'replicaRow':
+        this.#node.replicaAnswers.answered(from)
         this.#routeAnswer(from, message)
         return
       case 'forwardRead':
@@ -388,7 +396,10 @@ export class RequestPath {
     if (message.type === 'forwardRead' || message.type === 'forwardWrite') this.#node.counts.forwarded++
     if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
     else if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
-    else this.post(to, message, conversation)
+    else {
+      if (conversation !== 0 && isForReplica(message)) this.#node.replicaAnswers.sent(to)
+      this.post(to, message, conversation)
+    }
   }
 
   #read({ conversation, rowKey }: Effect & { kind: 'read' }): void {

@@ -224,7 +224,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     const { server, request, response, audited } = this
     this.audited = undefined
     audited?.ended(request, this.target, outcome)
-    if (this.answered || response.destroyed) return
+    if (this.answered) return
+    // Also if the client has given up: one with a short timeout of its own would never count as failed.
+    server.noteOutcome(this.operation, outcome === 'done' ? undefined : outcome)
+    if (response.destroyed) return
     if (server.closing && this.#isLatest) response.shouldKeepAlive = false
     if (body !== undefined) {
       headers.push('Content-Length', String(typeof body === 'string' ? Buffer.byteLength(body) : body.length))
@@ -271,6 +274,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.audited = undefined
     this.answered = true
     this.answeredMs = server.clock.monotonicMs()
+    server.noteOutcome(this.operation, failure)
     server.measurements.record(
       this.operation,
       failure ? ERRORS[failure].status : 200,

@@ -207,7 +207,9 @@ export function perform(
   const startMs = server.clock.monotonicMs()
   let operation: Operation = 'other'
   const answerOnce = (given: Answer): void => {
-    const status = given.status === 'error' ? ERRORS[given.code as ErrorCode].status : 200
+    const error = given.status === 'error' ? (given.code as ErrorCode) : undefined
+    const status = error === undefined ? 200 : ERRORS[error].status
+    server.noteOutcome(operation, error)
     server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
     if (operation === 'clear') auditClear(server, caller, link.from, fields, given)
     answer(given)

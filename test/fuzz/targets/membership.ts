@@ -1,4 +1,6 @@
 /** Fuzzes the membership state, as gossiped and stored. */
+
+import { decodeRestarts, encodeRestarts } from '../../../src/node/records.js'
 import {
   decodeDelta,
   decodeSummary,
@@ -7,6 +9,7 @@ import {
   rumour,
   summaryOf,
 } from '../../../src/protocol/membership/gossip.js'
+import { decodeLosses, encodeLosses } from '../../../src/protocol/membership/losses.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/membership/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
@@ -69,4 +72,21 @@ const tokens: Target = {
   run: (bytes) => roundTrip(bytes, decodeTokens, encodeTokens, WireError),
 }
 
-export const MEMBERSHIP: readonly Target[] = [states, news, summaries, tokens]
+const losses: Target = {
+  name: 'losses',
+  seeds: () => [encodeLosses([{ member: 'a'.repeat(32), partitions: 26, of: 256, acknowledged: false }])],
+  run: (bytes) => roundTrip(bytes, decodeLosses, encodeLosses, WireError),
+}
+
+const restarts: Target = {
+  name: 'restarts',
+  seeds: () => [
+    encodeRestarts([
+      { atMs: 1, crashed: true },
+      { atMs: 2 ** 40, crashed: false },
+    ]),
+  ],
+  run: (bytes) => roundTrip(bytes, decodeRestarts, encodeRestarts, WireError),
+}
+
+export const MEMBERSHIP: readonly Target[] = [states, news, summaries, tokens, losses, restarts]

@@ -1,10 +1,12 @@
-/** POST /v1/cluster/leave, remove, replace, weight, zone, split and copies, and GET /v1/cluster/plan. */
+/** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies and acknowledge-loss, and GET /v1/cluster/plan. */
+import type { LossForecastJson } from '../../../cluster-json.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
 import { LABEL_PATTERN, limits } from '../../../limits.js'
 import type {
   Changed,
   ChangeRequest,
   ClusterChangeRequest,
+  LossAcknowledged,
   Planned,
   PlanRequest,
 } from '../../../node/administration.js'
@@ -78,18 +80,31 @@ const COPIES: Field<number> = {
   },
 }
 
+const LOSS = {
+  ...object<keyof LossForecastJson>({
+    partitions: { ...COUNT, description: 'Partitions of which the member has the last copy. They are lost.' },
+    of: { ...COUNT, description: 'The number of all partitions.' },
+    atRisk: { ...COUNT, description: 'Partitions whose other copies all cannot be reached.' },
+    atRiskOn: listOf(TEXT, 'The members that have those copies.'),
+  }),
+  description: 'Only for a removal or replacement that leaves partitions without a copy within reach.',
+}
+
 const CHANGED = new NamedSchema(
   'Changed',
-  object({
-    recorded: { const: true },
-    moving: COUNT,
-    q: { ...COUNT, description: 'Partitions from now on.' },
-    n: {
-      ...COUNT,
-      description:
-        'The replication factor from now on. With fewer members than that each of them holds every key.',
+  object(
+    {
+      recorded: { const: true },
+      moving: COUNT,
+      q: { ...COUNT, description: 'Partitions from now on.' },
+      n: {
+        ...COUNT,
+        description:
+          'The replication factor from now on. With fewer members than that each of them holds every key.',
+      },
     },
-  }),
+    { loss: LOSS },
+  ),
 )
 
 interface Change {
@@ -134,8 +149,12 @@ function change({ kind, summary, description, schema, example, fields }: Change)
       const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
       exchange.ask<Changed>(
         (done) => exchange.server.database.change(request, done),
-        ({ moving, partitions, copies }) =>
-          sendJson(exchange, { recorded: true, moving, q: partitions, n: copies }, memberHeader(exchange)),
+        ({ moving, partitions, copies, loss }) =>
+          sendJson(
+            exchange,
+            { recorded: true, moving, q: partitions, n: copies, loss },
+            memberHeader(exchange),
+          ),
       )
     },
   })
@@ -204,6 +223,38 @@ export const copies = change({
   schema: 'ClusterCopies',
   example: { copies: 5 },
   fields: { copies: COPIES },
+})
+
+export const acknowledgeLoss = defineRoute({
+  method: 'POST',
+  operation: 'cluster',
+  needs: 'admin',
+  summary: 'A loss of data is acknowledged',
+  description:
+    'All members stop reporting that the removal of this member left partitions without any copy (`condition.losses`). No data is restored.',
+  query: { timeout: TIMEOUT },
+  body: jsonBody({
+    name: 'LossAcknowledgement',
+    what: 'An acknowledgement',
+    example: { member: 'n2' },
+    fields: MEMBER,
+    surplus: (name) => `member is all that is taken, not ${name}`,
+  }),
+  admits: true,
+  answers: {
+    200: {
+      description: 'It is on this node’s disk; the others hear of it at once.',
+      content: inJson(new NamedSchema('LossAcknowledged', object({ acknowledged: { const: true } }))),
+    },
+  },
+  errors: ['NOT_FOUND'],
+  work({ exchange, query, body: { member }, sinceMs }) {
+    exchange.ask<LossAcknowledged>(
+      (done) =>
+        exchange.server.database.acknowledgeLoss({ member, deadlineMs: sinceMs + query.timeout }, done),
+      () => sendJson(exchange, { acknowledged: true }),
+    )
+  },
 })
 
 // GET /v1/cluster/plan: a dry run that shows what a change would move
@@ -279,28 +330,34 @@ const BYTES: Json = {
 
 const PLAN = new NamedSchema(
   'Plan',
-  object({
-    change: { enum: KINDS },
-    q: BEFORE_AND_AFTER,
-    n: BEFORE_AND_AFTER,
-    moving: { ...COUNT, description: 'Partitions on their way already; the plan begins where they arrive.' },
-    moves: listOf(
-      object({
-        from: { type: ['string', 'null'], description: 'null: there are more copies than before.' },
-        to: { type: ['string', 'null'], description: 'null: there are fewer, and nothing is sent.' },
-        partitions: COUNT,
-        bytes: BYTES,
-      }),
-    ),
-    movedPartitions: { ...COUNT, description: 'Copies of partitions that somebody gets.' },
-    movedBytes: BYTES,
-    bytesKnownOf: {
-      ...COUNT,
-      description:
-        'Partitions that the asked node holds, so that it knows their bytes; for others it takes the mean.',
+  object(
+    {
+      change: { enum: KINDS },
+      q: BEFORE_AND_AFTER,
+      n: BEFORE_AND_AFTER,
+      moving: {
+        ...COUNT,
+        description: 'Partitions on their way already; the plan begins where they arrive.',
+      },
+      moves: listOf(
+        object({
+          from: { type: ['string', 'null'], description: 'null: there are more copies than before.' },
+          to: { type: ['string', 'null'], description: 'null: there are fewer, and nothing is sent.' },
+          partitions: COUNT,
+          bytes: BYTES,
+        }),
+      ),
+      movedPartitions: { ...COUNT, description: 'Copies of partitions that somebody gets.' },
+      movedBytes: BYTES,
+      bytesKnownOf: {
+        ...COUNT,
+        description:
+          'Partitions that the asked node holds, so that it knows their bytes; for others it takes the mean.',
+      },
+      members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
     },
-    members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
-  }),
+    { loss: LOSS },
+  ),
 )
 
 function planJson(change: Kind, planned: Planned): unknown {

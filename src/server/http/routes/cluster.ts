@@ -4,12 +4,16 @@
  */
 
 import type {
+  ClientsJson,
   ClusterJson,
   ConditionJson,
   KeyRequestsJson,
+  LossJson,
   MemberJson,
   MoveJson,
+  RestartsJson,
   RingJson,
+  UnansweredJson,
 } from '../../../cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
@@ -60,6 +64,36 @@ const RESOURCES = {
   description: 'What the machine lets the process have. null: not known.',
 }
 
+const CLIENTS = object<keyof ClientsJson>({
+  kind: { enum: ['read', 'write'] },
+  requests: described(COUNT, 'All of this kind, served or not.'),
+  causes: listOf(object({ code: TEXT, requests: COUNT }), 'The failed ones by error code.'),
+  lastFailedSeconds: COUNT,
+  servedSince: described(COUNT, 'Requests served since the last failure.'),
+})
+
+const UNANSWERED = object<keyof UnansweredJson>({ id: TEXT, requests: COUNT, unanswered: COUNT })
+
+const RESTARTS = object<keyof RestartsJson>({
+  id: TEXT,
+  starts: COUNT,
+  crashes: described(COUNT, 'The starts that followed no clean stop.'),
+  lastSeconds: COUNT,
+})
+
+const LOSS = object<keyof LossJson>({
+  id: described(TEXT, 'The member whose removal took the last copies.'),
+  name: TEXT,
+  partitions: described(COUNT, 'Partitions that were left without any copy.'),
+  of: described(COUNT, 'The number of all partitions at that time.'),
+  atMs: described(COUNT, 'The time of the removal, in milliseconds since 1970.'),
+})
+
+/** Null in the view of a member whose build does not report it. */
+function listOrNull(items: Json, description: string): Json {
+  return { ...listOf(items, description), type: ['array', 'null'] }
+}
+
 const CONDITION = new NamedSchema(
   'Condition',
   object<keyof ConditionJson>({
@@ -98,6 +132,13 @@ const CONDITION = new NamedSchema(
       AMOUNT,
       'How busy its main thread was in the last ten minutes, which uses one processor core at most; null: it is too early to tell.',
     ),
+    clients: listOrNull(
+      CLIENTS,
+      'The kinds of requests for keys of which some failed here in the last minute.',
+    ),
+    unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
+    restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
+    losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
   }),
 )
 

@@ -18,7 +18,17 @@ import {
 import { readBackupPage, restoreRows } from './backup.js'
 import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
 import { showRing } from './cluster.js'
-import { copies, leave, remove, replace, showPlan, split, weight, zone } from './cluster-changes.js'
+import {
+  acknowledgeLoss,
+  copies,
+  leave,
+  remove,
+  replace,
+  showPlan,
+  split,
+  weight,
+  zone,
+} from './cluster-changes.js'
 import { showOrFollowCluster } from './cluster-events.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady } from './health.js'
@@ -80,6 +90,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/zone': [zone],
   '/v1/cluster/split': [split],
   '/v1/cluster/copies': [copies],
+  '/v1/cluster/acknowledge-loss': [acknowledgeLoss],
   '/v1/cluster/backup': [readBackupPage],
   '/v1/cluster/restore': [restoreRows],
   '/v1/tokens': [listTokens, makeToken],

@@ -1,0 +1,46 @@
+/** Words the loss of partitions by a removal: before it, after it, and until it is acknowledged. */
+import type { LossForecastJson, LossJson } from '../cluster-json.js'
+import { count } from './amounts.js'
+import type { Check } from './finding.js'
+import { joinNames } from './members.js'
+import { timeText } from './replicas.js'
+
+/** Hashing spreads keys evenly, so the share of partitions is the share of keys. */
+function share(partitions: number, of: number): string {
+  const percent = (100 * partitions) / of
+  const keys = partitions === of ? 'all keys' : `about ${Number(percent.toPrecision(2))} % of the keys`
+  return `${partitions} of ${count(of, 'partition')} (${keys})`
+}
+
+/** What removing or replacing `name` would cost. Empty if every partition keeps a copy within reach. */
+export function forecastText(name: string, forecast: LossForecastJson | null | undefined): string {
+  if (forecast == null) return ''
+  const { partitions, of, atRisk, atRiskOn } = forecast
+  const sentences = [
+    partitions > 0 &&
+      `${name} has the last copy of ${share(partitions, of)}: without it they are lost, and only a backup brings them back.`,
+    atRisk > 0 &&
+      `Without ${name}, ${share(atRisk, of)} have copies only on ${joinNames(atRiskOn)}, which cannot be reached: if none of these returns, only a backup brings them back.`,
+    'If the disk of a missing member has survived, start a node on it first.',
+  ]
+  return sentences.filter((sentence) => sentence !== false).join(' ')
+}
+
+export function lossText({ name, partitions, of }: Pick<LossJson, 'name' | 'partitions' | 'of'>): string {
+  return `Data is lost: the removal of ${name} left ${share(partitions, of)} without any copy, and these keys read as missing`
+}
+
+export function wayBackText(name: string): string {
+  return `Restore the latest backup: rotunda restore DIR --allow-reaped. If a removed member's disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+}
+
+/** Any member's word counts, because another may not have heard yet. */
+export const lostData: Check = ({ members }) => {
+  const losses = members.flatMap(({ report }) => report?.condition?.losses ?? [])
+  return [...new Map(losses.map((loss) => [loss.id, loss])).values()].map((loss) => ({
+    urgency: 'now',
+    members: [loss.name],
+    problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
+    remedy: wayBackText(loss.name),
+  }))
+}

@@ -1,0 +1,116 @@
+/** Checks of what requests get, which probes do not show: failures at clients, and members that do not answer peers. */
+import type { ClientsJson } from '../cluster-json.js'
+import { hostName } from '../core-names.js'
+import { count, duration } from './amounts.js'
+import type { Check, Finding } from './finding.js'
+import { joinNames, processesByHost } from './members.js'
+import type { Survey } from './survey.js'
+
+/** Fewer failures, or a smaller share, are normal: a member that stops takes some requests with it. */
+const MIN_FAILURES = 3
+const MIN_SHARE = 0.01
+/** Failures are over if requests have been served since, and none has failed for this long. */
+const OVER_SECONDS = 10
+
+const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy: string }>> = {
+  QUORUM_UNMET: {
+    words: 'refused for too few replicas',
+    remedy:
+      'Bring back the members that are away or cannot write; "rotunda explain BUCKET KEY" asks each replica',
+  },
+  TIMEOUT: {
+    words: 'timed out',
+    remedy:
+      'Look for a slow disk, or a link that drops large packets; "rotunda explain BUCKET KEY" times each replica',
+  },
+  STORAGE_FULL: { words: 'refused for full disks', remedy: 'Make room on the disks, or delete keys' },
+  OVERLOADED: {
+    words: 'refused for overload',
+    remedy: 'Send fewer requests at a time, or add a node: docs/operations.md#overload',
+  },
+  NOT_READY: { words: 'refused as not ready', remedy: 'Ask /health/ready of each member for the reason' },
+  INTERNAL: { words: 'met a bug', remedy: 'Report the lines of its log with "bug" or "request-failed"' },
+}
+
+/** The failures of one kind of request at one member, with all its processes. */
+export interface FailedRequests {
+  readonly name: string
+  readonly kind: ClientsJson['kind']
+  readonly requests: number
+  readonly failed: number
+  /** The most frequent first. */
+  readonly causes: ClientsJson['causes']
+  readonly lastFailedSeconds: number
+  readonly isOver: boolean
+}
+
+/** Members at which a notable share of reads or of writes has failed in the last minute. */
+export function failedRequests({ members }: Survey): readonly FailedRequests[] {
+  return processesByHost(members).flatMap((host) => {
+    const notable = host.flatMap(({ report }) => report?.condition?.clients ?? []).filter(isNotable)
+    return (['write', 'read'] as const).flatMap((kind) => {
+      const all = notable.filter((clients) => clients.kind === kind)
+      if (all.length === 0) return []
+      const causes = new Map<string, number>()
+      for (const { code, requests } of all.flatMap((clients) => clients.causes))
+        causes.set(code, (causes.get(code) ?? 0) + requests)
+      return {
+        name: host[0].name,
+        kind,
+        requests: sum(all),
+        failed: sum(all.flatMap((clients) => clients.causes)),
+        causes: [...causes]
+          .map(([code, requests]) => ({ code, requests }))
+          .sort((one, other) => other.requests - one.requests),
+        lastFailedSeconds: Math.min(...all.map(({ lastFailedSeconds }) => lastFailedSeconds)),
+        isOver: all.every((clients) => clients.lastFailedSeconds >= OVER_SECONDS && clients.servedSince > 0),
+      }
+    })
+  })
+}
+
+function sum(counted: readonly { readonly requests: number }[]): number {
+  return counted.reduce((total, { requests }) => total + requests, 0)
+}
+
+function isNotable({ requests, causes }: ClientsJson): boolean {
+  const failed = sum(causes)
+  return failed === requests || (failed >= MIN_FAILURES && failed >= MIN_SHARE * requests)
+}
+
+export const failingClients: Check = (survey) =>
+  failedRequests(survey).map(({ name, kind, requests, failed, causes, lastFailedSeconds, isOver }) => {
+    const why = causes.map(({ code, requests }) => `${requests} ${CAUSES[code]?.words ?? 'failed'} (${code})`)
+    const last = isOver ? `; none for ${duration(lastFailedSeconds)}` : ''
+    return {
+      urgency: isOver ? 'later' : 'now',
+      members: [name],
+      problem: `${failed} of ${count(requests, kind)} at ${name} failed in the last minute: ${why.join(', ')}${last}`,
+      remedy: CAUSES[causes[0]!.code]?.remedy ?? 'See docs/troubleshooting.md#clients-get-errors',
+    }
+  })
+
+export const PROBES_ONLY_REMEDY =
+  'Look for a link between the peer ports that drops large packets (MTU), and for an overloaded machine'
+
+/** One finding for each member that others wait for in vain. */
+export const unansweredRequests: Check = ({ members }) => {
+  const complaints = members.flatMap(({ name, report }) =>
+    (report?.condition?.unanswered ?? []).map((one) => ({ ...one, by: hostName(name) })),
+  )
+  return processesByHost(members).flatMap((host): Finding[] => {
+    const own = complaints.filter(({ id }) => host.some((process) => process.id === id))
+    if (own.length === 0) return []
+    const { name } = host[0]
+    const by = [...new Set(own.map((one) => one.by))]
+    const unanswered = own.reduce((total, one) => total + one.unanswered, 0)
+    return [
+      {
+        urgency: 'now',
+        members: [name, ...by],
+        problem: `${name} answers probes, but not requests: ${unanswered} of the last ${sum(own)} from ${joinNames(by)} got no answer`,
+        remedy: PROBES_ONLY_REMEDY,
+      },
+    ]
+  })
+}

@@ -1,0 +1,76 @@
+/** What this node's clients get: their requests for keys, counted by kind and by cause of failure. */
+import type { ClientsJson, RequestKind } from '../../cluster-json.js'
+import type { ErrorCode } from '../../errors.js'
+import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Service } from '../service.js'
+
+const KINDS = ['read', 'write'] as const satisfies readonly RequestKind[]
+
+/** The errors that are the cluster's fault. Any other answer counts as `ok`. */
+const CAUSES: readonly ErrorCode[] = [
+  'QUORUM_UNMET',
+  'TIMEOUT',
+  'STORAGE_FULL',
+  'OVERLOADED',
+  'NOT_READY',
+  'INTERNAL',
+]
+const OUTCOMES = ['ok', ...CAUSES] as const
+
+const SAMPLE_MS = 5_000
+
+export class ClientOutcomes implements Service {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #counts = { read: OUTCOMES.map(() => 0), write: OUTCOMES.map(() => 0) }
+  /** For each kind: when a request last failed, and the count of `ok` at that time. */
+  readonly #lastFailure: Partial<Record<RequestKind, { readonly atMs: number; readonly ok: number }>> = {}
+  /** Earlier counts, oldest first. The first one is where the window begins. */
+  readonly #samples: { readonly atMs: number; readonly read: number[]; readonly write: number[] }[] = []
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+    this.tick(clock.monotonicMs())
+  }
+
+  count(kind: RequestKind, error: ErrorCode | undefined): void {
+    const counts = this.#counts[kind]
+    const outcome = error === undefined ? 0 : CAUSES.indexOf(error) + 1
+    counts[outcome]!++
+    if (outcome > 0) this.#lastFailure[kind] = { atMs: this.#clock.monotonicMs(), ok: counts[0]! }
+  }
+
+  tick(nowMs: number): void {
+    const samples = this.#samples
+    if (nowMs - (samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < SAMPLE_MS) return
+    samples.push({ atMs: nowMs, read: [...this.#counts.read], write: [...this.#counts.write] })
+    while (samples.length > 1 && nowMs - samples[1]!.atMs >= limits.clientOutcomesMs) samples.shift()
+  }
+
+  /** Counts since the start. Zeros are included, or Prometheus would miss the first failures. */
+  get totals(): readonly (readonly [kind: RequestKind, outcome: string, requests: number])[] {
+    return KINDS.flatMap((kind) =>
+      OUTCOMES.map((outcome, index) => [kind, outcome, this.#counts[kind][index]!] as const),
+    )
+  }
+
+  /** The kinds of request that have failed within about `limits.clientOutcomesMs`. */
+  get failing(): readonly ClientsJson[] {
+    return KINDS.flatMap((kind) => {
+      const before = this.#samples[0]![kind]
+      const recent = this.#counts[kind].map((count, index) => count - before[index]!)
+      const causes = CAUSES.map((code, index) => ({ code, requests: recent[index + 1]! }))
+        .filter(({ requests }) => requests > 0)
+        .sort((one, other) => other.requests - one.requests)
+      const last = this.#lastFailure[kind]
+      if (causes.length === 0 || last === undefined) return []
+      return {
+        kind,
+        requests: recent.reduce((sum, count) => sum + count, 0),
+        causes,
+        lastFailedSeconds: Math.round((this.#clock.monotonicMs() - last.atMs) / 1_000),
+        servedSince: this.#counts[kind][0]! - last.ok,
+      }
+    })
+  }
+}

@@ -1,0 +1,67 @@
+# Cases for `promtool test rules`, run by monitoring.test.ts.
+rule_files: [../../examples/monitoring/alerts.yml]
+evaluation_interval: 15s
+tests:
+  - name: every write is refused, among a thousand times as many reads
+    interval: 15s
+    input_series:
+      - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="ok"}', values: 0+10000x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="ok"}', values: 0x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="TIMEOUT"}', values: 0x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="STORAGE_FULL"}', values: 0+10x60 }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RotundaMostRequestsFail
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, kind: write, outcome: STORAGE_FULL }
+            exp_annotations: { summary: 'most writes at a fail: STORAGE_FULL' }
+  - name: two causes that are above 1 % only together, in two processes
+    interval: 15s
+    input_series:
+      - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="ok"}', values: 0+1000x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="read",outcome="TIMEOUT"}', values: 0+7x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",core="2",kind="read",outcome="OVERLOADED"}', values: 0+7x60 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: RotundaMostRequestsFail }
+      - eval_time: 10m
+        alertname: RotundaRequestsFail
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, kind: read, outcome: TIMEOUT }
+            exp_annotations: { summary: 'more than 1 % of the reads at a fail: TIMEOUT' }
+          - exp_labels: { severity: page, instance: a, kind: read, outcome: OVERLOADED }
+            exp_annotations: { summary: 'more than 1 % of the reads at a fail: OVERLOADED' }
+  - name: three rolling restarts, and a moment of errors
+    interval: 15s
+    input_series:
+      - { series: 'rotunda_member_restarts{instance="a",member="n2"}', values: 1x9 2x9 3x40 }
+      - { series: 'rotunda_member_crashes{instance="a",member="n2"}', values: 0x60 }
+      - { series: 'rotunda_member_unresponsive{instance="a",member="n2"}', values: _x4 1 stale }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="ok"}', values: 0+100x60 }
+      - { series: 'rotunda_client_requests_total{instance="a",kind="write",outcome="TIMEOUT"}', values: 0x4 50x55 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])' }
+  - name: a member that only its peers can report
+    interval: 15s
+    input_series:
+      - { series: 'rotunda_member_crashes{instance="a",member="n2"}', values: 1 2 3x20 }
+      - { series: 'rotunda_member_crashes{instance="b",member="n2"}', values: 1 2 4x20 }
+      - { series: 'rotunda_member_unresponsive{instance="a",member="n3"}', values: 1x6 stale _ 1x12 }
+      - { series: 'rotunda_lost_partitions{instance="a"}', values: 26x20 }
+      - { series: 'rotunda_lost_partitions{instance="b"}', values: 26x20 }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RotundaMemberKeepsStarting
+        exp_alerts:
+          - exp_labels: { severity: page, member: n2 }
+            exp_annotations: { summary: n2 has started 4 times or more within an hour }
+      - eval_time: 4m
+        alertname: RotundaMemberUnresponsive
+        exp_alerts:
+          - exp_labels: { severity: page, member: n3 }
+            exp_annotations: { summary: 'n3 answers probes, but not requests' }
+      - eval_time: 1m
+        alertname: RotundaDataLost
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: 'the removal of a member left 26 partitions without any copy: restore a backup'
