@@ -119,7 +119,7 @@ export const SETTINGS = {
   allowOrigin: {
     flag: 'allow-origin',
     shape: 'ORIGIN,…',
-    help: 'Let web pages of these origins connect by WebSocket and change the cluster, such as https://shop.example; * allows all.',
+    help: 'Let web pages of these origins use WebSocket and HTTP and change the cluster, such as https://shop.example; * allows all.',
     parse: webOrigins,
     repeats: true,
   },

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { negotiateListFormat } from '../../src/server/http/representation.js'
+import { asksForEvents, asksForPage, negotiateListFormat } from '../../src/server/http/accept.js'
+import { Head } from '../../src/server/http/request.js'
 
 test('a list is JSON unless multipart is what the client prefers', (t) => {
   const json = [
@@ -41,4 +42,34 @@ test('multipart by name, by quality, by precision', (t) => {
 
 test('a very long header is looked at within a bound', (t) => {
   t.is(negotiateListFormat(`${'text/plain,'.repeat(6000)}multipart/mixed`), 'json')
+})
+
+const accepting = (accept: string) => new Head(['Accept', accept]).fields
+
+test('events come only by name, and only if the usual answer is not wanted more', (t) => {
+  for (const [accept, ofValue, ofListing] of [
+    ['text/event-stream', true, true],
+    ['Text/Event-Stream; charset="UTF-8"', true, true],
+    ['application/json, text/event-stream', true, true],
+    ['text/event-stream, */*;q=0.1', true, true],
+    ['application/json, text/event-stream;q=0.1', false, false],
+    ['text/event-stream;q=0.5, */*', false, false],
+    ['image/png, text/event-stream;q=0.5', false, true],
+    ['text/event-stream;q=0', false, false],
+    ['text/*', false, false],
+    ['text/plain;note="a, text/event-stream, b"', false, false],
+    ['text/event-stream;note="x;q=0"', true, true],
+    ['text/event-stream;v=2;q=0, text/event-stream', true, true],
+    ['text/event-stream;v=2, text/event-stream;q=0', false, false],
+  ] as const) {
+    t.is(asksForEvents('GET', accepting(accept), true), ofValue, accept)
+    t.is(asksForEvents('HEAD', accepting(accept), false), ofListing, accept)
+    t.false(asksForEvents('PUT', accepting(accept)))
+  }
+})
+
+test('the page comes by the name of HTML, not by a wildcard', (t) => {
+  t.true(asksForPage('GET', accepting('text/html,application/xhtml+xml,*/*;q=0.8')))
+  for (const accept of ['*/*', 'text/html;q=0.5, application/json'])
+    t.false(asksForPage('GET', accepting(accept)), accept)
 })

@@ -13,7 +13,7 @@ import type { ClusterView } from '../../node/cluster-view.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
 import type { ServerState } from '../state.js'
 import { topologySignature } from '../websocket/operations.js'
-import { eventText } from './event-stream.js'
+import { eventText } from './event-text.js'
 
 /** How often access is checked, and whether members or ring have changed. A change starts a round at once. */
 const TICK_MS = 250

@@ -2,32 +2,11 @@
 import type { ErrorCode } from '../../errors.js'
 import { limits } from '../../limits.js'
 import { clearInterval, setInterval } from '../../real-timers.js'
-import { allowsOrigin } from '../access.js'
+import { errorEventText, eventHeaders, openingText } from './event-text.js'
 import type { Exchange } from './exchange.js'
-import { preferenceFor } from './representation.js'
-import type { HeadFields } from './request.js'
-import type { HeaderList } from './types.js'
-
-export const EVENT_STREAM = 'text/event-stream'
 
 /** How soon an `EventSource` connects again. */
 const RETRY_MS = 1_000
-
-/** True if a GET asks for events by name. A wildcard does not. */
-export function asksForEvents(method: string | undefined, { accept }: HeadFields): boolean {
-  if (accept === undefined || method !== 'GET' || !/event-stream/i.test(accept)) return false
-  const { quality, precision } = preferenceFor(accept, EVENT_STREAM)
-  return quality > 0 && precision === 3
-}
-
-/** One event. JSON has no line breaks, so a user's text cannot begin another. */
-export function eventText(name: string, data: unknown): string {
-  return eventOfJson(name, JSON.stringify(data), undefined)
-}
-
-export function eventOfJson(name: string, json: string, id: string | undefined): string {
-  return `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${json}\n\n`
-}
 
 export interface EventSource {
   /** There may be room again. */
@@ -45,14 +24,14 @@ export class EventStream {
   #stalledSinceMs = 0
   #isOpen = true
 
-  /** Sends the head. The stream ends with an `error` event when the node stops. */
-  constructor(exchange: Exchange, source: EventSource) {
+  /** Sends the head. `id` is the one that the client goes on from. The stream ends with an `error` event when the node stops. */
+  constructor(exchange: Exchange, source: EventSource, id?: string) {
     const { server, request, nodeResponse: response } = exchange
     this.#exchange = exchange
     this.#source = source
     // No request can follow on this connection.
     response.shouldKeepAlive = false
-    exchange.beginEvents(headersOf(exchange), `retry: ${RETRY_MS}\n\n`)
+    exchange.beginEvents(eventHeaders(), openingText(RETRY_MS, id))
     this.#pings = setInterval(() => this.#ping(), limits.eventStreamPingMs).unref()
     server.eventStreams.add(this)
     // A client that leaves may only half-close the connection, which the server allows.
@@ -80,7 +59,7 @@ export class EventStream {
 
   /** Ends the stream with an `error` event. */
   fail({ code, message }: { readonly code: ErrorCode; readonly message: string }): void {
-    this.end(eventText('error', { type: 'error', code, message }))
+    this.end(errorEventText(code, message))
   }
 
   end(last: string): void {
@@ -113,16 +92,4 @@ export class EventStream {
     this.#exchange.server.eventStreams.delete(this)
     this.#source.closed()
   }
-}
-
-/** The pages that may open a WebSocket may read events too. */
-function headersOf({ server, request }: Exchange): HeaderList {
-  const { origin, host } = request.fields
-  const isAllowed = origin !== undefined && allowsOrigin(server.allowedOrigins, origin, host, request.socket)
-  return [
-    ...['Content-Type', EVENT_STREAM, 'X-Content-Type-Options', 'nosniff', 'Vary', 'Accept, Origin'],
-    // Proxies that compress would hold events back.
-    ...['Cache-Control', 'no-store, no-transform'],
-    ...(isAllowed ? ['Access-Control-Allow-Origin', origin] : []),
-  ]
 }

@@ -13,6 +13,8 @@ import type { Caller } from '../access.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
+import { addCorsHeaders, varyBy } from './cors.js'
+import { errorEventText, eventHeaders, openingText } from './event-text.js'
 import type { FastPathRequest } from './fast-path.js'
 import type { BodySink, HttpRequest } from './request.js'
 import type { ClientSocket, HeaderList, HttpResponse, SocketExchange } from './types.js'
@@ -73,6 +75,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   audited: AuditEntry | undefined = undefined
   /** The request named a loopback host: pages of other sites must not load the answer as a picture or script. */
   isSameSiteOnly = false
+  /** The Accept header chooses among the answers of its route. */
+  variesByAccept = false
+  /** Its route has server-sent events, and the request asks for them. */
+  wantsEvents = false
   #admitted = false
   /** Set once the request has begun. */
   #pipeline: Pipeline | undefined
@@ -193,6 +199,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   /** Answers with one of `ERRORS`. */
   fail(code: ErrorCode, details: ErrorDetails = {}, requestId = this.server.requestId()): void {
     const { retry, status, mayBeWritten } = ERRORS[code]
+    if (retry && this.wantsEvents) return this.#failAsEvent(code, details)
     const headers: HeaderList = [
       'Content-Type',
       'application/json',
@@ -208,6 +215,14 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     if (code === 'UNAUTHENTICATED') headers.push('WWW-Authenticate', 'Bearer')
     if (details.headers !== undefined) headers.push(...details.headers)
     this.send(status, headers, errorJson(code, details), code)
+  }
+
+  /** An `EventSource` gives up for good at any status but 200, so a refusal that may pass comes as a short stream. */
+  #failAsEvent(code: ErrorCode, { message = ERRORS[code].sentence }: ErrorDetails): void {
+    const opening = openingText(Number(this.#retryAfter(code)) * 1_000, this.request.fields['last-event-id'])
+    // A balancer of connections may lead the next one to another node.
+    this.response.shouldKeepAlive = false
+    this.send(200, eventHeaders(), opening + errorEventText(code, message), code)
   }
 
   #retryAfter(code: ErrorCode): string {
@@ -235,13 +250,12 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     if (this.isSameSiteOnly) headers.push('Cross-Origin-Resource-Policy', 'same-site')
     const unread = this.broken ? undefined : request.unread
     if (this.broken || (unread !== undefined && !this.#takesRest())) response.shouldKeepAlive = false
-    // Tells clients that a node has answered, and not a gateway in front of it.
-    headers.push('Rotunda-Api', '1')
-    response.writeHead(status, headers)
+    response.writeHead(status, this.#withCommonHeaders(headers))
     this.answered = true
     this.#pipeline?.answered(this.isRead)
     this.answeredMs = server.clock.monotonicMs()
-    server.measurements.record(this.operation, status, this.answeredMs - this.startMs)
+    const counted = outcome === 'done' ? status : ERRORS[outcome].status
+    server.measurements.record(this.operation, counted, this.answeredMs - this.startMs)
     const content = request.method === 'HEAD' ? undefined : body
     if (content instanceof StreamedBody) content.pipeTo(response)
     else if (unread !== undefined) drainThen(this, unread, content)
@@ -250,12 +264,20 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     else response.end(oneCharacterEach(content), 'latin1')
   }
 
+  #withCommonHeaders(headers: HeaderList): HeaderList {
+    if (this.variesByAccept) varyBy(headers, 'Accept')
+    addCorsHeaders(this, headers)
+    // Tells clients that a node has answered, and not a gateway in front of it.
+    headers.push('Rotunda-Api', '1')
+    return headers
+  }
+
   /** Sends the head of a 200 whose work goes on. Further pieces go to `response`, the last one to `endStream`. */
   beginStream(headers: HeaderList, first: string): void {
     // Log the start, because the node may die before the end.
     this.audited?.ended(this.request, this.target, 'begun')
     // Without X-Accel-Buffering nginx holds the pieces back.
-    this.response.writeHead(200, [...headers, 'Rotunda-Api', '1', 'X-Accel-Buffering', 'no'])
+    this.response.writeHead(200, this.#withCommonHeaders([...headers, 'X-Accel-Buffering', 'no']))
     this.response.write(first)
   }
 

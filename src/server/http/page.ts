@@ -6,8 +6,7 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { Exchange } from './exchange.js'
-import { matchesIfNoneMatch, preferenceFor } from './representation.js'
-import type { HttpRequest } from './request.js'
+import { matchesIfNoneMatch } from './representation.js'
 import { defineRoute, maySeeStatus, type Route } from './route.js'
 import { TEXT } from './schema.js'
 
@@ -19,16 +18,6 @@ const FOLDER = new URL('../../dashboard/', import.meta.url)
 
 const OK = 200
 const NOT_MODIFIED = 304
-
-/** True if the client asks for HTML by name, as browsers do. A wildcard is not enough. */
-export function asksForPage({ method, fields }: HttpRequest): boolean {
-  if ((method !== 'GET' && method !== 'HEAD') || fields.accept === undefined) return false
-  const html = preferenceFor(fields.accept, 'text/html')
-  const isNamed = html.precision > preferenceFor('*/*', 'text/html').precision
-  return (
-    isNamed && html.quality > 0 && html.quality >= preferenceFor(fields.accept, 'application/json').quality
-  )
-}
 
 /** Where the page may look for another member. A browser loads the page without its token, so the policy then names the probe's path and no address. */
 function probeSources(exchange: Exchange): string[] {

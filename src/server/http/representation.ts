@@ -14,6 +14,7 @@ import {
 } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
+import { type ListFormat, negotiateListFormat } from './accept.js'
 import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'
 import { asHeader, asText, httpDate } from './request.js'
 import { BASE64URL, closedObject, type Json, listOf, NamedSchema, object, TEXT, TIME } from './schema.js'
@@ -381,57 +382,6 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
 function shapeOf(form: ListFormat | undefined, tombstones: boolean): Shape {
   if (form === undefined) return 'value'
   return tombstones ? `${form}+tombstones` : form
-}
-
-// The Accept header (RFC 9110, section 12.5.1) chooses the format of a list, and whether `/` is the dashboard.
-
-/** How several versions are put into one body. */
-export type ListFormat = 'json' | 'multipart'
-
-interface Preference {
-  /** 0 … 1; 0 = not wanted. */
-  readonly quality: number
-  /** 3 named exactly, 2 by its type, 1 by the wildcard for all, 0 not at all. */
-  readonly precision: number
-}
-
-const MAX_RANGES = 64
-
-function precisionFor(range: string, type: string): number {
-  if (range === type) return 3
-  if (range === `${type.slice(0, type.indexOf('/'))}/*`) return 2
-  return range === '*/*' ? 1 : 0
-}
-
-function qualityOf(parameters: readonly string[]): number {
-  for (const parameter of parameters) {
-    const [name, value] = parameter.split('=', 2)
-    if (name?.trim().toLowerCase() !== 'q') continue
-    const quality = Number(value?.trim() || Number.NaN)
-    return quality >= 0 && quality <= 1 ? quality : 0
-  }
-  return 1
-}
-
-/** The preference for one media type. The most precise range decides. */
-export function preferenceFor(accept: string, type: string): Preference {
-  let best: Preference = { quality: 0, precision: 0 }
-  for (const part of accept.split(',', MAX_RANGES)) {
-    const [range = '', ...parameters] = part.split(';')
-    const precision = precisionFor(range.trim().toLowerCase(), type)
-    if (precision > best.precision) best = { quality: qualityOf(parameters), precision }
-  }
-  return best
-}
-
-/** JSON unless the client prefers multipart/mixed, by quality or, where that is equal, by naming it more precisely. */
-export function negotiateListFormat(accept: string | undefined): ListFormat {
-  if (accept === undefined || accept === '*/*') return 'json'
-  const multipart = preferenceFor(accept, 'multipart/mixed')
-  const json = preferenceFor(accept, 'application/json')
-  if (multipart.quality === 0) return 'json'
-  if (multipart.quality !== json.quality) return multipart.quality > json.quality ? 'multipart' : 'json'
-  return multipart.precision > json.precision ? 'multipart' : 'json'
 }
 
 // An ETag is a digest of the clock and the live dots, which all replicas in sync share, plus a suffix for the format.

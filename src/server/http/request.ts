@@ -193,6 +193,8 @@ export class HeadFields {
   'last-event-id': string | undefined = undefined
   origin: string | undefined = undefined
   authorization: string | undefined = undefined
+  'access-control-request-method': string | undefined = undefined
+  'access-control-request-headers': string | undefined = undefined
 }
 
 export class Head {
@@ -281,6 +283,10 @@ export class Head {
     else if (is(name, 'Last-Event-ID', 'last-event-id'))
       fields['last-event-id'] = joined(fields['last-event-id'], value)
     else if (is(name, 'Authorization', 'authorization')) fields.authorization ??= value
+    else if (is(name, 'Access-Control-Request-Method', 'access-control-request-method'))
+      fields['access-control-request-method'] = joined(fields['access-control-request-method'], value)
+    else if (is(name, 'Access-Control-Request-Headers', 'access-control-request-headers'))
+      fields['access-control-request-headers'] = joined(fields['access-control-request-headers'], value)
     else this.#takeMeta(name)
   }
 }

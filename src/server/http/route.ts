@@ -43,6 +43,8 @@ export interface Route extends RouteDescription {
   readonly query?: Query
   readonly body?: { readonly description?: string; readonly content: Json }
   readonly answer: (exchange: Exchange) => void
+  /** Takes the place of `answer` for a GET that asks for server-sent events. */
+  readonly answerWithEvents?: (exchange: Exchange) => void
 }
 
 /** A request body that is read in full. */

@@ -16,17 +16,21 @@ import { type Access, Caller, claimsProof, hostRefusal, type Permission } from '
 import { isBusy } from '../connections.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
+import { asksForEvents, asksForPage } from './accept.js'
 import { AcceptQueue } from './accept-queue.js'
 import { AuditEntry, isAdministrative } from './audit.js'
+import { answersPreflight } from './cors.js'
+import { eventHeaders } from './event-text.js'
 import { Exchange, Pipeline } from './exchange.js'
 import { FastPathConnection, type FastPathDeps, type FastPathRequest } from './fast-path.js'
 import { refuseMalformed } from './malformed.js'
-import { asksForPage, PAGE_PATH } from './page.js'
+import { PAGE_PATH } from './page.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
 import type { ClientSocket, HttpResponse } from './types.js'
 import { bucketOf, classify, type Target, VALUE_PATH, VALUE64_PATH } from './url.js'
 
+const OK = 200
 const NO_ROUTE = '/no-such-route'
 const READY = classify('/health/ready')
 const PAGE = classify(PAGE_PATH)
@@ -38,12 +42,17 @@ function answerNoRoute(exchange: Exchange): void {
 }
 
 /** Checks a request and runs its route. It is dropped if its connection closed while it waited in the pipeline. */
-function begin(exchange: Exchange, guarded: Guarded, answer: (exchange: Exchange) => void): void {
-  if (exchange.request.socket.destroyed) return
+function begin(exchange: Exchange, served: Served): void {
+  const { request, target } = exchange
+  if (request.socket.destroyed) return
   try {
+    // Before all checks: after a refused preflight a page could not read why its request is refused.
+    if (request.method === 'OPTIONS' && answersPreflight(exchange, methodsOf(target.path))) return
     if (!checkHead(exchange)) return
-    authorize(exchange, guarded)
-    answer(exchange)
+    authorize(exchange, served)
+    if (!exchange.wantsEvents) served.answer(exchange)
+    else if (request.method === 'HEAD') exchange.send(OK, eventHeaders())
+    else served.answerWithEvents!(exchange)
   } catch (error) {
     exchange.failWith(error)
   }
@@ -56,15 +65,21 @@ interface Served extends Guarded {
   readonly isPart?: boolean
   readonly isAudited?: boolean
   readonly answer: (exchange: Exchange) => void
+  readonly answerWithEvents?: (exchange: Exchange) => void
 }
 
 /** Makes the handler for a route, or for unknown paths. */
 function serve(server: ServerState, served: Served): RequestHandler {
-  const { operation, answer, isPart = false } = served
+  const { operation, isPart = false } = served
+  const hasEvents = served.answerWithEvents !== undefined
   const isAudited = isAdministrative(served.needs) || served.isAudited === true
-  const work = (exchange: Exchange): void => begin(exchange, served, answer)
+  const work = (exchange: Exchange): void => begin(exchange, served)
   return (request, response) => {
     const exchange = new Exchange(server, request, response, operation)
+    const { path } = exchange.target
+    exchange.variesByAccept = hasEvents || path === '/'
+    exchange.wantsEvents =
+      hasEvents && asksForEvents(request.method, request.fields, path === VALUE_PATH || path === VALUE64_PATH)
     if (isAudited) exchange.audited = new AuditEntry(server.audit, request, isPart)
     const socket = request.socket as Socket & { pipeline?: Pipeline }
     socket.pipeline ??= new Pipeline()
@@ -87,7 +102,7 @@ function asksForHealth({ method, url }: HttpRequest): boolean {
 function rewriteUrl(request: HttpRequest): string {
   if (asksForHealth(request)) request.target = READY
   request.target ??= classify(request.url ?? '')
-  if (request.target.path === '/' && asksForPage(request)) request.target = PAGE
+  if (request.target.path === '/' && asksForPage(request.method, request.fields)) request.target = PAGE
   const { path } = request.target
   return methodsOf(path) === undefined ? NO_ROUTE : path
 }
@@ -221,7 +236,7 @@ function checkHead(exchange: Exchange): boolean {
   if (server.refusing) refuseClosing(exchange)
   else if (method.length + target.url.length + LINE_AROUND_BYTES + head.linesBytes > limits.headBytes)
     exchange.fail('HEADERS_TOO_LARGE', { numbers: { limitBytes: limits.headBytes } })
-  else if (target.url.length > limits.targetBytes)
+  else if (targetLength(exchange) > limits.targetBytes)
     exchange.fail('URI_TOO_LONG', { numbers: { limitBytes: limits.targetBytes } })
   else if (httpVersion !== '1.1' && httpVersion !== '1.0') exchange.fail('BAD_REQUEST')
   else if (httpVersion === '1.0' && head.fields['transfer-encoding'] !== undefined)
@@ -231,6 +246,11 @@ function checkHead(exchange: Exchange): boolean {
     exchange.fail('NOT_FOUND', { message: `Process ${target.core} of this member does not answer here now.` })
   else return checkHost(exchange)
   return false
+}
+
+/** The cursor of a watch grows with the cluster, so only the limit of the head applies to it. */
+function targetLength({ target: { url }, wantsEvents }: Exchange): number {
+  return (wantsEvents ? url.replace(/[?&]cursor=[^&]*/, '') : url).length
 }
 
 /**

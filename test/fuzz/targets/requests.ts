@@ -6,7 +6,8 @@ import { RotundaError } from '../../../src/errors.js'
 import { limits } from '../../../src/limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/msgpack.js'
 import { allowsOrigin, hostOfAuthority } from '../../../src/server/access.js'
-import { matchesIfNoneMatch, negotiateListFormat } from '../../../src/server/http/representation.js'
+import { negotiateListFormat } from '../../../src/server/http/accept.js'
+import { matchesIfNoneMatch } from '../../../src/server/http/representation.js'
 import { Head, HeadFields } from '../../../src/server/http/request.js'
 import {
   bucketOf,

@@ -3,8 +3,9 @@ import { ERRORS, RotundaError } from '../../../errors.js'
 import { limits } from '../../../limits.js'
 import { Caller } from '../../access.js'
 import type { ServerState } from '../../state.js'
+import { EVENT_STREAM } from '../accept.js'
 import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
-import { asksForEvents, EVENT_STREAM, EventStream } from '../event-stream.js'
+import { EventStream } from '../event-stream.js'
 import { type Exchange, refuseBody } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
@@ -30,10 +31,7 @@ export const showOrFollowCluster: Route = {
   ...showCluster,
   answers: { 200: { ...shown, content: { ...(shown.content as Json), [EVENT_STREAM]: EVENTS } } },
   errors: [...(showCluster.errors ?? []), 'OVERLOADED'],
-  answer: (exchange) =>
-    asksForEvents(exchange.request.method, exchange.request.fields)
-      ? follow(exchange)
-      : showCluster.answer(exchange),
+  answerWithEvents: follow,
 }
 
 function follow(exchange: Exchange): void {

@@ -1,12 +1,14 @@
 /** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
 import { isUtf8 } from 'node:buffer'
-import { ERRORS, type ErrorCode, RotundaError } from '../../../errors.js'
+import { type ErrorCode, RotundaError } from '../../../errors.js'
 import { setImmediate } from '../../../real-timers.js'
 import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import { type Answer, thrown } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
-import { asksForEvents, EVENT_STREAM, EventStream, eventOfJson } from '../event-stream.js'
+import { EVENT_STREAM } from '../accept.js'
+import { EventStream } from '../event-stream.js'
+import { eventOfJson, oneLineJson } from '../event-text.js'
 import { type Exchange, refuseBody } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
@@ -34,6 +36,16 @@ const WRITE_CHARS = 256 * 1024
 /** Larger cursors, of many members, are not repeated with every change. */
 const REPEATED_CURSOR_CHARS = 256
 
+interface Refusal {
+  readonly code: ErrorCode
+  readonly message: string
+}
+
+const CUT_OFF: Refusal = {
+  code: 'QUORUM_UNMET',
+  message: 'This node is cut off from the other nodes, so the watch may be stale. Connect again.',
+}
+
 /** The route, which also serves a watch of what it reads. */
 export function withWatch(route: Route, exact: boolean): Route {
   const { query, headers, answers } = route
@@ -47,10 +59,7 @@ export function withWatch(route: Route, exact: boolean): Route {
       ...answers,
       200: { ...answers[200], content: { ...(answers[200]?.content as Json), [EVENT_STREAM]: EVENTS } },
     },
-    answer: (exchange) =>
-      asksForEvents(exchange.request.method, exchange.request.fields)
-        ? watch(exchange, exact)
-        : route.answer(exchange),
+    answerWithEvents: (exchange) => watch(exchange, exact),
   }
 }
 
@@ -65,13 +74,7 @@ function watch(exchange: Exchange, exact: boolean): void {
   refuseBody(exchange)
   const lastId = request.fields['last-event-id']
   const range = { bucket, prefix: exact ? keyOf(target) : prefixIn(prefix, target.base64), exact }
-  try {
-    new StreamedWatch(exchange, { ...range, initial: initial === 'true', cursor: lastId || cursor })
-  } catch (error) {
-    // An EventSource gives up at any status but 200, and one that reconnects often meets a node that is starting.
-    if (!lastId || !(error instanceof RotundaError) || !ERRORS[error.code].retry) throw error
-    new EventStream(exchange, { drained: () => {}, closed: () => {} }).fail(error)
-  }
+  new StreamedWatch(exchange, { ...range, initial: initial === 'true', cursor: lastId || cursor })
 }
 
 class StreamedWatch {
@@ -87,10 +90,14 @@ class StreamedWatch {
     const caller = exchange.caller ?? new Caller((request.socket as ClientSocket).certificate)
     this.#exchange = exchange
     this.#watch = new ServedWatch(server, caller, query, () => this.#send())
-    this.#stream = new EventStream(exchange, {
-      drained: () => this.#sendLater(),
-      closed: () => this.#watch.close(),
-    })
+    this.#stream = new EventStream(
+      exchange,
+      {
+        drained: () => this.#sendLater(),
+        closed: () => this.#watch.close(),
+      },
+      query.cursor,
+    )
     this.#send()
   }
 
@@ -108,13 +115,17 @@ class StreamedWatch {
     while (text.length < WRITE_CHARS && (this.#stream.hasRoom || this.#watch.hasFailed)) {
       const answer = this.#next()
       if (answer === undefined) break
-      if (answer.status === 'error') {
-        if (text !== '') this.#stream.write(text)
-        return this.#stream.fail(answer as Answer & { code: ErrorCode; message: string })
-      }
+      if (answer.status === 'error') return this.#fail(text, answer as Answer & Refusal)
       text += this.#eventOf(answer)
+      // An EventSource leaves a node only when its stream ends. A balancer then finds it another.
+      if (answer.isolated) return this.#fail(text, CUT_OFF)
     }
     if (text !== '') this.#stream.write(text)
+  }
+
+  #fail(unsent: string, refusal: Refusal): void {
+    if (unsent !== '') this.#stream.write(unsent)
+    this.#stream.fail(refusal)
   }
 
   #next(): Answer | undefined {
@@ -145,7 +156,7 @@ function jsonOf(answer: Answer): string {
     text: textOf(raw![at]!),
     ...one,
   }))
-  const json = JSON.stringify({ type, ...fields, versions: shown })
+  const json = oneLineJson({ type, ...fields, versions: shown })
   encoded.set(answer, json)
   return json
 }
