@@ -211,6 +211,14 @@ export const limits = {
   socketUnreadMs: 60_000,
   /** Answers of one turn go out in frames of about this size at the most, one larger answer alone. */
   socketAnswerBytes: MiB,
+  /**
+   * Browsers show only whole messages, and a client gives up after a second of silence. So frames of changes are kept
+   * to about `socketChangesBytes`, and a client can ask for all frames in parts: one takes 1 s at 64 kbit/s.
+   */
+  socketChangesBytes: 16 * KiB,
+  socketPartBytes: 8 * KiB,
+  /** While a long frame arrives, its sender is told this often that the node is there: its pings wait behind the frame. */
+  socketLifeSignMs: 200,
   /** A client is pinged after this much silence, and closed after twice as much. */
   socketPingMs: 30_000,
   /** The longest that balancers may need to notice that a node is about to stop. */

@@ -9,7 +9,7 @@ import type { Caller } from '../access.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Fields } from './fields.js'
-import { BadFrame, type Format, type Message } from './formats.js'
+import { BadFrame, type Format, inParts, type Message } from './formats.js'
 import { type Link, NO_ANSWER, perform } from './operations.js'
 import { SocketWatches } from './socket-watches.js'
 
@@ -52,6 +52,8 @@ export class ClientConnection {
   #stalledSinceMs: number | undefined
   /** The client asked for the topology, so changes are pushed to it. */
   wantsTopology = false
+  /** The client sees only whole messages, and has asked for long frames in parts. */
+  wantsParts = false
   lastHeardMs: number
 
   constructor(
@@ -132,6 +134,16 @@ export class ClientConnection {
   /** Sends a message that answers no request. */
   push(message: Message): void {
     if (this.#ending === undefined) this.#add(message)
+  }
+
+  /** Called after each chunk from the network has been parsed. A chunk that completes no frame is a sign of life too. */
+  heardBytes(): void {
+    if (this.#server.clock.monotonicMs() - this.lastHeardMs < limits.socketLifeSignMs) return
+    this.#heard()
+    if (this.#socket.bufferedAmount > 0 || this.#socket.readyState !== this.#socket.OPEN) return
+    if (this.wantsParts) this.push({ op: 'receiving' })
+    // RFC 6455, section 5.5.3, allows a pong as a heartbeat.
+    else this.#socket.pong()
   }
 
   #heard(): void {
@@ -243,7 +255,8 @@ export class ClientConnection {
       this.#addedByWatches += bytes
       this.#waitingOfWatches += bytes
     }
-    if (this.#added >= limits.socketAnswerBytes) this.#flush()
+    if (this.#added >= limits.socketAnswerBytes || this.#addedByWatches >= limits.socketChangesBytes)
+      this.#flush()
     else if (!this.#flushIsDue) {
       this.#flushIsDue = true
       setImmediate(() => {
@@ -271,9 +284,12 @@ export class ClientConnection {
       this.#waitingOfWatches -= ofWatches
       if (ofWatches > 0) setImmediate(this.#resumeWatches)
     }
-    const last = pieces.length - 1
-    for (const [index, piece] of pieces.entries())
-      this.#socket.send(piece, { binary, fin: index === last }, index === last ? taken : undefined)
+    const frames = this.wantsParts ? inParts(pieces) : [pieces]
+    for (const frame of frames)
+      for (const [index, piece] of frame.entries()) {
+        const fin = index === frame.length - 1
+        this.#socket.send(piece, { binary, fin }, fin && frame === frames.at(-1) ? taken : undefined)
+      }
   }
 
   #closeWhenIdle(): void {

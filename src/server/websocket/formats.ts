@@ -76,6 +76,20 @@ export class BinaryFormat implements Format {
   }
 }
 
+/** Cuts a frame of `rotunda.v1` into messages `{ op: 'part', bytes, more }`. A short frame stays as it is. */
+export function inParts(pieces: Uint8Array[]): Uint8Array[][] {
+  const size = limits.socketPartBytes
+  if (pieces.reduce((bytes, { length }) => bytes + length, 0) <= size) return [pieces]
+  const frame = Buffer.concat(pieces)
+  return Array.from({ length: Math.ceil(frame.length / size) }, (_, index) => {
+    const end = (index + 1) * size
+    partWriter.write({ op: 'part', bytes: frame.subarray(end - size, end), more: end < frame.length })
+    return [Buffer.concat(partWriter.take())]
+  })
+}
+
+const partWriter = new MsgpackWriter(NODE_TEXTS)
+
 /** `rotunda.v1.json`: text frames, each one map or an array of them; bytes in base64. */
 export class JsonFormat implements Format {
   readonly protocol = 'rotunda.v1.json'

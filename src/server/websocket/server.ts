@@ -17,6 +17,8 @@ import { topologyOf, topologySignature } from './operations.js'
 
 /** Not empty: clients take that for a node without a cluster, and would never see why they are refused. */
 const WITHHELD = 'withheld'
+/** Earlier builds ignore the query, and send whole frames. */
+const ASKS_FOR_PARTS = /[?&]parts=true(&|$)/
 const POLL_MS = 1_000
 const GOING_AWAY = 1001
 /** Part of the protocol: clients tell a node's 1001 from a proxy's by these words. */
@@ -126,6 +128,9 @@ export class ClientSockets {
         caller,
         request.socket.remoteAddress,
       )
+      connection.wantsParts = format.isBinary && ASKS_FOR_PARTS.test(request.url ?? '')
+      // This listener runs after that of ws.
+      socket.on('data', () => connection.heardBytes())
       this.#connections.add(connection)
       webSocket.on('close', () => {
         this.#connections.delete(connection)
