@@ -37,6 +37,7 @@ function socketOf(webSocket: WebSocket): PlatformSocket {
 
 export const browserPlatform: Platform = {
   openSocket,
+  needsParts: true,
   later(ms, work) {
     const timer = setTimeout(work, ms)
     return { cancel: () => clearTimeout(timer) }
@@ -57,6 +58,7 @@ export const browserPlatform: Platform = {
     port2.postMessage(undefined)
   },
   monotonicMs,
+  wallMs: () => Date.now(),
   isolatesRequests: 'WebSocketPair' in globalThis,
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),

@@ -18,8 +18,9 @@ import type { Deadline } from './deadline.js'
 import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
 import type { Draft, KeyQueue } from './key-queue.js'
 import type { Merge } from './merges.js'
+import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
-import type { Watch, WatchEvent, WatchOptions } from './watch.js'
+import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'
 
@@ -338,6 +339,23 @@ export class Bucket<Value> {
         return { type: 'error', key: changed, error: error as Error, cursor }
       }
     })
+  }
+
+  /**
+   * A live copy of the bucket, or of the keys with a prefix, as a read-only Map. Resolves when it is complete. Rejects
+   * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that.
+   */
+  async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
+    checkOptions(options, WATCH_OPTIONS)
+    const { key, initial, cursor, ...rest } = options as WatchOptions
+    checkOption(
+      'key, initial and cursor',
+      key ?? initial ?? cursor,
+      false,
+      'left out: a mirror takes a prefix',
+    )
+    const { timeoutMs } = this.#caller.deadline(rest)
+    return await openMirror(this.watch(rest) as EndlessWatch<WatchEvent<Value>>, timeoutMs)
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */

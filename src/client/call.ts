@@ -56,6 +56,8 @@ export type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: s
 interface Try {
   readonly target: Target
   readonly sinceMs: number
+  /** When the last piece of a long answer came. */
+  arrivingMs?: number
   forget: () => void
 }
 
@@ -152,7 +154,13 @@ export class Call {
     const { fields } = this.#request
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
-    one.forget = target.ask(timed, (reply) => this.#answered(one, reply))
+    one.forget = target.ask(
+      timed,
+      (reply) => this.#answered(one, reply),
+      () => {
+        one.arrivingMs = this.#platform.monotonicMs()
+      },
+    )
     this.#wakeIn(Math.min(leftMs, this.#hedgeMs))
   }
 
@@ -180,6 +188,11 @@ export class Call {
     for (const { target, sinceMs } of this.#tries)
       if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#hedgeMs / 2) target.probe()
     if (this.#request.isWrite) return
+    // A second copy of a long answer would take half of a slow line.
+    if (
+      this.#tries.some(({ arrivingMs }) => arrivingMs !== undefined && nowMs - arrivingMs < 2 * this.#hedgeMs)
+    )
+      return
     const [first, second] = this.#tries
     if (second !== undefined && !this.#tries.every(({ target }) => target.isSuspected)) return
     if (this.#askAnother() || !first!.target.hasPool) return

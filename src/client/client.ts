@@ -19,6 +19,8 @@ export type ClientEvent =
   | { readonly type: 'disconnected'; readonly address: string; readonly reason: string }
   /** Members whose nodes own keys now. */
   | { readonly type: 'topology'; readonly members: readonly string[] }
+  /** A watch stays with a node that is cut off from the others, because it has found no other. It may miss changes meanwhile. */
+  | { readonly type: 'stale'; readonly address: string; readonly reason: string }
   /** A call was tried more than once, or a watch is about to reconnect. */
   | {
       readonly type: 'retried'

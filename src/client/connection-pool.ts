@@ -27,6 +27,8 @@ interface Endpoint {
   failures: number
   notBeforeMs: number
   lastError: string
+  /** When `lookBehind` may dial it again. */
+  nextLookMs: number
 }
 
 const FIRST_BACKOFF_MS = 50
@@ -37,6 +39,7 @@ const MAX_CONNECTIONS = 64
 const MAX_RACING = 4
 /** The number of requests that a node accepts at a time on one connection. */
 const CALLS_PER_CONNECTION = 1_024
+const LOOK_BEHIND_MS = 1_000
 const DIAL_POLL_MS = 50
 /** How long a node may take to close a connection. */
 const CLOSE_MS = 1_000
@@ -48,6 +51,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   readonly #connections = new Set<Connection>()
   /** Calls that wait for a connection with capacity, oldest first. */
   readonly #waiting = new Set<() => void>()
+  /** Connections that are of use only if they lead to another node than this one. */
+  readonly #avoided = new WeakMap<Connection, string>()
   #dialTimer: Timer | undefined
   #topology: Topology | undefined
   /** The connection that receives topology updates. */
@@ -129,9 +134,21 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return () => this.#waiting.delete(again)
   }
 
+  /** A configured URL may be a balancer's. If another node answers there, its connection replaces the target. */
+  lookBehind(target: Target): void {
+    const connection = target as Connection
+    const endpoint = this.#endpointOf(connection)
+    const nowMs = this.#platform.monotonicMs()
+    if (endpoint === undefined || endpoint.member !== undefined || this.#whenClosed !== undefined) return
+    if (endpoint.connections.length > 1 || nowMs < endpoint.nextLookMs) return
+    endpoint.nextLookMs = nowMs + LOOK_BEHIND_MS
+    this.#avoided.set(this.#dial(endpoint), connection.hello!.node)
+  }
+
   checkHello(connection: Connection, { node, cluster }: Hello): string | undefined {
     const endpoint = this.#endpointOf(connection)
     if (cluster === '') return 'the node has no cluster yet'
+    if (this.#avoided.get(connection) === node) return 'the same node answers there'
     if (endpoint?.member !== undefined && (cluster !== this.cluster || node !== endpoint.member)) {
       endpoint.notBeforeMs = this.#platform.monotonicMs() + WRONG_NODE_BACKOFF_MS
       return 'another node answers there'
@@ -250,12 +267,15 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   #dialDue(): void {
     if (this.#whenClosed !== undefined) return
     const nowMs = this.#platform.monotonicMs()
-    for (const endpoint of this.#endpoints) {
-      if (nowMs < endpoint.notBeforeMs || !this.#mayDial(endpoint)) continue
-      const connection = new Connection(this.#platform, endpoint.address, this.#options.timeoutMs, this)
-      endpoint.connections.push(connection)
-      this.#connections.add(connection)
-    }
+    for (const endpoint of this.#endpoints)
+      if (nowMs >= endpoint.notBeforeMs && this.#mayDial(endpoint)) this.#dial(endpoint)
+  }
+
+  #dial(endpoint: Endpoint): Connection {
+    const connection = new Connection(this.#platform, endpoint.address, this.#options.timeoutMs, this)
+    endpoint.connections.push(connection)
+    this.#connections.add(connection)
+    return connection
   }
 
   #endpointOf(connection: Connection): Endpoint | undefined {
@@ -308,7 +328,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 }
 
 function newEndpoint(address: string, member: string | undefined): Endpoint {
-  return { address, member, connections: [], failures: 0, notBeforeMs: 0, lastError: '' }
+  return { address, member, connections: [], failures: 0, notBeforeMs: 0, lastError: '', nextLookMs: 0 }
 }
 
 function isUp({ liveness }: Member): boolean {

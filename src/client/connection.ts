@@ -3,6 +3,7 @@
  * a frame.
  */
 import { MsgpackReader, MsgpackWriter } from '../msgpack.js'
+import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Stream, Target } from './target.js'
@@ -43,6 +44,7 @@ interface Outgoing {
 
 interface Pending extends Outgoing {
   done: (reply: Reply | Lost) => void
+  readonly arriving: (() => void) | undefined
   isSent: boolean
   readonly sinceMs: number
 }
@@ -87,6 +89,8 @@ export class Connection implements Target {
   /** An estimate, including the values. */
   #queuedBytes = 0
   #flushIsDue = false
+  /** The parts of a frame that is not complete yet. */
+  #parts: Uint8Array[] = []
   #keepAlive: Timer | undefined
   #isRetired = false
   #missedProbe = false
@@ -109,10 +113,12 @@ export class Connection implements Target {
     this.#events = events
     this.lastHeardMs = platform.monotonicMs()
     this.#timeoutMs = timeoutMs
-    const socket = platform.openSocket(`${address.replace(/^http/, 'ws').replace(/\/$/, '')}/v1/ws`, PROTOCOL)
+    const path = platform.needsParts ? '/v1/ws?parts=true' : '/v1/ws'
+    const socket = platform.openSocket(address.replace(/^http/, 'ws').replace(/\/$/, '') + path, PROTOCOL)
     this.#socket = socket
     this.#opening = this.#startOpenTimer()
     socket.received = (message) => this.#received(message)
+    socket.receiving = () => this.#receiving()
     socket.closed = (code, reason) => this.#closed(code, reason)
   }
 
@@ -147,9 +153,16 @@ export class Connection implements Target {
     return isWrite ? this.#writes : this.#reads
   }
 
-  ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
+  ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
     const id = this.#ids++
-    const request: Pending = { id, fields, done, isSent: false, sinceMs: this.#platform.monotonicMs() }
+    const request: Pending = {
+      id,
+      fields,
+      done,
+      arriving,
+      isSent: false,
+      sinceMs: this.#platform.monotonicMs(),
+    }
     this.#pending.set(id, request)
     this.#post(request)
     return () => {
@@ -279,13 +292,48 @@ export class Connection implements Target {
     if (bytes > 0) this.#socket.send(this.#writer.take())
   }
 
-  #received(message: Uint8Array): void {
-    if (this.state === 'closed') return
+  #heard(): void {
     this.#clearSuspicion()
     this.lastHeardMs = this.#platform.monotonicMs()
-    const reader = new MsgpackReader(message)
+  }
+
+  /** Bytes of a long frame have come. On a slow line the answer to a probe waits behind them. */
+  #receiving(): void {
+    if (this.state === 'closed') return
+    const wasSuspected = this.isSuspected
+    this.#heard()
+    this.#onlyRequest()?.arriving?.()
+    if (wasSuspected) this.#events.capacityChanged()
+  }
+
+  /** The request that a long frame must be the answer to, if there is just one. */
+  #onlyRequest(): Pending | undefined {
+    if (this.#watches.size > 0) return undefined
+    let only: Pending | undefined
+    for (const request of this.#pending.values()) {
+      if (request.fields.op === 'ping') continue
+      if (only !== undefined) return undefined
+      only = request
+    }
+    return only
+  }
+
+  #readFrame(frame: Uint8Array): void {
+    const reader = new MsgpackReader(frame)
+    while (!reader.done) this.#handleMessage(reader.read() as Reply)
+  }
+
+  #takePart({ bytes, more }: Reply): void {
+    this.#parts.push(bytes as Uint8Array)
+    if (more) this.#receiving()
+    else this.#readFrame(concatBytes(this.#parts.splice(0)))
+  }
+
+  #received(message: Uint8Array): void {
+    if (this.state === 'closed') return
+    this.#heard()
     try {
-      while (!reader.done) this.#handleMessage(reader.read() as Reply)
+      this.#readFrame(message)
     } catch (error) {
       this.abandon(`it speaks no ${PROTOCOL}: ${(error as Error).message}`)
     }
@@ -305,6 +353,7 @@ export class Connection implements Target {
         void this.#authenticate(this.#events.token)
       done(message)
     } else if (message.op === 'hello' && this.state === 'opening') this.#greeted(message as unknown as Hello)
+    else if (message.op === 'part') this.#takePart(message)
     else if (typeof message.op === 'string')
       this.#events.notified(this, message as Reply & { readonly op: string })
   }

@@ -27,4 +27,5 @@ export {
   type Version,
 } from './errors.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
+export type { Mirror, MirrorOptions } from './mirror.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch.js'

@@ -4,9 +4,10 @@
  */
 import type { ErrorCode } from '../errors.js'
 import { encoder } from '../msgpack.js'
+import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import { md5Top32 } from './md5.js'
-import type { Platform } from './platform.js'
+import { LONG_BODY_BYTES, type Platform } from './platform.js'
 import {
   creditFor,
   type Fields,
@@ -35,6 +36,15 @@ const PING_MS = 2_000
 const MAX_SILENT_PINGS = 20
 /** A live node answers within the timeout that it was sent, so a small margin is enough. */
 const TIMEOUT_FACTOR = 1.1
+
+/** A longer cursor of a watch goes in a header, where earlier builds take more. A short one needs no CORS preflight. */
+const URL_CURSOR_CHARS = 1_024
+/** Half of the head that a node takes. */
+const MAX_CURSOR_CHARS = 32_768
+/** What proxies answer to a head that is too long for them. nginx takes 8 KiB for a line. */
+const HEAD_REFUSED = [400, 414, 431]
+/** Like any text that is no cursor, it leads to a `restart`. */
+const UNUSABLE_CURSOR = '0'
 
 /** One character for each byte, as in `btoa` and in headers. */
 function latin1(bytes: Uint8Array): string {
@@ -83,11 +93,12 @@ function headerOf(text: string): string {
 }
 
 function headersOf(
-  { op, context, operation, contentType, meta = {} }: Fields,
+  { op, context, operation, contentType, lastEventId, meta = {} }: Fields,
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
   if (op === 'watch') headers.set('Accept', 'text/event-stream')
+  if (lastEventId !== undefined) headers.set('Last-Event-ID', String(lastEventId))
   if (token !== undefined) headers.set('Authorization', `Bearer ${token}`)
   if (context !== undefined) headers.set('Rotunda-Context', String(context))
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))
@@ -135,7 +146,7 @@ function replyIn(event: string): Reply | undefined {
 }
 
 /** Converts an HTTP response to the reply format of the WebSocket protocol. */
-async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
+async function replyOf(response: Response, { op }: Fields, arriving: () => void): Promise<Reply> {
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
   // Older builds send no Rotunda-Api, but all their answers about a value have a context.
@@ -144,7 +155,7 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
-    const json = await jsonOf(response)
+    const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
     if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreignReply(response)
     if (!Array.isArray(json?.keys) || json.cursor === undefined) return foreignReply(response)
@@ -157,14 +168,11 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
     return foreignReply(response)
   }
   if (status === NO_CONTENT) return { status: 'written', context }
-  if (status === MULTIPLE_CHOICES)
-    return {
-      status: 'siblings',
-      context,
-      etag,
-      versions: versionsIn((await response.json()) as VersionsJson),
-    }
-  const value = new Uint8Array(await response.arrayBuffer())
+  if (status === MULTIPLE_CHOICES) {
+    const versions = versionsIn((await jsonOf(response, arriving)) ?? {})
+    return versions ? { status: 'siblings', context, etag, versions } : foreignReply(response)
+  }
+  const value = await bodyOf(response, arriving)
   const meta = [...headers].filter(([name]) => name.startsWith(META))
   const version = {
     value,
@@ -176,8 +184,31 @@ async function replyOf(response: Response, { op }: Fields): Promise<Reply> {
   return { status: 'value', context, etag, versions: [version] }
 }
 
-async function jsonOf(response: Response): Promise<Record<string, unknown> | undefined> {
-  const text = await response.text()
+function isOfType({ headers }: Response, type: string): boolean {
+  return headers.get('Content-Type')?.split(';')[0]?.trim().toLowerCase() === type
+}
+
+/** Calls `arriving` for each piece of a long body. React Native has no streams. */
+async function bodyOf(response: Response, arriving?: () => void): Promise<Uint8Array> {
+  const isShort = Number(response.headers.get('Content-Length') ?? Number.NaN) <= LONG_BODY_BYTES
+  const reader = isShort ? undefined : response.body?.getReader()
+  if (reader === undefined) return new Uint8Array(await response.arrayBuffer())
+  const pieces: Uint8Array[] = []
+  for (;;) {
+    const { done, value } = await reader.read()
+    if (done) return concatBytes(pieces)
+    pieces.push(value)
+    arriving?.()
+  }
+}
+
+/** Undefined for any other kind of answer, which is not read: it may have no end. */
+async function jsonOf(
+  response: Response,
+  arriving?: () => void,
+): Promise<Record<string, unknown> | undefined> {
+  if (!isOfType(response, 'application/json')) return void (await response.body?.cancel())
+  const text = decoder.decode(await bodyOf(response, arriving))
   try {
     return JSON.parse(text)
   } catch {
@@ -218,13 +249,20 @@ class HttpTarget implements Target {
     this.#token = token
   }
 
-  ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
+  /** The time limit begins again with each piece of a long answer. `fetch` does not show how far a request has got. */
+  ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
     const aborter = new AbortController()
-    const late = answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, () =>
-      aborter.abort(new Error('no answer in time')),
-    )
+    const startTimer = () =>
+      answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, () =>
+        aborter.abort(new Error('no answer in time')),
+      )
+    let late = startTimer()
     let isForgotten = false
-    this.#send(fields, aborter.signal)
+    this.#send(fields, aborter.signal, () => {
+      late.cancel()
+      late = startTimer()
+      arriving?.()
+    })
       .catch(lostBy)
       .then((reply) => {
         late.cancel()
@@ -259,8 +297,9 @@ class HttpTarget implements Target {
     }
     let timer = this.#platform.later(PING_MS, ping)
     const read = async (): Promise<Reply> => {
-      const response = await this.#request(fields, aborter.signal)
+      const response = await this.#requestEvents(fields, aborter.signal)
       if (!response.ok) return errorOf(response, fields.op, undefined)
+      if (!isOfType(response, 'text/event-stream')) return foreignReply(response)
       const reader = response.body!.getReader()
       const utf8 = new TextDecoder()
       let rest = ''
@@ -327,11 +366,23 @@ class HttpTarget implements Target {
     return this.#fetchUncached(urlOf(this.address, fields), request)
   }
 
-  async #send(fields: Fields, signal: AbortSignal): Promise<Reply> {
-    const reply = await replyOf(await this.#request(fields, signal), fields)
+  /** A cursor that cannot be sent, or that a proxy refuses for its length, leads to a `restart`. */
+  async #requestEvents(fields: Fields, signal: AbortSignal): Promise<Response> {
+    const cursor = String(fields.cursor)
+    if (cursor.length <= URL_CURSOR_CHARS) return this.#request(fields, signal)
+    if (cursor.length <= MAX_CURSOR_CHARS && /^[!-~]+$/.test(cursor)) {
+      const response = await this.#request({ ...fields, cursor: undefined, lastEventId: cursor }, signal)
+      if (!HEAD_REFUSED.includes(response.status)) return response
+      await response.body?.cancel()
+    }
+    return this.#request({ ...fields, cursor: UNUSABLE_CURSOR }, signal)
+  }
+
+  async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
+    const reply = await replyOf(await this.#request(fields, signal), fields, arriving)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
-      return this.#send({ ...fields, ttl: undefined }, signal)
+      return this.#send({ ...fields, ttl: undefined }, signal, arriving)
     return reply
   }
 }

@@ -3,7 +3,7 @@
 import { coreIn, coreProtocol } from '../core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
-import { type Platform, type PlatformSocket, refusedSocket } from './platform.js'
+import { LONG_BODY_BYTES, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 import { WebSocket } from './ws.js'
 
 /** True if no proxy can read the connection, because it is encrypted or on loopback. */
@@ -121,7 +121,20 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
       webSocket.terminate()
     },
   }
-  webSocket.on('message', (message: Uint8Array) => socket.received(message))
+  let endsMessage = false
+  webSocket.on('message', (message: Uint8Array) => {
+    endsMessage = true
+    socket.received(message)
+  })
+  // ws must be the first to listen for data. This listener then runs after each chunk has been parsed.
+  webSocket.once('upgrade', ({ socket: stream }) =>
+    webSocket.once('open', () =>
+      stream.on('data', () => {
+        if (!endsMessage) socket.receiving?.()
+        endsMessage = false
+      }),
+    ),
+  )
   webSocket.on('error', (error: Error & { code?: string }) => {
     const said = NO_TLS.test(error.message) ? 'it does not speak TLS' : error.message
     lastError ||= said || error.code || 'the connection failed'
@@ -146,6 +159,7 @@ export const nodePlatform: Platform = {
   },
   afterTurn: (work) => void setImmediate(work),
   monotonicMs: () => performance.now(),
+  wallMs: () => Date.now(),
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
   traced({ op, bucket, key }, outcome, failedAttempts, startMs) {
@@ -218,7 +232,8 @@ async function fetchSecurely(
   const all = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
     values.map((value): [string, string] => [name, value]),
   )
-  if (headersDistinct['content-type']?.[0]?.startsWith('text/event-stream'))
+  const isLong = Number(headersDistinct['content-length']?.[0]) > LONG_BODY_BYTES
+  if (isLong || headersDistinct['content-type']?.[0]?.startsWith('text/event-stream'))
     return new Response(answer, { status, headers: all })
   const parts: Uint8Array[] = []
   for await (const part of answer) parts.push(part)

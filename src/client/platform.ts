@@ -5,6 +5,8 @@ import type { Fields } from './target.js'
 /** One WebSocket, open or opening. Handlers are set before anything can happen. */
 export interface PlatformSocket {
   received: (message: Uint8Array) => void
+  /** Called when bytes of a message that is not complete yet have arrived, on platforms that show them. */
+  receiving?: () => void
   /** Called once, even if the socket never opened. `code` is 1006 if there was no close frame. */
   closed: (code: number, reason: string) => void
   readonly unsentBytes: number
@@ -21,11 +23,15 @@ export interface Timer {
 
 export interface Platform {
   openSocket(url: string, protocol: string): PlatformSocket
+  /** Its sockets show only whole messages, so nodes are asked to send long ones in parts. */
+  readonly needsParts?: boolean
   /** Sets a timer. It keeps a Node process alive unless it is `inBackground`. */
   later(ms: number, work: () => void, inBackground?: boolean): Timer
   /** Runs `work` after the current event loop turn, so that the turn's requests share a frame. */
   afterTurn(work: () => void): void
   monotonicMs(): number
+  /** The program's own clock, by which values expire in a mirror. */
+  wallMs(): number
   /** 0 to 1. */
   random(): number
   fetch(url: string, request: RequestInit): Promise<Response>
@@ -34,6 +40,9 @@ export interface Platform {
   /** Publishes each finished call, on platforms with node:diagnostics_channel. */
   readonly traced?: (fields: Fields, outcome: Outcome, failedAttempts: number, startMs: number) => void
 }
+
+/** A body above this size is read in pieces, which count as signs of life on a slow line. */
+export const LONG_BODY_BYTES = 16_384
 
 /** A socket that never opens, and closes with `reason`. */
 export function refusedSocket(reason: string): PlatformSocket {

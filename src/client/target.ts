@@ -48,8 +48,11 @@ export interface Target {
   readonly isSuspected?: boolean
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
-  /** Calls `done` once, asynchronously. Returns a function that cancels that call. */
-  ask(fields: Fields, done: (reply: Reply | Lost) => void): () => void
+  /**
+   * Calls `done` once, asynchronously. Returns a function that cancels that call. It may call `arriving` for the pieces
+   * of a long answer.
+   */
+  ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void
   /**
    * Calls `send` with each answer of a watch, perhaps at once. The last one is an error or a loss, also if the node
    * falls silent. An open stream keeps the process alive.
@@ -72,6 +75,8 @@ export interface Targets {
   choose(asked: TargetQuery): Target | undefined
   /** Calls `again` once, when a target may be available. Returns a function that cancels the wait. */
   wait(again: () => void): () => void
+  /** The target's node cannot serve a watch. Tries in the background whether its address also leads to another node. */
+  lookBehind?(target: Target): void
   /** False while no connection works. */
   readonly isReachable?: boolean
   /** The reasons to list in an UNREACHABLE error. */

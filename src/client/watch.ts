@@ -9,9 +9,10 @@ import type { Read } from './bucket.js'
 import { type ErrorReply, RETRYABLE } from './call.js'
 import type { CallOptions, ClientEvent } from './client.js'
 import { onAbort } from './deadline.js'
-import { RotundaError, type Version } from './errors.js'
-import type { Platform } from './platform.js'
+import { type Attempt, RotundaError, type Version } from './errors.js'
+import type { Platform, Timer } from './platform.js'
 import { creditFor, type Fields, type Reply, type Target, type Targets, versionsOf } from './target.js'
+import { MIN_WINDOW_BYTES, WatchWindow } from './watch-window.js'
 
 export interface WatchOptions<Key = string> extends CallOptions {
   /** Only keys that begin with this. */
@@ -55,6 +56,8 @@ export type WatchEvent<Value, Key = string> = WatchMark | WatchChange<Value, Key
 export interface Watch<Event> extends AsyncIterableIterator<Event> {
   /** Where a later watch can go on. It covers only events that were yielded, and advances while the loop waits. */
   readonly cursor: string | undefined
+  /** False while it is disconnected, cut off or catching up. It moves only while the loop runs. */
+  readonly isCurrent: boolean
   /** Ends the watch, also while a `next` waits. */
   return(): Promise<IteratorResult<Event>>
 }
@@ -70,8 +73,9 @@ export interface WatchHost {
   tell(event: ClientEvent): void
 }
 
-/** Bytes of changes that a node may send ahead of the program. */
-const WINDOW_BYTES = 1_048_576
+/** A node that is cut off says so every two seconds. After this long without that, it has the others back. */
+const CUT_OFF_MS = 5_000
+const CUT_OFF = 'it is cut off from the other nodes'
 /** Each new connection is a new target, so their number has no bound of its own. */
 const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
@@ -86,6 +90,11 @@ export type ChangeOf<Change> = (reply: Reply, cursor: string | undefined) => Cha
  */
 export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   cursor: string | undefined
+  isCurrent = false
+  /** Called when `isCurrent` has changed. */
+  onStatus: (() => void) | undefined
+  /** Why the last stream ended. */
+  #lastAttempt: Attempt | undefined
   readonly #host: WatchHost
   readonly #fields: Fields
   readonly #changeOf: ChangeOf<Change>
@@ -105,6 +114,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     this.#isEnded = true
     this.#cancel?.()
     this.#wake()
+    this.isCurrent = false
   }
 
   constructor(host: WatchHost, fields: Fields, signal: AbortSignal | undefined, changeOf: ChangeOf<Change>) {
@@ -113,6 +123,17 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     this.#changeOf = changeOf
     this.#events = this.#run(signal)
     this.cursor = fields.cursor as string | undefined
+  }
+
+  get platform(): Platform {
+    return this.#host.platform
+  }
+
+  /** Why no node can be reached, or else why the last stream ended. */
+  get failures(): readonly Attempt[] {
+    const { isReachable, connectErrors } = this.#host.targets
+    if (isReachable === false) return connectErrors.map((one) => ({ ...one, ms: 0 }))
+    return this.#lastAttempt === undefined ? [] : [this.#lastAttempt]
   }
 
   next(): Promise<IteratorResult<WatchMark | Change>> {
@@ -147,7 +168,9 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           this.#cancel = platform.later(this.#backoffMs * (0.5 + platform.random()), this.#wake).cancel
           this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
           const ms = Math.round(platform.monotonicMs() - sinceMs)
-          tell({ type: 'retried', op: 'watch', attempts: [{ address: target.address, reason, ms }] })
+          this.#lastAttempt = { address: target.address, reason, ms }
+          this.#setCurrent(false)
+          tell({ type: 'retried', op: 'watch', attempts: [this.#lastAttempt] })
         }
         await this.#woken()
       }
@@ -161,17 +184,28 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
 
   /** Yields the events of one stream. Returns why it is over, or undefined if the watch has ended. */
   async *#streamFrom(target: Target): AsyncGenerator<WatchMark | Change, string | undefined> {
+    const { platform, targets, tell } = this.#host
     const queue: Reply[] = []
-    const stream = target.watch({ ...this.#fields, cursor: this.cursor, window: WINDOW_BYTES }, (reply) => {
-      // Cursors use up no credit, so they must not pile up.
-      if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
-      // A value is part of a frame, which would stay in memory with it.
-      const versions = versionsOf(reply as Reply).map((one) => ({ ...one, value: new Uint8Array(one.value) }))
-      queue.push({ ...reply, versions })
-      this.#wake()
-    })
-    this.#cancel = stream.close
-    let takenBytes = 0
+    const stream = target.watch(
+      { ...this.#fields, cursor: this.cursor, window: MIN_WINDOW_BYTES },
+      (reply) => {
+        // Cursors use up no credit, so they must not pile up.
+        if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
+        // A value is part of a frame, which would stay in memory with it.
+        const versions = versionsOf(reply as Reply).map((one) => ({
+          ...one,
+          value: new Uint8Array(one.value),
+        }))
+        queue.push({ ...reply, versions })
+        this.#wake()
+      },
+    )
+    let cutOffTimer: Timer | undefined
+    this.#cancel = () => {
+      cutOffTimer?.cancel()
+      stream.close()
+    }
+    const window = new WatchWindow(platform.monotonicMs())
     while (!this.#isEnded) {
       const reply = queue.shift()
       if (reply === undefined) {
@@ -180,16 +214,27 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       }
       const { status, cursor } = reply as Reply & { readonly cursor: string }
       if (status === 'lost') return reply.reason as string
-      if (status === 'error') return this.#reasonToRetry(reply as ErrorReply, target)
-      if (reply.isolated && (this.#choose([target]) ?? target) !== target)
-        return 'it is cut off from the other nodes'
+      if (status === 'error') {
+        if (reply.code === 'QUORUM_UNMET' || reply.code === 'NOT_READY') targets.lookBehind?.(target)
+        return this.#reasonToRetry(reply as ErrorReply, target)
+      }
       this.#hasRun = true
-      if (status === 'change') {
-        takenBytes += creditFor(reply)
-        if (takenBytes > WINDOW_BYTES / 2) {
-          stream.credit(takenBytes)
-          takenBytes = 0
-        }
+      if (reply.isolated) {
+        targets.lookBehind?.(target)
+        // Another request to the same address may reach another node.
+        if (target.hasPool || (this.#choose([target]) ?? target) !== target) return CUT_OFF
+        const isNews = cutOffTimer === undefined
+        cutOffTimer?.cancel()
+        // Only a new stream says when the watch has caught up.
+        cutOffTimer = platform.later(CUT_OFF_MS, () => {
+          queue.push({ status: 'lost', reason: 'it was cut off from the other nodes' })
+          this.#wake()
+        })
+        this.#setCurrent(false)
+        if (isNews) tell({ type: 'stale', address: target.address, reason: CUT_OFF })
+      } else if (status === 'change') {
+        const credit = window.take(creditFor(reply), platform.monotonicMs())
+        if (credit > 0) stream.credit(credit)
         const change = await this.#changeOf(reply, this.cursor)
         if (this.#isEnded) break
         // The change of a single key carries the cursor that covers it.
@@ -197,10 +242,18 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         yield change
       } else {
         this.cursor = cursor ?? this.cursor
+        if (status === 'restart' || status === 'ready')
+          this.#setCurrent(status === 'ready' && cutOffTimer === undefined)
         if (this.#isNews(status)) yield { type: status, cursor }
       }
     }
     return undefined
+  }
+
+  #setCurrent(isCurrent: boolean): void {
+    if (this.isCurrent === isCurrent || this.#isEnded) return
+    this.isCurrent = isCurrent
+    this.onStatus?.()
   }
 
   /** Takes note of a `restart` or `ready`. False for other answers, and for the `ready` after a mere reconnect. */

@@ -41,8 +41,21 @@ try {
     for await (const { key, value } of watch) if (value && value === key && seen.add(key).size === 200) break
     return seen.size
   }))
+  // All of the HTTP transport, with a token, which makes each request need a preflight.
+  const byHttp = await connect(urls, { transport: 'http', token: 'unused' })
+  const notes = byHttp.bucket('notes', { merge: union })
+  const mirror = await notes.mirror()
+  for (const text of ['a', 'b']) await notes.put('k', [text], { context: null, ttlMs: 600000 })
+  const note = await notes.update('k', (texts) => [...texts, 'c'])
+  const http = [note.value, 'expiresAt' in await notes.get('k'), await notes.touch('k', { ttlMs: 700000 })]
+  while (mirror.get('k')?.length !== 3) await new Promise((resolve) => mirror.subscribe(resolve))
+  http.push((await notes.keys().next()).value, await notes.clear(), (await notes.get('k')).found)
+  http.push(await notes.get('k', { r: 9 }).catch(({ code }) => code))
+  await notes.delete('k')
+  await db.bucket('long').set('k', 'x'.repeat(500000))
+  http.push((await db.bucket('long').get('k')).value.length)
   await db.close()
-  await say({ value, watched, read: read.filter(({ value }, index) => value === numbers[index]).length, keys: keys.length })
+  await say({ value, http, watched, read: read.filter(({ value }, index) => value === numbers[index]).length, keys: keys.length })
 } catch (error) {
   await say({ code: error.code, message: error.message, stack: error.stack })
 }`
@@ -112,6 +125,7 @@ inChromium(
     t.like(await page.result(t, `http://other.localhost:${port}`), { code: 'UNREACHABLE' })
     t.deepEqual(await page.result(t, `http://shop.localhost:${port}`), {
       value: ['milk', 'bread'],
+      http: [['a', 'b', 'c'], true, true, 'k', 1, false, 'BAD_PARAM', 500_000],
       watched: [200, 200, 200, 200],
       read: 200,
       keys: 200,

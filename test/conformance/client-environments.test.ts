@@ -10,33 +10,7 @@ import type { Platform, PlatformSocket } from '../../src/client/platform.js'
 import { ERRORS } from '../../src/errors.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
 import { TestServer } from '../model/test-server.js'
-import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
-
-/** A client's clock that moves only when the test says so. */
-function manualClock() {
-  let nowMs = 0
-  const timers = new Set<{ dueMs: number; work: () => void }>()
-  const later: Platform['later'] = (ms, work) => {
-    const timer = { dueMs: nowMs + ms, work }
-    timers.add(timer)
-    return { cancel: () => timers.delete(timer) }
-  }
-  /** In one leap, as after a computation or a freeze. */
-  const pass = (ms: number): void => {
-    nowMs += ms
-    for (const timer of [...timers]) if (timer.dueMs <= nowMs && timers.delete(timer)) timer.work()
-  }
-  /** In small steps until `done`. Resolves with the time that it took. */
-  const passUntil = async (done: () => boolean): Promise<number> => {
-    const startMs = nowMs
-    while (!done()) {
-      pass(25)
-      await new Promise(setImmediate)
-    }
-    return nowMs - startMs
-  }
-  return { later, monotonicMs: () => nowMs, pass, passUntil }
-}
+import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 /** A client on a manual clock that reaches one node through each of some proxies. */
 async function behindProxies(

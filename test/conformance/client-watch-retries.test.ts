@@ -1,49 +1,10 @@
 /** What a watch makes of a node's answers. The tests play the node. */
 import { getEventListeners } from 'node:events'
-import test, { type ExecutionContext } from 'ava'
-import { Client, type ClientEvent, type ClientOptions } from '../../src/client/client.js'
-import { nodePlatform } from '../../src/client/node-platform.js'
-import type { Fields, Reply } from '../../src/client/target.js'
-import { LocalTargets } from '../../src/embedded/local-targets.js'
+import test from 'ava'
+import type { ClientEvent } from '../../src/client/client.js'
+import { MIN_WINDOW_BYTES, WatchWindow } from '../../src/client/watch-window.js'
 import { rejection, until } from './client-world.js'
-
-interface PlayedStream {
-  readonly fields: Fields
-  readonly send: (reply: Reply) => void
-  creditBytes: number
-  isClosed: boolean
-}
-
-/** Each stream gets the next list of answers at once. */
-function played(t: ExecutionContext, answers: Reply[][], options: ClientOptions = {}) {
-  const streams: PlayedStream[] = []
-  const node = new LocalTargets(
-    () => t.fail('a watch makes no calls'),
-    (fields, send) => {
-      const stream = { fields, send, creditBytes: 0, isClosed: false }
-      for (const reply of answers[streams.push(stream) - 1] ?? []) send(reply)
-      return {
-        credit(bytes) {
-          stream.creditBytes += bytes
-        },
-        close() {
-          stream.isClosed = true
-        },
-      }
-    },
-  )
-  const db = new Client(nodePlatform, node, options)
-  t.teardown(() => db.close())
-  return { db, streams, bucket: db.bucket<string>('b', { codec: 'text' }) }
-}
-
-const mark = (status: string, cursor: string): Reply => ({ status, cursor })
-const error = (code: string): Reply => ({ status: 'error', code, message: 'played' })
-
-function change(key: string, text = 'v'): Reply {
-  const version = { value: Buffer.from(text), contentType: 'text/plain', meta: {}, writtenAt: '2026-01-02' }
-  return { status: 'change', key, found: true, context: 'c', versions: [version] }
-}
+import { change, error, mark, played } from './played-node.js'
 
 async function take(events: AsyncIterator<{ type: string; cursor: string | undefined }>, count: number) {
   const taken: string[] = []
@@ -102,13 +63,47 @@ test('the cursor within a change counts once that change is yielded', async (t) 
 })
 
 test('a node gets credit only for changes that the program has taken', async (t) => {
-  const changes = ['a', 'b', 'c'].map((key) => change(key, 'x'.repeat(400_000)))
-  const { bucket, streams } = played(t, [[mark('ready', '1'), ...changes]])
+  const changes = ['a', 'b', 'c'].map((key) => change(key, 'x'.repeat(20_000)))
+  const { bucket, streams, clock } = played(t, [[mark('ready', '1'), ...changes]], {}, true)
   const watch = bucket.watch()
   await take(watch, 2)
   t.is(streams[0]!.creditBytes, 0)
+  clock.pass(500)
   await take(watch, 1)
-  t.is(streams[0]!.creditBytes, 2 * 400_256)
+  t.is(streams[0]!.creditBytes, 2 * 20_256)
+})
+
+test('the window grows with a fast reader, shrinks with a slow one, and keeps its bounds', (t) => {
+  const window = new WatchWindow(0)
+  let open = MIN_WINDOW_BYTES
+  let nowMs = 0
+  const largestAt = (msEach: number): number => {
+    let largest = 0
+    for (let count = 0; count < 4_000; count++) {
+      nowMs += msEach
+      open += window.take(1_024, nowMs) - 1_024
+      if (open <= 0) t.fail('the node would wait for ever')
+      if (count > 2_000) largest = Math.max(largest, open)
+    }
+    return largest
+  }
+  t.deepEqual([8, 0.01, 100].map(largestAt), [65_536, 1_048_576, 65_536])
+})
+
+test('a watch says that its only node is cut off, and catches up anew when that is over', async (t) => {
+  const told: string[] = []
+  const isolated = { status: 'cursor', isolated: true }
+  const answers = [[mark('ready', '1')], [change('a'), mark('ready', '2')]]
+  const { bucket, streams, clock } = played(t, answers, { onEvent: ({ type }) => told.push(type) }, true)
+  const mirror = await bucket.mirror()
+  for (let notices = 0; notices < 4; notices++) {
+    streams[0]!.send(isolated)
+    await new Promise(setImmediate)
+    clock.pass(2_000)
+  }
+  t.deepEqual([mirror.isCurrent, told, streams.length], [false, ['stale'], 1])
+  await clock.passUntil(() => mirror.isCurrent)
+  t.deepEqual([mirror.get('a'), streams[1]!.fields.cursor], ['v', '1'])
 })
 
 test('BAD_PARAM ends a watch that has never run, and no other', async (t) => {

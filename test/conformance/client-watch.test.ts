@@ -15,7 +15,8 @@ import { startTestCluster } from '../../src/testing/index.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../cluster/run.js'
 import { Certificates } from '../model/certificates.js'
 import { bundleClient, ROOT } from '../model/client-bundle.js'
-import { connected, rejection } from './client-world.js'
+import { TcpProxy } from '../model/tcp-proxy.js'
+import { connected, rejection, until } from './client-world.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'rotunda-watch-'))
 const SETTINGS = { name: 'a', engine: 'memory', listen: '127.0.0.1:0', peerListen: '127.0.0.1:0' } as const
@@ -57,6 +58,26 @@ async function upTo<Event extends { type: string; key?: unknown }>(watch: Watch<
 }
 
 for (const [way, clientFor] of Object.entries(CLIENTS)) {
+  test(`${way}: a mirror is complete at once, and follows writes and deletes`, async (t) => {
+    const bucket = (await clientFor(t)).bucket<number>(`${way} mirror`)
+    await bucket.setMany(Object.entries({ 'a/1': 1, 'a/2': 2, b: 3 }))
+    const mirror = await bucket.mirror({ prefix: 'a/', timeoutMs: 60_000 })
+    t.deepEqual([Object.fromEntries(mirror), mirror.isCurrent], [{ 'a/1': 1, 'a/2': 2 }, true])
+    await Promise.all([bucket.set('a/3', 3), bucket.delete('a/1')])
+    await until(() => mirror.has('a/3') && !mirror.has('a/1'))
+    await mirror[Symbol.asyncDispose]()
+    t.deepEqual([mirror.size, mirror.isCurrent], [2, false])
+  })
+
+  test(`${way}: a cursor of any length and text leads to a restart`, async (t) => {
+    const bucket = (await clientFor(t)).bucket(`${way} cursors`)
+    for (const cursor of ['A'.repeat(9_600), 'A'.repeat(100_000), 'é\n'.repeat(2_000), '€'.repeat(1_000)]) {
+      const watch = bucket.watch({ cursor })
+      t.like((await watch.next()).value, { type: 'restart' })
+      await watch.return()
+    }
+  })
+
   test(`${way}: what is there, then writes, deletes and expiry; a cursor goes on`, async (t) => {
     const bucket = (await clientFor(t)).bucket<string>(`${way} prefix`)
     await bucket.setMany(Object.entries({ 'é/1': 'one\n\n\u2028', other: 'no' }))
@@ -217,6 +238,30 @@ test.serial('watches leave a node that is cut off from the others', async (t) =>
   t.true(left.has('it is cut off from the other nodes'))
 })
 
+test.serial('mirrors leave a cut-off node behind a balancer, and say so meanwhile', async (t) => {
+  const cluster = await startTestCluster()
+  t.teardown(() => cluster.stop())
+  const [first, second] = cluster.urls.map((url) => Number(new URL(url).port))
+  const balancer = await TcpProxy.to(first!)
+  t.teardown(() => balancer.close())
+  const mirrors = await Promise.all(
+    (['websocket', 'http'] as const).map(async (transport) =>
+      (await connected(t, balancer.url, { transport, direct: false })).bucket('b').mirror(),
+    ),
+  )
+  const stream = await fetch(`${balancer.url}/v1/kv/b`, { headers: { accept: 'text/event-stream' } })
+  cluster.cut('n1')
+  await cluster.node('n2').bucket('b').set('k', 1)
+  await until(() => mirrors.every(({ isCurrent }) => !isCurrent))
+  t.regex(await stream.text(), /"isolated":true}\n\nevent: error\ndata: .*QUORUM_UNMET.*\n\n$/)
+  balancer.target = second!
+  await until(() => mirrors.every(({ isCurrent }) => isCurrent))
+  t.deepEqual(
+    mirrors.map((mirror) => mirror.get('k')),
+    [1, 1],
+  )
+})
+
 const watchCommand = (args: string[], last: string) =>
   rotunda(['watch', ...args, '--url', node.url], { signalWhen: (out) => out.includes(last) && 'SIGINT' })
 
@@ -272,4 +317,14 @@ test('rotunda watch ends when its reader is gone, and at Ctrl-C while its reader
     t.deepEqual(await once(child, 'exit'), [0, null], ending)
     child.stdout.destroy()
   }
+})
+
+test('rotunda watch ends with its reader, though no key changes any more', async (t) => {
+  const pipeline = '"$0" "$1" watch quiet --url "$2" | grep -m1 ready'
+  const args = ['-c', pipeline, process.execPath, LAUNCHER, node.url]
+  const { stdout, stderr } = await promisify(execFile)('sh', args, {
+    env: cleanEnvironment(),
+    timeout: 60_000,
+  })
+  t.deepEqual([stdout, stderr], ['ready\n', ''])
 })

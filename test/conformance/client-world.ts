@@ -74,3 +74,29 @@ export async function rejection(call: Promise<unknown>): Promise<RotundaError> {
 export async function until(done: () => boolean): Promise<void> {
   while (!done()) await new Promise((resolve) => setTimeout(resolve, 1))
 }
+
+/** A client's clock that moves only when the test says so. */
+export function manualClock() {
+  let nowMs = 0
+  const timers = new Set<{ dueMs: number; work: () => void }>()
+  const later: Platform['later'] = (ms, work) => {
+    const timer = { dueMs: nowMs + ms, work }
+    timers.add(timer)
+    return { cancel: () => timers.delete(timer) }
+  }
+  /** In one leap, as after a computation or a freeze. */
+  const pass = (ms: number): void => {
+    nowMs += ms
+    for (const timer of [...timers]) if (timer.dueMs <= nowMs && timers.delete(timer)) timer.work()
+  }
+  /** In small steps until `done`. Resolves with the time that it took. */
+  const passUntil = async (done: () => boolean): Promise<number> => {
+    const startMs = nowMs
+    while (!done()) {
+      pass(25)
+      await new Promise(setImmediate)
+    }
+    return nowMs - startMs
+  }
+  return { later, monotonicMs: () => nowMs, pass, passUntil }
+}

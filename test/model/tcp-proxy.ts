@@ -1,14 +1,18 @@
-/** A TCP proxy that can cut connections, or freeze them like a paused host. */
+/** A TCP proxy that can slow connections down, cut them, or freeze them like a paused host. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 export class TcpProxy {
   readonly #server = createServer((socket) => this.#pass(socket))
   readonly #sockets = new Set<Socket>()
   #isFrozen = false
-  #target: number
+  /** The port that new connections lead to. */
+  target: number
   port = 0
   /** The delay added to each chunk. */
   delayMs = 0
+  /** The speed of each connection in each direction. Bytes queue up without a bound, as in a deep buffer. */
+  bytesPerMs = Number.POSITIVE_INFINITY
   /** This many of the next connections lead to a dead backend. */
   deadEnds = 0
   /** The number of connections accepted. */
@@ -17,7 +21,7 @@ export class TcpProxy {
   passed = 0
 
   constructor(target: number) {
-    this.#target = target
+    this.target = target
   }
 
   static async to(port: number): Promise<TcpProxy> {
@@ -60,15 +64,17 @@ export class TcpProxy {
   #pass(near: Socket): void {
     this.connections++
     const isDeadEnd = this.deadEnds-- > 0
-    const far = connect(this.#target, '127.0.0.1')
+    const far = connect(this.target, '127.0.0.1')
     for (const [from, to] of [
       [near, far],
       [far, near],
     ] as const) {
       this.#sockets.add(from)
+      const slowly = slowLine(to)
       from.on('data', (bytes) => {
         this.passed++
-        if (this.delayMs === 0) to.write(bytes)
+        if (Number.isFinite(this.bytesPerMs)) slowly(bytes, this.bytesPerMs)
+        else if (this.delayMs === 0) to.write(bytes)
         else setTimeout(() => to.write(bytes), this.delayMs)
       })
       from.on('error', () => {})
@@ -77,6 +83,25 @@ export class TcpProxy {
         to.destroy()
       })
       if (this.#isFrozen || isDeadEnd) from.pause()
+    }
+  }
+}
+
+/** Writes bytes in packets, each when the line would have carried it. */
+function slowLine(to: Socket): (bytes: Buffer, bytesPerMs: number) => void {
+  const PACKET_BYTES = 1_400
+  let freeMs = 0
+  let written = Promise.resolve()
+  return (bytes, bytesPerMs) => {
+    for (let at = 0; at < bytes.length; at += PACKET_BYTES) {
+      const packet = bytes.subarray(at, at + PACKET_BYTES)
+      freeMs = Math.max(freeMs, performance.now()) + packet.length / bytesPerMs
+      const dueMs = freeMs
+      written = written.then(async () => {
+        if (to.destroyed) return
+        if (dueMs > performance.now()) await sleep(dueMs - performance.now())
+        to.write(packet)
+      })
     }
   }
 }

@@ -1,0 +1,278 @@
+// An application's tsconfig may lack Symbol.asyncDispose.
+/// <reference lib="esnext.disposable" preserve="true" />
+/**
+ * A live copy of a bucket, kept by a watch. It is never partly filled: after a `restart` it keeps what it has, and drops
+ * at `ready` the keys that were not shown again. A state that is shown twice changes nothing, so a value stays the same
+ * object until it is written.
+ */
+import type { CallOptions } from './client.js'
+import { answerTimer } from './deadline.js'
+import { RotundaError } from './errors.js'
+import { ExpiryQueue } from './expiry-queue.js'
+import type { Timer } from './platform.js'
+import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
+
+export interface MirrorOptions extends CallOptions {
+  /** Only keys that begin with this. */
+  readonly prefix?: string | undefined
+}
+
+/** Reads need no network. An expired value is missing at once, by the program's own clock. Keys come in no set order. */
+export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposable {
+  /** False while it is disconnected, cut off or catching up, and after its end. */
+  readonly isCurrent: boolean
+  /** Rises with each change of a key. */
+  readonly revision: number
+  /** The keys that are missing because `get` would reject them, each with its error. */
+  readonly errors: ReadonlyMap<string, Error>
+  /** Why it has ended, unless it was closed: the reason of its signal, or an error such as FORBIDDEN. */
+  readonly error: unknown
+  /** Calls `listener` after each change of a key. Returns a function that ends this. It needs no `this`. */
+  readonly subscribe: (listener: (key: string) => void) => () => void
+  /** Like `subscribe`, for changes of `isCurrent` and `error`. */
+  readonly subscribeToStatus: (listener: () => void) => () => void
+  /** Ends the watch. The copy can still be read. */
+  close(): Promise<void>
+}
+
+/** Timers stand still while a machine sleeps, and its clock may be set. */
+const LONGEST_EXPIRY_WAIT_MS = 10_000
+
+/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. */
+export function openMirror<Value>(
+  watch: EndlessWatch<WatchEvent<Value>>,
+  timeoutMs: number,
+): Promise<Mirror<Value>> {
+  return new Promise((resolve, reject) => new LiveCopy(watch, timeoutMs, resolve, reject))
+}
+
+class Listeners<Arguments extends unknown[]> {
+  readonly #all = new Set<(...given: Arguments) => void>()
+
+  readonly add = (listener: (...given: Arguments) => void): (() => void) => {
+    if (typeof listener !== 'function') throw new TypeError('a listener must be a function')
+    // One function may be added twice, and each is ended by itself.
+    const own = (...given: Arguments): void => listener(...given)
+    this.#all.add(own)
+    return () => void this.#all.delete(own)
+  }
+
+  tell(...given: Arguments): void {
+    for (const listener of [...this.#all])
+      try {
+        if (this.#all.has(listener)) listener(...given)
+      } catch {
+        // A failing listener must not affect the copy, nor the other listeners.
+      }
+  }
+}
+
+class LiveCopy<Value> implements Mirror<Value> {
+  readonly errors = new Map<string, Error>()
+  error: unknown
+  readonly #watch: EndlessWatch<WatchEvent<Value>>
+  readonly #values = new Map<string, Value>()
+  /** For each value, a text that is equal if its versions are. */
+  readonly #digests = new Map<string, string>()
+  readonly #expiries = new ExpiryQueue()
+  /** Between `restart` and `ready`: the keys that have not been shown again. */
+  #unconfirmed: Set<string> | undefined
+  /** Changed keys of which listeners have not heard yet. A read never calls them. */
+  readonly #untold = new Set<string>()
+  readonly #keyListeners = new Listeners<[string]>()
+  readonly #statusListeners = new Listeners<[]>()
+  readonly subscribe = this.#keyListeners.add
+  readonly subscribeToStatus = this.#statusListeners.add
+  #wasCurrent = false
+  #revision = 0
+  #expiryTimer: Timer | undefined
+  #expiryDueMs = Number.POSITIVE_INFINITY
+  readonly #ended: Promise<void>
+
+  constructor(
+    watch: EndlessWatch<WatchEvent<Value>>,
+    timeoutMs: number,
+    complete: (mirror: Mirror<Value>) => void,
+    fail: (error: unknown) => void,
+  ) {
+    this.#watch = watch
+    watch.onStatus = () => this.#tellStatus()
+    this.#ended = this.#follow(timeoutMs, complete, fail)
+  }
+
+  get isCurrent(): boolean {
+    return this.#watch.isCurrent && this.#unconfirmed === undefined
+  }
+
+  get revision(): number {
+    this.#dropExpired()
+    return this.#revision
+  }
+
+  get size(): number {
+    return this.#live.size
+  }
+
+  get(key: string): Value | undefined {
+    return this.#live.get(key)
+  }
+
+  has(key: string): boolean {
+    return this.#live.has(key)
+  }
+
+  keys() {
+    return this.#live.keys()
+  }
+
+  values() {
+    return this.#live.values()
+  }
+
+  entries() {
+    return this.#live.entries()
+  }
+
+  [Symbol.iterator]() {
+    return this.entries()
+  }
+
+  forEach(each: (value: Value, key: string, map: ReadonlyMap<string, Value>) => void, self?: unknown): void {
+    for (const [key, value] of this.#live) each.call(self, value, key, this)
+  }
+
+  async close(): Promise<void> {
+    await this.#watch.return()
+    await this.#ended
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** `fail` is called at the end, which has no effect after `complete`. */
+  async #follow(
+    timeoutMs: number,
+    complete: (mirror: Mirror<Value>) => void,
+    fail: (error: unknown) => void,
+  ): Promise<void> {
+    const watch = this.#watch
+    let cursor: string | undefined
+    const startTimer = (): Timer =>
+      answerTimer(watch.platform, timeoutMs, () => {
+        // A node that reads past deleted keys shows none, but moves the cursor.
+        if (watch.cursor !== cursor) {
+          cursor = watch.cursor
+          patience &&= startTimer()
+          return
+        }
+        fail(timeoutError(watch, timeoutMs))
+        void watch.return()
+      })
+    let patience: Timer | undefined = startTimer()
+    try {
+      for await (const event of watch) {
+        this.#apply(event)
+        cursor = watch.cursor
+        if (patience === undefined || event.type === 'restart') continue
+        patience.cancel()
+        patience = event.type === 'ready' ? void complete(this) : startTimer()
+      }
+    } catch (error) {
+      this.error = error
+    }
+    patience?.cancel()
+    this.#expiryTimer?.cancel()
+    fail(this.error ?? new RotundaError({ code: 'CLOSED', message: 'the client was closed' }))
+    if (this.#wasCurrent || this.error !== undefined) this.#statusListeners.tell()
+  }
+
+  #apply(event: WatchEvent<Value>): void {
+    if (event.type === 'change' || event.type === 'error') this.#take(event)
+    else if (event.type === 'restart')
+      this.#unconfirmed = new Set([...this.#values.keys(), ...this.errors.keys()])
+    else {
+      for (const key of this.#unconfirmed ?? []) this.#remove(key)
+      this.#unconfirmed = undefined
+    }
+    this.#settle()
+    this.#tellStatus()
+  }
+
+  #take(event: WatchChange<Value> | WatchError): void {
+    const { key } = event
+    // Such a key is no text, so no read could name it.
+    if (typeof key !== 'string') return
+    this.#unconfirmed?.delete(key)
+    if (event.type === 'error') {
+      this.#remove(key)
+      this.errors.set(key, event.error)
+      this.#changed(key)
+      return
+    }
+    const expiryMs = event.expiresAt?.getTime()
+    if (!event.found || (expiryMs !== undefined && expiryMs <= this.#watch.platform.wallMs()))
+      return this.#remove(key)
+    this.#expiries.set(key, expiryMs)
+    // The etag stays when a sibling expires.
+    const digest = `${event.etag ?? event.context} ${event.versions.map(({ writtenAt }) => +writtenAt)}`
+    if (this.#digests.get(key) === digest) return
+    this.errors.delete(key)
+    this.#digests.set(key, digest)
+    this.#values.set(key, event.value)
+    this.#changed(key)
+  }
+
+  #remove(key: string): void {
+    this.#digests.delete(key)
+    this.#expiries.set(key, undefined)
+    if (this.#values.delete(key) || this.errors.delete(key)) this.#changed(key)
+  }
+
+  #changed(key: string): void {
+    this.#revision++
+    this.#untold.add(key)
+  }
+
+  get #live(): ReadonlyMap<string, Value> {
+    this.#dropExpired()
+    return this.#values
+  }
+
+  #dropExpired(): void {
+    if (this.#expiries.nextMs === Number.POSITIVE_INFINITY) return
+    for (const key of this.#expiries.takeDue(this.#watch.platform.wallMs())) this.#remove(key)
+  }
+
+  /** Tells the listeners, and sets the timer for the next expiry. */
+  #settle(): void {
+    this.#dropExpired()
+    for (const key of this.#untold) {
+      this.#untold.delete(key)
+      this.#keyListeners.tell(key)
+    }
+    const dueMs = this.#expiries.nextMs
+    if (dueMs >= this.#expiryDueMs) return
+    this.#expiryDueMs = dueMs
+    this.#expiryTimer?.cancel()
+    const due = (): void => {
+      this.#expiryDueMs = Number.POSITIVE_INFINITY
+      this.#settle()
+    }
+    const waitMs = Math.min(Math.max(dueMs - this.#watch.platform.wallMs(), 0), LONGEST_EXPIRY_WAIT_MS)
+    this.#expiryTimer = this.#watch.platform.later(waitMs, due, true)
+  }
+
+  #tellStatus(): void {
+    if (this.#wasCurrent === this.isCurrent) return
+    this.#wasCurrent = this.isCurrent
+    this.#statusListeners.tell()
+  }
+}
+
+function timeoutError(watch: EndlessWatch<unknown>, timeoutMs: number): RotundaError {
+  const attempts = watch.failures
+  const why = attempts.map(({ address, reason }) => ` (${address}: ${reason})`).join('')
+  const message = `the mirror is not complete, and no key has arrived for ${timeoutMs} ms${why}`
+  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true, attempts })
+}
