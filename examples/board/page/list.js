@@ -1,6 +1,8 @@
 /** The list: one key for each item. Rows are changed in place, so the focus and a text being typed stay. */
 import { edited, merge, newItem } from './item.js'
-import { mirror } from './mirror.js'
+
+/** The page may be opened while its nodes are down. */
+const PATIENCE_MS = 3_600_000
 
 const list = document.querySelector('#items')
 const form = document.querySelector('form')
@@ -51,7 +53,7 @@ class Row {
     this.#text.onkeydown = ({ key, isComposing }) => key === 'Enter' && !isComposing && this.#text.blur()
   }
 
-  /** Takes the state that the watch shows. The merge keeps own edits that it has not shown yet. */
+  /** Takes the state that the mirror shows. The merge keeps own edits that it has not shown yet. */
   show(item) {
     this.#isGone = !item
     if (item) this.#item = merge([this.#item ?? item, item])
@@ -69,7 +71,7 @@ class Row {
   }
 }
 
-export function shoppingList(db) {
+export async function shoppingList(db) {
   const bucket = db.bucket('items', { merge })
   form.onsubmit = async (event) => {
     event.preventDefault()
@@ -79,14 +81,17 @@ export function shoppingList(db) {
     const key = `${Date.now()}-${crypto.randomUUID()}`
     if (text && !(await saved(bucket.set(key, newItem(text))))) form.text.value ||= text
   }
-  return mirror(bucket, (items) => {
-    for (const key of items.keys()) {
-      if (rows.has(key)) continue
+  const items = await bucket.mirror({ timeoutMs: PATIENCE_MS })
+  const draw = (key) => {
+    if (items.has(key) && !rows.has(key)) {
       rows.set(key, new Row(bucket, key))
       const next = [...list.children].find(({ dataset }) => dataset.key > key)
       list.insertBefore(rows.get(key).element, next ?? null)
     }
-    for (const [key, row] of rows) row.show(items.get(key))
-    list.ariaBusy = false
-  })
+    rows.get(key)?.show(items.get(key))
+  }
+  items.subscribe(draw)
+  for (const key of items.keys()) draw(key)
+  list.ariaBusy = false
+  return items
 }

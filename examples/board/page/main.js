@@ -47,8 +47,13 @@ function showNodes(nodes) {
 }
 
 const db = open((await readNodes()).map(({ url }) => url))
-for (const watch of [shoppingList(db), presence(db, me, showPeople)])
-  watch.catch((error) => setText(document.querySelector('#problem'), `${error.message}. Reload the page.`))
+const showProblem = ({ message }) =>
+  setText(document.querySelector('#problem'), `${message}. Reload the page.`)
+for (const opening of [shoppingList(db), presence(db, me, showPeople)])
+  opening.then(
+    (mirror) => mirror.subscribeToStatus(() => mirror.error && showProblem(mirror.error)),
+    showProblem,
+  )
 
 // The buttons are no part of the database: their state comes from the server that owns the processes.
 for (;;) {
