@@ -43,6 +43,9 @@ export declare function endProcessWithin(code: number, ms: number): void
 /** The fragment size (`f_frsize`) of the file system that holds `path`, in bytes; 0 if unknown. */
 export declare function fragmentBytes(path: Uint8Array): number
 
+/** True if `file` is a pipe or socket whose reader has closed it. Writes nothing and does not wait. False on Windows. */
+export declare function isReaderGone(file: number): boolean
+
 /** All 64 bits of the key hash, big endian, into `out`. */
 export declare function keyHash(bucket: Uint8Array, key: Uint8Array, out: Buffer): number
 

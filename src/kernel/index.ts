@@ -123,6 +123,7 @@ export {
   endProcess,
   endProcessWithin,
   fragmentBytes,
+  isReaderGone,
   lockFile,
   openFilesLimit,
   releaseMemory,

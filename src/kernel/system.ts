@@ -1,4 +1,4 @@
-/** System calls that Node lacks: process exit, limits, disk space and file locks (crates/kernel-napi). */
+/** System calls that Node lacks: process exit, limits, closed pipes, disk space and file locks (crates/kernel-napi). */
 import { binding } from './binding.js'
 
 /**
@@ -23,6 +23,11 @@ export function releaseMemory(): void {
 /** Exits after `ms`, even if the main thread is blocked on a full pipe. */
 export function endProcessWithin(code: number, ms: number): void {
   binding.endProcessWithin(code, ms)
+}
+
+/** True if `file` is a pipe or socket whose reader has closed it. Writes nothing. Always false on Windows. */
+export function isReaderGone(file: number): boolean {
+  return binding.isReaderGone(file)
 }
 
 /** The unit in which the file system under `path` counts blocks, in bytes; 0 if the platform or the path does not tell. */

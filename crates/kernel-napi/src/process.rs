@@ -1,4 +1,4 @@
-//! Process exit and resource limits.
+//! Process exit, resource limits and closed pipes.
 
 use napi_derive::napi;
 
@@ -38,4 +38,24 @@ fn files_limit() -> f64 {
 #[cfg(not(unix))]
 fn files_limit() -> f64 {
     0.0
+}
+
+/// True if `file` is a pipe or socket whose reader has closed it. Writes nothing and does not wait. False on Windows.
+#[napi(catch_unwind)]
+pub fn is_reader_gone(file: i32) -> bool {
+    reader_gone(file)
+}
+
+#[cfg(unix)]
+fn reader_gone(file: i32) -> bool {
+    // macOS reports a hang-up only if some event was asked for.
+    let mut polled = libc::pollfd { fd: file, events: libc::POLLOUT, revents: 0 };
+    // SAFETY: `polled` is one whole pollfd, and the call is told of one.
+    let ready = unsafe { libc::poll(&mut polled, 1, 0) };
+    ready > 0 && polled.revents & (libc::POLLERR | libc::POLLHUP) != 0
+}
+
+#[cfg(not(unix))]
+fn reader_gone(_file: i32) -> bool {
+    false
 }

@@ -6,6 +6,7 @@ import type { WatchMark } from '../../client/watch.js'
 import type { Invocation } from '../../config.js'
 import { plainJson } from '../../io/plain-json.js'
 import { limits } from '../../limits.js'
+import { untilPipeCloses } from '../closed-pipe.js'
 import { UsageError } from '../errors.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64 } from '../remote/keys.js'
@@ -38,7 +39,9 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   }
   try {
     // A signal must not wait for a reader that has stopped reading.
-    await Promise.race([printAll(), new Promise((stop) => onStopSignals(stop, () => process.exit(0)))])
+    const stopped = new Promise((stop) => onStopSignals(stop, () => process.exit(0)))
+    // A reader that has what it waited for needs no cursor.
+    await Promise.race([printAll(), stopped, untilPipeCloses().then(() => process.exit(0))])
   } catch (error) {
     throw faultOf(error)
   } finally {
@@ -59,6 +62,7 @@ function fieldsOf([bucket, given]: readonly string[], { exact, key64, noInitial,
 function reconnectReporter(): (event: ClientEvent) => void {
   let nextMs = 0
   return (event) => {
+    if (event.type === 'stale') printError(`${event.address}: ${event.reason}; changes may be missing`)
     if (event.type !== 'retried' || event.op !== 'watch' || performance.now() < nextMs) return
     nextMs = performance.now() + REPORT_EVERY_MS
     for (const { address, reason } of event.attempts) printError(`${address}: ${reason}; reconnecting`)
