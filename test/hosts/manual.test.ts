@@ -31,7 +31,7 @@ test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
   t.deepEqual(
     pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(),
-    [...CART_PAGES, 'docs/client.md', 'docs/redis.md'].sort(),
+    [...CART_PAGES, 'docs/client.md', 'docs/client.md', 'docs/redis.md'].sort(),
   )
 })
 
@@ -79,6 +79,26 @@ test('docs/client.md: the list of who is online shows who comes and goes', async
     ${mergesIn(page('docs/client.md'))[1]}`
   const folder = application(t, { 'online.mjs': (await transform(program, { loader: 'ts' })).code })
   t.deepEqual(await runNode(folder, 'online.mjs'), { ending: 7, output: '' })
+})
+
+test('docs/client.md: the hooks for React have stable snapshots, and follow a change', async (t) => {
+  // React renders without end if a snapshot differs between two reads.
+  const program = `import assert from 'node:assert/strict'
+    import { connect, newest } from 'rotunda/client'
+    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
+    const changes = []
+    function useSyncExternalStore(subscribe, snapshot) {
+      assert.equal(snapshot(), snapshot())
+      changes.push(new Promise(subscribe))
+      return snapshot()
+    }
+    ${mergesIn(page('docs/client.md'))[2]!.replace(/^import .*/, '')}
+    const render = () => [useFlag('shop/a'), useIsCurrent(), useAllFlags()]
+    assert.deepEqual(render(), [undefined, true, []])
+    await Promise.all([db.bucket('flags').set('shop/a', { on: true }), changes[0], changes[2]])
+    assert.deepEqual(render(), [{ on: true }, true, [['shop/a', { on: true }]]])
+    await db.close()`
+  t.deepEqual(await runNode(application(t, { 'hooks.mjs': program }), 'hooks.mjs'), { ending: 0, output: '' })
 })
 
 test('docs/redis.md: the counter counts every increment of two processes, also after a conflict', async (t) => {

@@ -27,7 +27,7 @@ const EVENTS: Json = {
   schema: {
     ...TEXT,
     description:
-      'With Accept: text/event-stream, a watch: the events restart, change, ready, cursor and error, each with JSON as its data.',
+      'With Accept: text/event-stream, a watch: the events restart, change, ready, cursor and error, each with JSON as its data. A refusal that may pass, such as NOT_READY, is an error event with this status.',
   },
 }
 
