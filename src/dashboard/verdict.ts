@@ -105,7 +105,7 @@ function troubleOf(survey: Survey): string | undefined {
   const silent = hostsOf(survey, ({ liveness, report }) => liveness === 'up' && report === undefined)
   if (silent.length > 0) return `It is not known what the clients of ${joinNames(silent)} get.`
   const hasLoss = survey.members.some(({ report }) => report?.condition?.losses?.length)
-  return hasLoss ? 'Clients are served, but do not find the lost keys.' : undefined
+  return hasLoss ? 'Clients are served, but miss the lost keys until a backup is restored.' : undefined
 }
 
 function hostsOf({ members }: Survey, isMeant: (member: SurveyedMember) => boolean): readonly string[] {

@@ -91,7 +91,7 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   if (loss === undefined) return
   printError(`warning: ${forecastText(member, loss)}`)
   if (loss.partitions === 0 || !process.stdin.isTTY || !process.stderr.isTTY) return
-  printError(`going on in ${LAST_CHANCE_SECONDS} s; Ctrl-C changes nothing`)
+  printError(`going on in ${LAST_CHANCE_SECONDS} s; press Ctrl-C to cancel`)
   await sleep(LAST_CHANCE_SECONDS * 1_000)
 }
 
