@@ -1,131 +1,41 @@
-/**
- * `npm run bench`: puts and gets over HTTP on three real nodes (or more), beside a floor of as many bare processes, in alternation, with the
- * servers' processor time for an operation. docs/performance.md says how to read it.
- */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { freshDirectory } from './disk.js'
-import {
-  type BenchOptions,
-  parseOptions,
-  type RowName,
-  type SystemName,
-  UsageError,
-  usage,
-} from './options.js'
-import { comparePeers } from './peers/main.js'
-import { peersOptions, peersUsage } from './peers/options.js'
-import { allocationTable, cpuTable, Profiler } from './profiler.js'
-import { jsonOf, linesOf, overBudget, tableOf } from './report.js'
-import { type Round, Subject } from './subject.js'
+/** `npm run bench -- NAME [options]`: runs one benchmark, and leaves no process and no data behind. */
+import { UsageError } from './harness/options.js'
+import { runBenchmark } from './harness/run.js'
 
-const FIRST_INSPECTOR_PORT = 39_229
-
-interface Bench {
-  readonly options: BenchOptions
-  readonly subjects: Subject[]
-  readonly rounds: Round[]
+/** Each is a script: it asks the harness for its options and its nodes, and runs when it is imported. */
+const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: string]>> = {
+  http: ['http/main', 'puts and gets over HTTP, beside the floor (the default)'],
+  peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
+  tails: ['tails/main', 'the slowest requests with a slow, returning or dead node'],
+  background: ['background/main', 'what handoff, repair and rebalancing cost the clients'],
+  overload: ['overload/main', 'more clients than the nodes can serve'],
+  slow: ['slow/main', 'a thousand slow clients beside normal ones'],
+  soak: ['soak/main', 'an hour of load and restarts: errors, and memory that grows'],
+  expiry: ['expiry/main', 'a million values that expire within a minute'],
+  watch: ['watch/main', 'what watches cost, and how fast they are'],
+  start: ['start', 'the time to the first put, and the cost of idle nodes'],
+  'full-node': ['full-node/main', 'the same for one node with millions of keys'],
+  footprint: ['footprint', 'bytes on the disk for each value'],
+  engines: ['engines/main', 'the storage engines, without a node'],
+  sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],
+  'two-sites': ['two-sites', 'latencies with nodes in two sites'],
+  scale: ['scale/main', 'gossip and failure detection by cluster size; rewrites docs/scale.md'],
+  membership: ['membership/main', 'a change of membership in a large cluster'],
+  entropy: ['anti-entropy/main', 'finding a few differing keys among many'],
+  kernel: ['kernel/main', 'single calls of the native core'],
+  paper: ['paper/main', "the Dynamo paper's figures; rewrites docs/paper"],
+  tour: ['tour/main', 'the pictures of the README; needs chromium'],
 }
 
-function say(line: string): void {
-  process.stderr.write(`${line}\n`)
-}
+const list = Object.entries(BENCHMARKS).map(([name, [, measures]]) => `  ${name.padEnd(12)}${measures}`)
+const USAGE = `npm run bench -- NAME [options]\n${list.join('\n')}\nNAME --help lists its options.`
 
-function inspectorPort(system: SystemName, options: BenchOptions): number | undefined {
-  if (options.profileDirectory === undefined) return undefined
-  return FIRST_INSPECTOR_PORT + options.systems.indexOf(system)
-}
-
-async function startSubjects({ options, subjects }: Bench, directory: string): Promise<void> {
-  for (const system of options.systems) {
-    say(`${system}: starting ${options.nodes} nodes, putting ${options.keys} keys …`)
-    const plan = { system, directory: join(directory, system), inspectorPort: inspectorPort(system, options) }
-    subjects.push(await Subject.start(plan, options))
-  }
-}
-
-async function runRounds({ options, subjects, rounds }: Bench): Promise<void> {
-  for (const row of options.rows) {
-    for (let number = 1; number <= options.rounds; number++) {
-      for (const subject of subjects) {
-        const round = await subject.run(row)
-        rounds.push(round)
-        const cpu = (round.serverCpu.totalUs / round.operations).toFixed(1)
-        say(
-          `${row} ${number}/${options.rounds} ${subject.system}: ${(round.operations / round.seconds).toFixed(0)} ops/s, ${cpu} µs`,
-        )
-      }
-    }
-  }
-}
-
-/** Two more windows for each row and system, whose figures are not counted: being profiled costs time. */
-async function profileRows({ options, subjects }: Bench, directory: string): Promise<void> {
-  mkdirSync(directory, { recursive: true })
-  for (const subject of subjects) {
-    const profiler = await Profiler.attach(inspectorPort(subject.system, options)!)
-    for (const row of options.rows) await profileRow(subject, row, profiler, directory)
-    profiler.detach()
-  }
-}
-
-async function profileRow(
-  subject: Subject,
-  row: RowName,
-  profiler: Profiler,
-  directory: string,
-): Promise<void> {
-  const title = `${row} on ${subject.system}`
-  const file = join(directory, `${subject.system}-${row}`)
-  const timed = await subject.run(row, () => void profiler.startCpu())
-  const cpu = await profiler.stopCpu(`${file}.cpuprofile`)
-  console.log(cpuTable(title, cpu, timed.serverCpu.mainUs / timed.operations))
-  const counted = await subject.run(row, () => void profiler.startAllocations())
-  const allocations = await profiler.stopAllocations(`${file}.heapprofile`)
-  console.log(allocationTable(title, allocations, counted.operations))
-}
-
-async function run(options: BenchOptions): Promise<void> {
-  const directory = freshDirectory(options.directory)
-  const bench: Bench = { options, subjects: [], rounds: [] }
-  const stop = async (): Promise<void> => {
-    await Promise.all(bench.subjects.map((subject) => subject.stop()))
-    rmSync(directory, { recursive: true, force: true })
-  }
-  process.once('SIGINT', () => void stop().finally(() => process.exit(130)))
-  try {
-    await startSubjects(bench, directory)
-    await runRounds(bench)
-    finish(bench)
-    if (options.profileDirectory !== undefined) await profileRows(bench, options.profileDirectory)
-  } finally {
-    await stop()
-  }
-}
-
-function finish({ options, rounds }: Bench): void {
-  const lines = linesOf(rounds, options)
-  const { connections, valueBytes, seconds, nodes } = options
-  console.log(
-    `\n${nodes} nodes, ${connections} connections, values of ${valueBytes} bytes, ${options.rounds} × ${seconds} s a row`,
-  )
-  console.log(tableOf(lines))
-  if (options.jsonFile !== undefined) writeFileSync(options.jsonFile, jsonOf(lines, rounds, options))
-  if (lines.some(({ faults }) => faults > 0)) process.exitCode = 1
-  if (options.assertRatio === undefined) return
-  for (const { row, ratio } of overBudget(lines, options.assertRatio)) {
-    console.log(`${row}: ${ratio.toFixed(2)} × the floor is more than ${options.assertRatio}`)
-    process.exitCode = 1
-  }
-}
-
-try {
-  const args = process.argv.slice(2)
-  if (args.includes('--help')) console.log(`${usage}\n\n${peersUsage}`)
-  else if (args.some((arg) => /^--(socket|peers)(=|$)/.test(arg))) await comparePeers(peersOptions(args))
-  else await run(parseOptions(args))
-} catch (error) {
-  if (!(error instanceof UsageError)) throw error
-  say(`${error.message}\n\n${usage}`)
-  process.exitCode = 2
-}
+const args = process.argv.slice(2)
+const unnamed = args.some((arg) => /^--(socket|peers)(=|$)/.test(arg)) ? 'peers' : 'http'
+const isNamed = args[0] !== undefined && !args[0].startsWith('-')
+const name = isNamed ? args.shift()! : unnamed
+if (!isNamed && args.includes('--help')) console.log(`${USAGE}\n`)
+await runBenchmark(name, args, async () => {
+  if (!Object.hasOwn(BENCHMARKS, name)) throw new UsageError(`There is no benchmark ${name}.\n\n${USAGE}`)
+  await import(`./${BENCHMARKS[name]![0]}.js`)
+})

@@ -10,6 +10,8 @@ import {
   ownerTimes,
 } from './measure/profile.js'
 
+export const FIRST_INSPECTOR_PORT = 39_229
+
 const SAMPLE_US = 250
 const SAMPLE_BYTES = 16 * 1024
 const PROFILE_BYTES = 512 * 1024 * 1024

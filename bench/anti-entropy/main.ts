@@ -1,33 +1,21 @@
 /**
- * What it costs to find and repair a few differing keys among many: `npm run bench:entropy`. Two replicas in memory, real trees, real
+ * What it costs to find and repair a few differing keys among many. Two replicas in memory, real trees, real
  * messages, no processes; the default is 100 keys of 1,000,000. The exit code is 1 where more than 3 × their own bytes + 64 KiB were on the wire.
- *
- *   --keys 1000000 --differing 100 --value-bytes 100 --partitions 256
  */
-import { parseArgs } from 'node:util'
+
+import * as option from '../harness/options.js'
+import { options } from '../harness/run.js'
 import { Conversation } from './conversation.js'
 import { byRowKey, MemoryReplica, makeRow, type StoredRow } from './replica.js'
 
-const { values } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '1000000' },
-    differing: { type: 'string', default: '100' },
-    'value-bytes': { type: 'string', default: '100' },
-    partitions: { type: 'string', default: '256' },
-  },
+const { keys, differing, valueBytes, partitions } = options({
+  keys: option.whole(1_000_000, 'keys'),
+  differing: option.whole(100, 'keys that differ'),
+  valueBytes: option.valueBytes(100),
+  partitions: option.whole(256, 'a power of two'),
 })
-const [keys, differing, valueBytes, partitions] = [
-  Number(values.keys),
-  Number(values.differing),
-  Number(values['value-bytes']),
-  Number(values.partitions),
-]
 const MEMBERS = ['a', 'b', 'c']
 const ALLOWANCE_BYTES = 64 * 1024
-
-function say(line: string): void {
-  process.stdout.write(`${line}\n`)
-}
 
 /** A third of the differing keys is missing on each replica, and the last third is outdated on one. */
 function rowsOf(key: number): { readonly a: StoredRow | undefined; readonly b: StoredRow | undefined } {
@@ -59,19 +47,21 @@ let cpu = process.cpuUsage()
 a.fill(ours)
 const filled = process.cpuUsage(cpu)
 b.fill(theirs)
-say(`${keys} keys of ${valueBytes} bytes in ${partitions} partitions; ${differing} differ, ${ownBytes} bytes`)
-say(`a tree update ${(((filled.user + filled.system) * 1_000) / keys).toFixed(0)} ns a row`)
+console.log(
+  `${keys} keys of ${valueBytes} bytes in ${partitions} partitions; ${differing} differ, ${ownBytes} bytes`,
+)
+console.log(`a tree update ${(((filled.user + filled.system) * 1_000) / keys).toFixed(0)} ns a row`)
 
 const chunk = Array.from({ length: Math.min(256, partitions) }, (_, partition) => partition)
 cpu = process.cpuUsage()
 const { outcome, bytes, messages, largest } = await new Conversation(a, b, chunk).run()
 const spent = process.cpuUsage(cpu)
 const allowed = 3 * ownBytes + ALLOWANCE_BYTES
-say(`exchange: ${outcome.result}, ${outcome.pulled} rows pulled, ${outcome.pushed} pushed`)
-say(`${bytes} bytes in ${messages} messages, the largest ${largest}; allowed ${allowed}`)
-say(`${((spent.user + spent.system) / 1_000).toFixed(0)} ms of CPU on both sides together`)
+console.log(`exchange: ${outcome.result}, ${outcome.pulled} rows pulled, ${outcome.pushed} pushed`)
+console.log(`${bytes} bytes in ${messages} messages, the largest ${largest}; allowed ${allowed}`)
+console.log(`${((spent.user + spent.system) / 1_000).toFixed(0)} ms of CPU on both sides together`)
 
 const again = await new Conversation(a, b, chunk).run()
-say(`again: ${again.outcome.result}, ${again.bytes} bytes in ${again.messages} messages`)
+console.log(`again: ${again.outcome.result}, ${again.bytes} bytes in ${again.messages} messages`)
 const alike = again.outcome.result === 'same' && outcome.pulled + outcome.pushed === differing
 process.exitCode = alike && bytes <= allowed ? 0 : 1

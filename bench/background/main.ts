@@ -1,5 +1,5 @@
 /**
- * `npm run bench:background`: how background work affects the clients of two nodes. Each stage's p99 is divided by the
+ * How background work affects the clients of two nodes. Each stage's p99 is divided by the
  * mean p99 of the quiet windows before and after it, because a shared disk varies from minute to minute.
  *
  *   handoff   the third node was frozen while all keys were written; its hints are replayed
@@ -15,18 +15,15 @@
  *
  * Warm-up rounds (--warm) do not count: V8 spends seconds compiling code that runs for the first time. Exits with 1 if
  * an answer is wrong, a stage does not end, or a stage's median ratio exceeds --assert.
- *
- *   --stages handoff,reaping,refill --rounds 3 --warm 0 --keys 10000 --value-bytes 1024
- *   --clients 16 --gets 0.5 --durability fsync --dir DIR --assert 1.5
- *   --cpu-prof DIR   profiles every node in each stage, and in the quiet window before it
  */
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
+import { Cluster } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { UsageError } from '../harness/options.js'
+import { fail, options } from '../harness/run.js'
 import { median } from '../measure/statistics.js'
-import { Profiler } from '../profiler.js'
+import { FIRST_INSPECTOR_PORT, Profiler } from '../profiler.js'
 import { type StageName, Stages, stageNames } from './stages.js'
 
 /**
@@ -51,39 +48,28 @@ async function profiled<T>(
   return result
 }
 
-const FIRST_INSPECTOR_PORT = 39_229
-
-const { values: given } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '10000' },
-    'value-bytes': { type: 'string', default: '1024' },
-    clients: { type: 'string', default: '16' },
-    gets: { type: 'string', default: '0.5' },
-    durability: { type: 'string', default: 'fsync' },
-    stages: { type: 'string', default: 'handoff,reaping,refill' },
-    rounds: { type: 'string', default: '3' },
-    warm: { type: 'string', default: '0' },
-    assert: { type: 'string' },
-    'cpu-prof': { type: 'string' },
-    dir: { type: 'string' },
-  },
+const given = options({
+  stages: option.someOf(stageNames, ['handoff', 'reaping', 'refill'], 'stages'),
+  rounds: option.rounds(3),
+  warm: option.whole(0, 'rounds before those that count', 0),
+  keys: option.whole(10_000, 'keys'),
+  valueBytes: option.valueBytes(),
+  clients: option.whole(16, 'clients, with one request in flight each'),
+  gets: option.real(0.5, 'the share of gets', 0, 1),
+  durability: option.durability,
+  assert: option.real(undefined, "fail if a stage's median ratio is higher"),
+  cpuProf: option.text(undefined, 'a folder for profiles of every node, in each stage and before it'),
 })
 
-function say(line: string): void {
-  process.stdout.write(`${line}\n`)
-}
-
 function stagesAsked(): StageName[] {
-  const asked = given.stages.split(',')
-  const stages = stageNames.filter((name) => asked.includes(name))
-  if (stages.length < asked.length) throw new Error(`stages are ${stageNames.join(', ')}`)
-  if (stages.includes('exchange') && stages.length > 1) throw new Error('the stage exchange runs alone')
+  const stages = stageNames.filter((name) => given.stages.includes(name))
+  if (stages.includes('exchange') && stages.length > 1) throw new UsageError('the stage exchange runs alone')
   if (changesWeight(stages) && !stages.every((name) => name === 'grow' || name === 'shrink'))
-    throw new Error(
+    throw new UsageError(
       'the stages grow and shrink run without others: their fourth node is there from the start',
     )
   if (stages.includes('leave') && !stages.includes('join'))
-    throw new Error('nobody leaves who has not joined')
+    throw new UsageError('the stage leave needs the stage join')
   return stages
 }
 
@@ -98,21 +84,18 @@ function changesWeight(names: readonly StageName[]): boolean {
 
 async function bench(cluster: Cluster, names: readonly StageName[]): Promise<void> {
   const stages = new Stages(cluster, {
-    keys: Number(given.keys),
-    valueBytes: Number(given['value-bytes']),
-    clients: Number(given.clients),
-    shareOfGets: Number(given.gets),
-    say,
+    keys: given.keys,
+    valueBytes: given.valueBytes,
+    clients: given.clients,
+    shareOfGets: given.gets,
+    say: console.log,
     profiled: (what, window) =>
       profiles === undefined ? window() : profiled(inspectorPorts(cluster), profiles, what, window),
-    failed: (why) => {
-      say(why)
-      process.exitCode = 1
-    },
+    failed: fail,
   })
   await stages.prepare()
   const ratios = new Map<StageName, number[]>(names.map((name) => [name, []]))
-  for (let round = -Number(given.warm); round < Number(given.rounds); round++)
+  for (let round = -given.warm; round < given.rounds; round++)
     for (const name of names) {
       const ratio = await stages.run(name)
       if (round >= 0) ratios.get(name)!.push(ratio)
@@ -120,26 +103,17 @@ async function bench(cluster: Cluster, names: readonly StageName[]): Promise<voi
   stages.close()
   for (const [name, all] of ratios) {
     const middle = median(all)
-    say(`${name}: ${middle.toFixed(2)} × quiet (${all.map((ratio) => ratio.toFixed(2)).join(', ')})`)
-    if (given.assert !== undefined && middle > Number(given.assert)) process.exitCode = 1
+    console.log(`${name}: ${middle.toFixed(2)} × quiet (${all.map((ratio) => ratio.toFixed(2)).join(', ')})`)
+    if (given.assert !== undefined && middle > given.assert) process.exitCode = 1
   }
 }
 
-const profiles = given['cpu-prof']
+const profiles = given.cpuProf
 const names = stagesAsked()
-const directory = freshDirectory(given.dir)
-let cluster: Cluster | undefined
-try {
-  cluster = await Cluster.start({
-    system: 'rotunda',
-    directory: join(directory, 'rotunda'),
-    durability: given.durability,
-    nodes: changesWeight(names) ? 4 : 3,
-    ...(profiles === undefined ? {} : { firstInspectorPort: FIRST_INSPECTOR_PORT }),
-    moreArguments: names.includes('exchange') ? ['--hint-bytes', '1'] : [],
-  })
-  await bench(cluster, names)
-} finally {
-  await cluster?.stop()
-  rmSync(directory, { recursive: true, force: true })
-}
+const cluster = await Cluster.start({
+  durability: given.durability,
+  nodes: changesWeight(names) ? 4 : 3,
+  firstInspectorPort: profiles === undefined ? undefined : FIRST_INSPECTOR_PORT,
+  moreArguments: names.includes('exchange') ? ['--hint-bytes', '1'] : [],
+})
+await bench(cluster, names)

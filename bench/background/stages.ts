@@ -1,15 +1,15 @@
 /** The stages of the background benchmark, and the measurement of client latency and node work in each. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { SLICE_KINDS } from '../../src/node/slices.js'
-import type { Cluster } from '../clusters.js'
+import type { Cluster } from '../harness/cluster.js'
 import { type Answer, keyName, writePut } from '../load/connection.js'
-import { fillOver, Generator } from '../load/generator.js'
+import { fill, Generator } from '../load/generator.js'
 import { KeyedWorkload, KeySet, type Turn, Values, type Workload } from '../load/workload.js'
 import { cpuTime } from '../measure/cpu.js'
-import { ClientPool, sleep } from '../overload/client-pool.js'
 import { type Metrics, metricsOf, most, sum } from '../overload/metrics.js'
 
 export const stageNames = [
@@ -79,7 +79,8 @@ export class Stages {
   readonly #options: StageOptions
   readonly #keys: KeySet
   readonly #values: Values
-  readonly #pool: ClientPool
+  readonly #pool: Generator
+  readonly #workload: Workload
   #frozen = false
 
   constructor(cluster: Cluster, options: StageOptions) {
@@ -89,7 +90,8 @@ export class Stages {
     this.#keys = new KeySet(keys)
     this.#values = new Values(valueBytes)
     const workload = { keys: this.#keys, values: this.#values, shareOfGets, exactVersions: true }
-    this.#pool = new ClientPool(this.#keys, new KeyedWorkload(workload))
+    this.#workload = new KeyedWorkload({ ...workload, mayBeShed: true })
+    this.#pool = new Generator(this.#twoPorts, options.valueBytes)
   }
 
   get #twoPorts(): readonly number[] {
@@ -97,14 +99,13 @@ export class Stages {
   }
 
   async prepare(): Promise<void> {
-    const { clients, valueBytes } = this.#options
+    const { clients } = this.#options
     if (this.#cluster.size > THIRD + 1) {
       await this.#change('weight', { member: 'n4', weight: LIGHT })
       while (!(await this.#isStable(THIRD + 2))) await sleep(STABLE_POLL_MS)
     }
     await this.#fill()
-    await this.#pool.grow(this.#twoPorts, clients, valueBytes)
-    await this.#pool.run(clients, 0, WARM_MS)
+    await this.#pool.run(this.#workload, clients, { measureMs: WARM_MS })
     await this.#pool.rest()
   }
 
@@ -161,7 +162,7 @@ export class Stages {
 
   async #quietUs(): Promise<number> {
     const { clients, say } = this.#options
-    await this.#pool.run(clients, 0, WINDOW_MS)
+    await this.#pool.run(this.#workload, clients, { measureMs: WINDOW_MS })
     let windows = 0
     const { latency, seconds, work } = await this.#watch(async () => {
       // Polls as a stage does, so that quiet windows bear the same cost.
@@ -206,10 +207,9 @@ export class Stages {
 
   async #tombstoneGc(): Promise<ClientImpact> {
     const { keys, valueBytes } = this.#options
-    const generator = await Generator.open(this.#twoPorts, FILLERS, valueBytes)
+    const generator = new Generator(this.#twoPorts, valueBytes)
     const workload = new DeletingWorkload(keys, this.#values)
-    const { faults, firstFault } = await generator.runToEnd(workload)
-    generator.close()
+    const { faults, firstFault } = await generator.runToEnd(workload, FILLERS)
     if (faults > 0) this.#options.failed(`${faults} deletes failed: ${firstFault}`)
     await sleep(TOMBSTONES_REST_MS)
     return this.#during((nodes) => sum(nodes, 'rotunda_tombstones') === 0)
@@ -329,7 +329,10 @@ export class Stages {
     for (let over = false; !over; ) {
       const before = this.#cpuUs()
       const fromMs = performance.now()
-      const running = this.#pool.run(clients, begun === undefined ? 0 : LOOKED_MS, WINDOW_MS)
+      const running = this.#pool.run(this.#workload, clients, {
+        warmupMs: begun === undefined ? 0 : LOOKED_MS,
+        measureMs: WINDOW_MS,
+      })
       begun ??= begin()
       const window = await running
       await begun
@@ -367,7 +370,7 @@ export class Stages {
   }
 
   async #fill(): Promise<void> {
-    await fillOver(this.#twoPorts, FILLERS, this.#options.valueBytes, this.#keys, this.#values)
+    await fill(this.#twoPorts, FILLERS, this.#keys, this.#values)
   }
 
   async #metrics(): Promise<Metrics[]> {

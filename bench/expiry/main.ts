@@ -1,54 +1,48 @@
 /**
- * `npm run bench:expiry`: many values expire within one minute. Measures how long their removal from all three nodes
+ * Many values expire within one minute. Measures how long their removal from all three nodes
  * takes, and the latency of clients at a steady rate meanwhile. The quiet p99 is taken just before the removal.
- *
- *   --keys 1000000 --value-bytes 100 --rate 300 --engine rocksdb --dir DIR
- *   --fill-seconds S   the time allowed for writing them; the first one expires then
  *
  * bench/full-node measures the cost for keys without expiry, with `--build` for an earlier build.
  */
+
 import { randomBytes } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
 import { type Client, connect } from '../../src/client/node.js'
 import { limits } from '../../src/limits.js'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
-import { cpuTime } from '../measure/cpu.js'
+import { Cluster } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { freshDirectory, options } from '../harness/run.js'
 import { metricsOf, sum } from '../overload/metrics.js'
+import { Subject } from '../peers/subject.js'
 import type { PeerClient } from '../peers/system.js'
-import { Load } from '../tails/load.js'
 
 const MINUTE_MS = 60_000
 const WINDOW_MS = 10_000
 const GIVE_UP_MS = 30 * MINUTE_MS
 const WRITERS = 384
 
-const { values: given } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '1000000' },
-    'value-bytes': { type: 'string', default: '100' },
-    'fill-seconds': { type: 'string' },
-    rate: { type: 'string', default: '300' },
-    engine: { type: 'string', default: 'rocksdb' },
-    dir: { type: 'string' },
-  },
+const given = options({
+  keys: option.whole(1_000_000, 'values that expire'),
+  valueBytes: option.valueBytes(100),
+  fillSeconds: option.real(undefined, 'the time allowed for writing them; the first one expires then'),
+  rate: option.whole(300, 'other requests a second'),
+  engine: option.text('rocksdb', 'the storage engine'),
 })
-const keys = Number(given.keys)
-const directory = freshDirectory(given.dir)
+const { keys } = given
+const directory = freshDirectory()
 
 /** Returns the time at which the first value expires. */
 async function fill(db: Client): Promise<number> {
   const sessions = db.bucket<Uint8Array>('sessions', { codec: 'bytes' })
-  const firstEndMs = Date.now() + 1_000 * Number(given['fill-seconds'] ?? keys / 4_000)
+  const firstEndMs = Date.now() + 1_000 * (given.fillSeconds ?? keys / 4_000)
   let next = 0
   const write = async () => {
     for (let key = next++; key < keys; key = next++) {
       const ttlMs = Math.floor(firstEndMs + (key / keys) * MINUTE_MS - Date.now())
       if (ttlMs <= 0) throw new Error(`only ${key} values were written in time: raise --fill-seconds`)
-      await sessions.put(`s${key}`, randomBytes(Number(given['value-bytes'])), { context: null, ttlMs })
+      await sessions.put(`s${key}`, randomBytes(given.valueBytes), { context: null, ttlMs })
     }
   }
   await Promise.all(Array.from({ length: WRITERS }, write))
@@ -75,19 +69,27 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
     get: async (key) => (await carts.get(key)).value,
     close: () => db.close(),
   }
-  const load = new Load(2_000, 1_024)
-  await load.fill([client])
+  const served = {
+    name: 'rotunda',
+    pids: cluster.pids,
+    connect: async () => client,
+    stop: () => cluster.stop(),
+  }
+  const load = await Subject.start(served, {
+    inFlight: 128,
+    keys: 2_000,
+    valueBytes: 1_024,
+    rate: given.rate,
+  })
+  await load.fill(2_000)
   const firstEndMs = await fill(db)
   const sinceLastEnd = () => ((Date.now() - firstEndMs - MINUTE_MS) / 1_000).toFixed(0)
 
   /** Returns how many rows have gone. A round's leader counts a row when all owners have dropped it. */
   async function window(into: Histogram): Promise<number> {
-    const beforeUs = cpuTime(cluster.pids).totalUs
-    const { puts: latency, gets, failed, stale } = await load.run([client], Number(given.rate), WINDOW_MS)
-    if (failed + stale > 0) throw new Error(`${failed} requests failed, ${stale} reads were stale`)
-    latency.add(gets)
+    const { latencies: latency, serverUs } = await load.run('mixed', WINDOW_MS)
     into.add(latency)
-    const cores = (cpuTime(cluster.pids).totalUs - beforeUs) / 1_000 / WINDOW_MS
+    const cores = serverUs / 1_000 / WINDOW_MS
     const nodes = await Promise.all(cluster.clientPorts.map(metricsOf))
     const gone = sum(nodes, 'rotunda_tombstones_reaped_total')
     const rateLimits = nodes.map((node) => node.get('rotunda_background_grant')?.toFixed(0)).join('/')
@@ -110,18 +112,5 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
   )
 }
 
-const cluster = await Cluster.start({
-  system: 'rotunda',
-  directory,
-  durability: 'fsync',
-  moreArguments: ['--engine', given.engine],
-})
-try {
-  const db = await connect(
-    cluster.clientPorts.map((port) => `http://127.0.0.1:${port}`),
-    { timeoutMs: 30_000 },
-  )
-  await bench(cluster, db).finally(() => db.close())
-} finally {
-  await cluster.stop()
-}
+const cluster = await Cluster.start({ directory, moreArguments: ['--engine', given.engine] })
+await bench(cluster, await connect(cluster.urls, { timeoutMs: 30_000 }))

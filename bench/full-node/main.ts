@@ -2,21 +2,18 @@
  * Measures one node with many keys: the time from start to the first acknowledged put (compared with an empty node),
  * its idle cost, the time for a page of a listing, and its longest stall while it rebuilds its hash trees after a
  * kill.
- *
- *     node dist/bench/full-node/main.js --data DIR [--keys 10000000] [--value-bytes 100] [--engine rocksdb]
- *       [--starts 3] [--idle-seconds 30] [--build DIR]
- *
- * The node is kept below DIR for the next run; with `--starts 0` it is only filled.
  */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
-import { Cluster, type ClusterOptions } from '../clusters.js'
-import { idleCost, untilFirstPut } from '../measure/startup.js'
+import { Cluster, type ClusterOptions } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { UsageError } from '../harness/options.js'
+import { options } from '../harness/run.js'
+import { idleCost, measureStarts, untilFirstPut } from '../measure/startup.js'
 import { median } from '../measure/statistics.js'
-import { type FilledEngine, fillBelow } from './fill.js'
+import { fillBelow } from './fill.js'
 
 const PAGES = 20
 /** Timing the listings needs at least this many keys. */
@@ -62,43 +59,34 @@ async function longestSliceMs(port: number): Promise<number> {
 /** Time for a new process to compile its code and free unused memory (src/cli/startup/idle-memory.ts). */
 const SETTLE_MS = 45_000
 
-const { values } = parseArgs({
-  options: {
-    data: { type: 'string' },
-    /** The folder of another build, to compare with. */
-    build: { type: 'string' },
-    keys: { type: 'string', default: '10000000' },
-    'value-bytes': { type: 'string', default: '100' },
-    engine: { type: 'string', default: 'rocksdb' },
-    starts: { type: 'string', default: '3' },
-    'idle-seconds': { type: 'string', default: '30' },
-    /** The client port. The peer port is the next one. */
-    port: { type: 'string', default: '7930' },
-  },
+const given = options({
+  data: option.text(undefined, 'a folder that keeps the node for the next run; required'),
+  build: option.build,
+  keys: option.whole(10_000_000, 'keys'),
+  valueBytes: option.valueBytes(100),
+  engine: option.oneOf(['rocksdb', 'log'] as const, 'rocksdb', 'the storage engine'),
+  starts: option.whole(3, 'starts that are timed; with 0 the node is only filled', 0),
+  idleSeconds: option.seconds(30),
+  port: option.whole(7_930, 'the client port; the peer port is the next one', 1, 65_534),
 })
-const { keys, 'value-bytes': valueBytes } = values
-if (values.data === undefined) throw new Error('--data DIR says where the node is to be kept')
-const name = values.engine as FilledEngine
-const directory = join(values.data, `${name}-${keys}x${valueBytes}`)
+const { keys, valueBytes, engine: name, starts, port } = given
+if (given.data === undefined) throw new UsageError('--data: a folder for the node is required')
+const directory = join(given.data, `${name}-${keys}x${valueBytes}`)
 const isFilled = join(directory, 'filled')
 const logFile = join(directory, 'n1.log')
-const port = Number(values.port)
 const node: ClusterOptions = {
-  system: 'rotunda',
-  durability: 'fsync',
   nodes: 1,
-  build: values.build,
+  build: given.build,
   directory,
   ports: [port, port + 1],
   moreArguments: ['--engine', name],
 }
 
 if (!existsSync(isFilled)) await fill()
-const starts = Number(values.starts)
 if (starts > 0) {
-  await measureStarts('a new directory', starts, true)
-  await measureStarts(`${keys} keys of ${valueBytes} bytes`, starts, false)
-  await measureIdle(Number(values['idle-seconds']))
+  await measureStarts('a new directory', starts, { build: given.build, moreArguments: ['--engine', name] })
+  await measureStarts(`${keys} keys of ${valueBytes} bytes`, starts, node)
+  await measureIdle(given.idleSeconds)
   await measureTrees()
 }
 
@@ -107,11 +95,7 @@ async function fill(): Promise<void> {
   const cluster = await Cluster.start(node)
   await untilFirstPut(port)
   await cluster.stopNode(0)
-  await fillBelow(join(directory, 'n1', 'rows'), {
-    name,
-    keys: Number(keys),
-    valueBytes: Number(valueBytes),
-  })
+  await fillBelow(join(directory, 'n1', 'rows'), { name, keys, valueBytes })
   await cluster.startNode(0)
   // A clean stop saves the trees.
   await untilTreesReady(logFile)
@@ -119,27 +103,11 @@ async function fill(): Promise<void> {
   writeFileSync(isFilled, '')
 }
 
-async function measureStarts(what: string, count: number, isNew: boolean): Promise<void> {
-  const tookMs: number[] = []
-  for (let start = 0; start < count; start++) {
-    const startMs = performance.now()
-    const cluster = await Cluster.spawn(isNew ? { ...node, directory: `${directory}-new` } : node)
-    await untilFirstPut(port)
-    tookMs.push(performance.now() - startMs)
-    if (isNew) await cluster.stop()
-    else await cluster.stopNode(0)
-  }
-  const [least, most] = [Math.min(...tookMs), Math.max(...tookMs)]
-  console.log(
-    `start to first put, one node with ${what}: ${median(tookMs).toFixed(0)} ms (${least.toFixed(0)} … ${most.toFixed(0)}, ${count} starts)`,
-  )
-}
-
 async function measureIdle(seconds: number): Promise<void> {
   const cluster = await Cluster.start(node)
   await sleep(SETTLE_MS)
   console.log(`idle: ${await idleCost(cluster.pids, seconds)}`)
-  if (Number(keys) >= LISTED_KEYS) console.log(`a page of a listing: ${await listingTimes(port)}`)
+  if (keys >= LISTED_KEYS) console.log(`a page of a listing: ${await listingTimes(port)}`)
   await cluster.stopNode(0)
 }
 

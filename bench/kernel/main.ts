@@ -1,7 +1,8 @@
 /**
- * `node dist/bench/kernel/main.js`: the CPU time of one call from TypeScript into the native core. It takes the best
+ * The CPU time of one call from TypeScript into the native core. It takes the best
  * of several rounds, to filter out other load. `cargo bench -p rotunda-kernel` measures the core without the binding.
  */
+
 import {
   applyWrite,
   checkContext,
@@ -27,8 +28,10 @@ import {
   type Write,
   writtenContext,
 } from '../../src/kernel/index.js'
+import * as option from '../harness/options.js'
+import { options } from '../harness/run.js'
 
-const ROUNDS = 7
+const { rounds: ROUNDS } = options({ rounds: option.whole(7, 'rounds of each call; the best counts') })
 const NONE = Buffer.alloc(0)
 const ACTOR = Buffer.alloc(14, 1)
 const LIMITS = { maxSiblings: 128, maxBytes: 8 << 20 }

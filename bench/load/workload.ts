@@ -18,6 +18,8 @@ export interface Workload {
   next(turn: Turn): number
   /** Describes the fault in an answer. Undefined if it is correct. */
   check(turn: Turn, answer: Answer): string | undefined
+  /** The request was told to come back later, so nothing was done. Unless this returns true, that is a fault. */
+  takeBack?(turn: Turn): boolean
 }
 
 /** `unsure`: a put failed, so ask before the next one. `unread`: the context is known, the value is not. */
@@ -101,6 +103,8 @@ interface KeyedOptions {
   /** 0 = only puts … 1 = only gets. */
   readonly shareOfGets: number
   readonly exactVersions: boolean
+  /** Clients honour Retry-After. */
+  readonly mayBeShed?: boolean
 }
 
 /**
@@ -129,6 +133,14 @@ export class KeyedWorkload implements Workload {
     const wrong = turn.writing ? learnFromPut(turn, answer, keys) : this.#learnFromGet(turn, answer)
     keys.giveBack(turn.key)
     return wrong
+  }
+
+  takeBack({ key, writing }: Turn): boolean {
+    const { keys, mayBeShed } = this.#options
+    if (!mayBeShed) return false
+    if (writing) keys.versions[key]!--
+    keys.giveBack(key)
+    return true
   }
 
   #learnFromGet(turn: Turn, answer: Answer): string | undefined {

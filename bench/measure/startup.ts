@@ -1,6 +1,9 @@
 /** Measures a node's time to its first put, and its cost when idle. */
+
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Cluster, type ClusterOptions } from '../harness/cluster.js'
+import { figure } from '../harness/report.js'
 import { cpuTime, ownBytes, residentBytes } from './cpu.js'
 
 const RETRY_MS = 2
@@ -13,7 +16,7 @@ export async function untilFirstPut(port: number): Promise<void> {
   const deadlineMs = performance.now() + GIVE_UP_MS
   while (!(await putOnce(port))) {
     if (performance.now() > deadlineMs) throw new Error(`no put within ${GIVE_UP_MS / 1000} s`)
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
+    await sleep(RETRY_MS)
   }
 }
 
@@ -29,6 +32,20 @@ function putOnce(port: number): Promise<boolean> {
     socket.once('error', () => resolve(false))
     socket.once('close', () => resolve(false))
   })
+}
+
+/** Starts one node `count` times and prints the time to its first put. Without a directory, each start gets a new one. */
+export async function measureStarts(what: string, count: number, node: ClusterOptions): Promise<void> {
+  const [tookMs, cpuMs]: [number[], number[]] = [[], []]
+  for (let start = 0; start < count; start++) {
+    const startMs = performance.now()
+    const cluster = await Cluster.spawn({ ...node, nodes: 1 })
+    await untilFirstPut(cluster.clientPorts[0]!)
+    tookMs.push(performance.now() - startMs)
+    cpuMs.push(cpuTime(cluster.pids).totalUs / 1000)
+    await cluster.stopNode(0)
+  }
+  console.log(`start to first put, one node with ${what}: ${figure(tookMs)} ms, CPU ${figure(cpuMs)} ms`)
 }
 
 const MiB = 1024 * 1024

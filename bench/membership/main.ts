@@ -1,10 +1,8 @@
 /**
- * `node dist/bench/membership/main.js`: what a membership change, and each record of the resulting rebalance, costs
+ * What a membership change, and each record of the resulting rebalance, costs
  * one node outside the kernel. It measures wall time, so the host must be idle. The first change includes compilation.
- *
- *   --members 300 --partitions 16384 --copies 3
  */
-import { parseArgs } from 'node:util'
+
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import { nextTransferStep, withTransferRecord } from '../../src/protocol/membership/moves.js'
 import {
@@ -21,15 +19,15 @@ import {
 } from '../../src/protocol/membership/state.js'
 import { tableOf } from '../../src/protocol/membership/table.js'
 import { PartitionTransfer } from '../../src/protocol/transfer/partition-transfer.js'
+import * as option from '../harness/options.js'
+import { options } from '../harness/run.js'
 
-const { values: given } = parseArgs({
-  options: {
-    members: { type: 'string', default: '300' },
-    partitions: { type: 'string', default: '16384' },
-    copies: { type: 'string', default: '3' },
-  },
+const given = options({
+  members: option.whole(300, 'members', 4),
+  partitions: option.whole(16_384, 'a power of two'),
+  copies: option.whole(3, 'N'),
 })
-const MEMBERS = Number(given.members)
+const MEMBERS = given.members
 const SELF = 1
 
 function id(number: number): string {
@@ -61,8 +59,8 @@ function balancedState(): ClusterState {
   }))
   const birth = {
     clusterId: 'f'.repeat(32),
-    n: Number(given.copies),
-    partitions: Number(given.partitions),
+    n: given.copies,
+    partitions: given.partitions,
     bornMs: 1,
   }
   return { birth, changes, facts: numbers.map(facts), buckets: [] }
@@ -148,10 +146,7 @@ for (const act of acts) {
 }
 
 // These move nearly all partitions or none. Recording the moves would take minutes.
-const wholes: Act[] = [
-  clusterAct('copies', Number(given.copies) + 1),
-  clusterAct('split', 2 * Number(given.partitions)),
-]
+const wholes: Act[] = [clusterAct('copies', given.copies + 1), clusterAct('split', 2 * given.partitions)]
 for (const act of wholes) {
   const other = new Node(state)
   const changeMs = took(() => other.change(act))

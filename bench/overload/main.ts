@@ -1,38 +1,29 @@
 /**
- * `npm run bench:overload`: how many clients in a closed loop saturate three nodes, and what five times as many get. The nodes are pinned to one core and
+ * How many clients in a closed loop saturate three nodes, and what five times as many get. The nodes are pinned to one core and
  * the clients to another where there are two and taskset is there. The exit code is 1 where goodput falls below 80 % of the peak, an
  * answer is wrong, or a node is suspected.
- *
- *   --keys 6000 --value-bytes 1024 --gets 0.5 --seconds 15 --factor 5 --most 512 --durability fsync --dir DIR
  */
+
 import { spawnSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
-import { parseArgs } from 'node:util'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
-import { fillOver } from '../load/generator.js'
+import { Cluster } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { fail, options } from '../harness/run.js'
+import { fill, Generator, type Tally } from '../load/generator.js'
 import { KeyedWorkload, KeySet, Values } from '../load/workload.js'
 import { residentBytes } from '../measure/cpu.js'
-import { ClientPool, type Tally } from './client-pool.js'
 import { type Metrics, metricsOf, sum, Watcher } from './metrics.js'
 
-const { values: given } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '6000' },
-    'value-bytes': { type: 'string', default: '1024' },
-    gets: { type: 'string', default: '0.5' },
-    seconds: { type: 'string', default: '15' },
-    factor: { type: 'string', default: '5' },
-    most: { type: 'string', default: '512' },
-    durability: { type: 'string', default: 'fsync' },
-    dir: { type: 'string' },
-  },
+const given = options({
+  keys: option.whole(6_000, 'keys; more than there will be clients'),
+  valueBytes: option.valueBytes(),
+  gets: option.real(0.5, 'the share of gets', 0, 1),
+  seconds: option.seconds(15),
+  factor: option.real(5, 'times as many clients as saturate the nodes', 0.1),
+  most: option.whole(512, 'the most clients in the search for saturation', 6),
+  durability: option.durability,
 })
-const keyCount = Number(given.keys)
-const valueBytes = Number(given['value-bytes'])
-const measureMs = Number(given.seconds) * 1000
+const measureMs = given.seconds * 1000
 const RAMP_WARMUP_MS = 1_000
 const RAMP_MS = 2_500
 const FIRST_CLIENTS = 6
@@ -43,17 +34,13 @@ const PROBE = 'rotunda_control_round_trip_seconds'
 const LIMIT = 'rotunda_requests_limit'
 const LATE = 'rotunda_queue_delay_seconds{queue="loop"}'
 
-function say(line: string): void {
-  process.stdout.write(`${line}\n`)
-}
-
 /** Pins all present and future threads of these processes. */
 function pin(pids: readonly number[], core: number): boolean {
   return pids.every((pid) => spawnSync('taskset', ['-a', '-p', '-c', String(core), String(pid)]).status === 0)
 }
 
-function perSecond({ served, seconds }: Tally): number {
-  return served / seconds
+function perSecond({ latency, seconds }: Tally): number {
+  return latency.total / seconds
 }
 
 function milliseconds(us: number): string {
@@ -61,22 +48,18 @@ function milliseconds(us: number): string {
 }
 
 function line(clients: number, tally: Tally): string {
-  const { latency, shed, seconds } = tally
+  const { latency, shedLatency, seconds } = tally
   const shares = [latency.quantile(0.5), latency.quantile(0.99)].map(milliseconds)
-  return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shed / seconds).toFixed(0)} /s`
+  return `${String(clients).padStart(6)} clients  ${perSecond(tally).toFixed(0).padStart(6)} /s   p50 ${shares[0]} ms   p99 ${shares[1]} ms   shed ${(shedLatency.total / seconds).toFixed(0)} /s`
 }
 
 /** Doubles the clients until throughput stops rising. Returns the peak, and the fewest clients that come near it. */
-async function ramp(
-  pool: ClientPool,
-  ports: readonly number[],
-): Promise<{ peak: number; saturating: number }> {
+async function ramp(pool: Generator, workload: KeyedWorkload): Promise<{ peak: number; saturating: number }> {
   const steps: { clients: number; goodput: number }[] = []
-  for (let clients = FIRST_CLIENTS; clients <= Number(given.most); clients *= 2) {
-    await pool.grow(ports, clients, valueBytes)
-    const tally = await pool.run(clients, RAMP_WARMUP_MS, RAMP_MS)
+  for (let clients = FIRST_CLIENTS; clients <= given.most; clients *= 2) {
+    const tally = await pool.run(workload, clients, { warmupMs: RAMP_WARMUP_MS, measureMs: RAMP_MS })
     refuseFaults(tally)
-    say(line(clients, tally))
+    console.log(line(clients, tally))
     steps.push({ clients, goodput: perSecond(tally) })
     const [before, last] = steps.slice(-2)
     if (last !== undefined && last.goodput < (before?.goodput ?? 0) * 1.02 && steps.length > 2) break
@@ -87,20 +70,18 @@ async function ramp(
 }
 
 function refuseFaults({ faults, firstFault }: Tally): void {
-  if (faults === 0) return
-  say(`${faults} wrong answers: ${firstFault}`)
-  process.exitCode = 1
+  if (faults > 0) fail(`${faults} wrong answers: ${firstFault}`)
 }
 
 function report(before: readonly Metrics[], after: readonly Metrics[], tally: Tally, peak: number): void {
   const share = perSecond(tally) / peak
   const suspicions = sum(after, 'rotunda_suspicions_total') - sum(before, 'rotunda_suspicions_total')
   const shed = sum(after, 'rotunda_requests_shed_total') - sum(before, 'rotunda_requests_shed_total')
-  say(`goodput ${(share * 100).toFixed(0)} % of the peak of ${peak.toFixed(0)} /s`)
-  say(
+  console.log(`goodput ${(share * 100).toFixed(0)} % of the peak of ${peak.toFixed(0)} /s`)
+  console.log(
     `shed by the nodes in all ${shed}; a refusal took p99 ${milliseconds(tally.shedLatency.quantile(0.99))} ms`,
   )
-  say(`suspicions ${suspicions}`)
+  console.log(`suspicions ${suspicions}`)
   if (share < LEAST_GOODPUT || suspicions > 0) process.exitCode = 1
 }
 
@@ -110,55 +91,46 @@ async function measure(cluster: Cluster): Promise<void> {
     availableParallelism() > 1 && pin(cluster.pids, 0) && pin([process.pid], 1)
       ? 'one core each'
       : 'not pinned'
-  const keys = new KeySet(keyCount)
-  const values = new Values(valueBytes)
-  await fillOver(ports, 24, valueBytes, keys, values)
-  const workload = new KeyedWorkload({ keys, values, shareOfGets: Number(given.gets), exactVersions: true })
-  const pool = new ClientPool(keys, workload)
-  say(
-    `three nodes on one core, clients on another (${pinned}); values of ${valueBytes} bytes, ${given.gets} gets`,
+  const keys = new KeySet(given.keys)
+  const values = new Values(given.valueBytes)
+  await fill(ports, 24, keys, values)
+  const workload = new KeyedWorkload({
+    keys,
+    values,
+    shareOfGets: given.gets,
+    exactVersions: true,
+    mayBeShed: true,
+  })
+  const pool = new Generator(ports, given.valueBytes)
+  console.log(
+    `three nodes on one core, clients on another (${pinned}); values of ${given.valueBytes} bytes, ${given.gets} gets`,
   )
-  const { peak, saturating } = await ramp(pool, ports)
-  const clients = Math.ceil(saturating * Number(given.factor))
-  await pool.grow(ports, clients, valueBytes)
+  const { peak, saturating } = await ramp(pool, workload)
+  const clients = Math.ceil(saturating * given.factor)
   await pool.rest()
   const rssBefore = residentBytes(cluster.pids)
   const before = await Promise.all(ports.map(metricsOf))
   const watcher = new Watcher(ports, [PROBE, LIMIT, LATE], 500)
-  say(`${given.factor} × the ${saturating} that saturate:`)
-  const warm = await pool.run(clients, 2_000, 2_000)
+  console.log(`${given.factor} × the ${saturating} that saturate:`)
+  const warm = await pool.run(workload, clients, { warmupMs: 2_000, measureMs: 2_000 })
   const rss = [rssBefore]
   const sampler = setInterval(() => rss.push(residentBytes(cluster.pids)), measureMs / 5)
-  const tally = await pool.run(clients, 0, measureMs)
+  const tally = await pool.run(workload, clients, { measureMs })
   watcher.stop()
   refuseFaults(warm)
   const after = await Promise.all(ports.map(metricsOf))
-  say(line(clients, tally))
+  console.log(line(clients, tally))
   report(before, after, tally, peak)
   refuseFaults(tally)
   const highest = (name: string) => watcher.most.get(name) ?? Number.NaN
-  say(
+  console.log(
     `control round trip at most ${milliseconds(highest(PROBE) * 1e6)} ms, input waited at most ${milliseconds(highest(LATE) * 1e6)} ms`,
   )
-  say(`limits at the end ${after.map((node) => node.get(LIMIT)).join(', ')} of a node`)
+  console.log(`limits at the end ${after.map((node) => node.get(LIMIT)).join(', ')} of a node`)
   clearInterval(sampler)
-  say(
+  console.log(
     `resident memory of the three nodes before and then: ${rss.map((bytes) => (bytes / 2 ** 20).toFixed(0)).join(', ')} MiB`,
   )
-  await pool.rest()
-  pool.close()
 }
 
-const directory = freshDirectory(given.dir)
-let cluster: Cluster | undefined
-try {
-  cluster = await Cluster.start({
-    system: 'rotunda',
-    directory: join(directory, 'rotunda'),
-    durability: given.durability,
-  })
-  await measure(cluster)
-} finally {
-  await cluster?.stop()
-  rmSync(directory, { recursive: true, force: true })
-}
+await measure(await Cluster.start({ durability: given.durability }))

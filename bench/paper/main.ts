@@ -4,6 +4,8 @@
  * The others are measured on real nodes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
+import { UsageError } from '../harness/options.js'
+import { options } from '../harness/run.js'
 import { DAYS, type DayName, live } from './days.js'
 import { DAY, figure6 } from './figure6.js'
 import { distributions, EXTENT, figure8, SIZES } from './figure8.js'
@@ -60,16 +62,11 @@ const FIGURES: Readonly<Record<string, () => void | Promise<void>>> = {
   table2: async () => write('table 2', table2(await drivenBy())),
 }
 
-const asked = process.argv.slice(2)
-const unknown = asked.filter((name) => FIGURES[name] === undefined && !DAYS.has(name))
-if (unknown.length > 0) {
-  process.stderr.write(
-    `There is no figure ${unknown.join(', ')}; there are ${[...Object.keys(FIGURES), ...DAYS.keys()].join(', ')}.\n`,
-  )
-  process.exitCode = 2
-} else {
-  for (const name of asked.length > 0 ? asked : Object.keys(FIGURES)) {
-    const day = DAYS.get(name)
-    await (day === undefined ? FIGURES[name]!() : liveAndShow(day))
-  }
+const known = [...Object.keys(FIGURES), ...DAYS.keys()]
+const asked = options({}, `[${known.join(' | ')}] …`).words
+const unknown = asked.filter((name) => !known.includes(name))
+if (unknown.length > 0) throw new UsageError(`There is no figure ${unknown.join(', ')}.`)
+for (const name of asked.length > 0 ? asked : Object.keys(FIGURES)) {
+  const day = DAYS.get(name)
+  await (day === undefined ? FIGURES[name]!() : liveAndShow(day))
 }

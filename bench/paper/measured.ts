@@ -2,11 +2,10 @@
  * The parts measured on real nodes: figures 4 and 5, section 6.3 and table 2. Unlike the balance figures, they depend
  * on the host.
  */
-import { rmSync } from 'node:fs'
+
 import type { Client } from '../../src/client/client.js'
 import { connect } from '../../src/client/node.js'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
+import { Cluster, type ClusterOptions } from '../harness/cluster.js'
 import { XorShift } from '../load/xorshift.js'
 import { anyCart, type Business, CART, type Day, Hour, livedDay, visit } from './day.js'
 
@@ -14,21 +13,9 @@ const COUNTED: Business = { seconds: 10, peak: 250 }
 /** Runs before each day, to compile the nodes' code and create the carts. */
 const WARM_UP: Business = { seconds: 2, peak: 250 }
 
-interface Nodes {
-  readonly nodes: number
-  readonly durability: string
-  readonly syncDelayMs?: number
-}
-
-async function upon<Value>(nodes: Nodes, use: (urls: string[]) => Promise<Value>): Promise<Value> {
-  const directory = freshDirectory(undefined)
-  const cluster = await Cluster.start({ system: 'rotunda', directory, ...nodes })
-  try {
-    return await use(cluster.clientPorts.map((port) => `http://127.0.0.1:${port}`))
-  } finally {
-    await cluster.stop()
-    rmSync(directory, { recursive: true, force: true })
-  }
+async function upon<Value>(nodes: ClusterOptions, use: (urls: string[]) => Promise<Value>): Promise<Value> {
+  const cluster = await Cluster.start(nodes)
+  return use(cluster.urls).finally(() => cluster.stop())
 }
 
 export function dayWith(durability: string, syncDelayMs: number): Promise<Day> {

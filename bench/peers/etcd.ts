@@ -42,13 +42,8 @@ export async function startEtcd({ directory, ports, told = ports }: PeerPlan): P
       join(directory, `n${number}.log`),
     )
   }
-  try {
-    for (const port of ports.slice(0, 3)) await untilOpen(port)
-    await sleep(2_000)
-  } catch (error) {
-    await programs.stop()
-    throw error
-  }
+  for (const port of ports.slice(0, 3)) await untilOpen(port)
+  await sleep(2_000)
   return {
     name: 'etcd',
     pids: programs.pids,

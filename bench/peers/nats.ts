@@ -73,15 +73,10 @@ cluster { name: bench, listen: 127.0.0.1:${ports[3 + number]}, advertise: 127.0.
     )
     programs.run(server, ['-c', file], join(directory, `n${number}.log`))
   }
-  try {
-    for (const port of ports.slice(0, 3)) await untilOpen(port)
-    const first = await connect({ servers: `127.0.0.1:${ports[0]}` })
-    await created(() => new Kvm(first).create('bench', { replicas: 3, history: 1 }))
-    await first.close()
-  } catch (error) {
-    await programs.stop()
-    throw error
-  }
+  for (const port of ports.slice(0, 3)) await untilOpen(port)
+  const first = await connect({ servers: `127.0.0.1:${ports[0]}` })
+  await created(() => new Kvm(first).create('bench', { replicas: 3, history: 1 }))
+  await first.close()
   return {
     name,
     pids: programs.pids,

@@ -1,15 +1,15 @@
 /** Starts the other systems' servers, and installs their client packages on demand. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
+
+import { type ChildProcess, execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { launch, stop } from '../harness/run.js'
 import { Missing } from './system.js'
 
 const OPEN_MS = 20_000
-const STOP_MS = 10_000
 
 /** Throws Missing where no such program is on the PATH. */
 export function programOf(name: string, advice: string): string {
@@ -53,22 +53,11 @@ export class Programs {
   }
 
   run(program: string, args: readonly string[], logFile: string): void {
-    const log = openSync(logFile, 'a')
-    this.#running.push(spawn(program, args, { stdio: ['ignore', log, log] }))
-    closeSync(log)
+    this.#running.push(launch(program, args, logFile))
   }
 
   async stop(): Promise<void> {
-    await Promise.all(
-      this.#running.map(async (process) => {
-        if (process.exitCode !== null || process.signalCode !== null) return
-        const gone = once(process, 'exit')
-        process.kill('SIGTERM')
-        const force = setTimeout(() => process.kill('SIGKILL'), STOP_MS)
-        await gone
-        clearTimeout(force)
-      }),
-    )
+    await Promise.all(this.#running.map((child) => stop(child)))
   }
 }
 

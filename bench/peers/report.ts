@@ -1,8 +1,9 @@
 /** The results as a table, as JSON with every window, and as a bar chart of the cost of an operation. */
+
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import { quantilesMs, ratio } from '../harness/report.js'
 import { median, spread } from '../measure/statistics.js'
-import type { Options, Row } from './options.js'
-import type { Window } from './subject.js'
+import type { Row, Window } from './subject.js'
 
 export interface Measured {
   readonly keys: number
@@ -13,7 +14,7 @@ export interface Measured {
 
 export const HEAD = [
   ...['keys', 'row', 'system', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU µs/op', 'spread'],
-  'Rotunda costs ×',
+  ...['Rotunda costs ×', "Rotunda's ops/s ×"],
 ]
 
 /** Processor time of all servers for an operation. */
@@ -25,25 +26,17 @@ function costsOf(windows: readonly Window[]): number[] {
   return windows.map(({ operations, serverUs }) => serverUs / operations)
 }
 
-export function lineOf(cells: readonly string[]): string {
-  return `| ${cells.join(' | ')} |`
-}
-
 /** `own`: the same row of the Rotunda that others are compared with. */
 export function cellsOf(measured: Measured, own: Measured): string[] {
   const { keys, row, system, windows } = measured
-  const all = allOf(windows)
-  const ms = [0.5, 0.99, 0.999].map((share) => {
-    const value = all.quantile(share) / 1_000
-    return value.toFixed(value < 10 ? 1 : 0)
-  })
   return [
     ...[keys.toLocaleString('en-US'), row, system],
     Math.round(median(windows.map(perSecond))).toLocaleString('en-US'),
-    ...ms,
+    ...quantilesMs(allOf(windows)),
     costOf(measured).toFixed(0),
     `± ${(100 * spread(costsOf(windows))).toFixed(0)} %`,
-    measured === own ? '' : (costOf(own) / costOf(measured)).toFixed(2),
+    measured === own ? '' : ratio(costsOf(own.windows), costsOf(windows)),
+    measured === own ? '' : ratio(own.windows.map(perSecond), windows.map(perSecond)),
   ]
 }
 
@@ -57,7 +50,7 @@ function perSecond({ operations, seconds }: Window): number {
   return operations / seconds
 }
 
-export function jsonOf(options: Options, rows: readonly Measured[]): string {
+export function jsonOf(options: object, rows: readonly Measured[]): object {
   const told = rows.map(({ windows, ...which }) => ({
     ...which,
     cpuUs: median(costsOf(windows)),
@@ -70,7 +63,7 @@ export function jsonOf(options: Options, rows: readonly Measured[]): string {
     })),
   }))
   const circumstances = { node: process.version, platform: `${process.platform}-${process.arch}` }
-  return `${JSON.stringify({ ...circumstances, options, rows: told }, null, 2)}\n`
+  return { ...circumstances, options, rows: told }
 }
 
 const NAMES: Readonly<Record<string, readonly [name: string, colour: string]>> = {
@@ -78,6 +71,8 @@ const NAMES: Readonly<Record<string, readonly [name: string, colour: string]>> =
   'rotunda-clear': ['Rotunda, links in the clear', '#7fb08b'],
   'rotunda-log': ['Rotunda, --engine log', '#4f9a63'],
   'rotunda-http': ['Rotunda by HTTP', '#a9cdb1'],
+  'other-build': ['the other build', '#6f6f6f'],
+  'rotunda-log-clear': ['Rotunda, log, in the clear', '#93bf9f'],
   floor: ['floor', '#8a8578'],
   nats: ['NATS', '#2f6f9f'],
   'nats-unsynced': ['NATS, not synced', '#93b8d1'],

@@ -1,6 +1,9 @@
-/** Rotunda through its own client, and the floor of the bench through fetch. */
-import { connect } from '../../src/client/node.js'
-import { Cluster } from '../clusters.js'
+/** Each build of Rotunda through its own client, and the floor of the bench through fetch. */
+
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import * as ownClient from '../../src/client/node.js'
+import { Cluster } from '../harness/cluster.js'
 import { hostsFrom } from './programs.js'
 import type { Peer, PeerClient, PeerPlan } from './system.js'
 
@@ -12,8 +15,11 @@ export async function startRotunda(
   { directory, ports, told, nodes = 3, build }: PeerPlan,
   moreArguments: readonly string[] = [],
 ): Promise<Peer> {
-  const kind = { system: 'rotunda', durability: 'fsync', build } as const
-  const cluster = await Cluster.start({ ...kind, directory, nodes, ports, told, moreArguments })
+  const cluster = await Cluster.start({ build, directory, nodes, ports, told, moreArguments })
+  const { connect }: typeof ownClient =
+    build === undefined
+      ? ownClient
+      : await import(pathToFileURL(resolve(build, 'dist/src/client/node.js')).href)
   // Shared by all clients, so each write replaces the one before.
   const contexts = new Map<string, string>()
   return {
@@ -41,7 +47,7 @@ export async function startRotunda(
 
 /** Three bare processes that do the same replication, and nothing else. */
 export async function startFloor({ directory, ports }: PeerPlan): Promise<Peer> {
-  const cluster = await Cluster.start({ system: 'floor', directory, durability: 'fsync', ports })
+  const cluster = await Cluster.start({ system: 'floor', directory, ports })
   return {
     name: 'floor',
     pids: cluster.pids,

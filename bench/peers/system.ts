@@ -24,7 +24,7 @@ export interface PeerClient {
 export class Missing extends Error {}
 
 export interface PeerPlan {
-  /** For data and logs. It may not exist yet. */
+  /** For data and logs. */
   readonly directory: string
   /** Client ports, then peer ports. */
   readonly ports: readonly number[]

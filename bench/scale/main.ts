@@ -3,6 +3,8 @@
  * the CPU time, which they omit. `npm run scale -- 30 100` only measures those sizes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
+import { UsageError } from '../harness/options.js'
+import { options } from '../harness/run.js'
 import { withTable } from '../paper/pictures.js'
 import { SIZES, scalePicture, scaleTable } from './report.js'
 import { type Measured, measure } from './run.js'
@@ -16,11 +18,10 @@ function measured(size: number): Measured {
   return one
 }
 
-const asked = process.argv.slice(2).map(Number)
-if (asked.some((size) => !(Number.isInteger(size) && size >= 2 && size <= 1_000))) {
-  process.stderr.write('Sizes are numbers of nodes, 2 to 1000.\n')
-  process.exitCode = 2
-} else if (asked.length > 0) process.stdout.write(`\n${scaleTable(asked.map(measured))}\n`)
+const asked = options({}, '[SIZE …]').words.map(Number)
+if (asked.some((size) => !(Number.isInteger(size) && size >= 2 && size <= 1_000)))
+  throw new UsageError('Sizes are numbers of nodes, 2 to 1000.')
+if (asked.length > 0) process.stdout.write(`\n${scaleTable(asked.map(measured))}\n`)
 else {
   const rows = SIZES.map(measured)
   writeFileSync(PAGE, withTable(readFileSync(PAGE, 'utf8'), 'scale', scaleTable(rows)))

@@ -1,22 +1,15 @@
 /**
- * `npm run soak`: three real nodes under mixed load for a long time, of which two are restarted in turn, cleanly and by SIGKILL. No call may fail, no acknowledged
+ * Three real nodes under mixed load for a long time, of which two are restarted in turn, cleanly and by SIGKILL. No call may fail, no acknowledged
  * value may be missing, and the node that runs all the time may not grow. docs/performance.md has what came of it.
  */
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
+
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { connect } from '../../src/client/node.js'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
+import { Cluster } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { options } from '../harness/run.js'
 import { Growth } from './growth.js'
 import { Worker } from './worker.js'
-
-const USAGE = `npm run soak -- [options]
-  --minutes 60         how long
-  --restart-every 120  seconds between restarts of a node
-  --workers 16         clients; each comes and goes
-  --dir DIR            where the data is kept meanwhile`
 
 /** The default cache may take an eighth of the host's memory, and would grow for hours. */
 const CACHE = '128MiB'
@@ -25,22 +18,11 @@ const FILL_VALUES = 6_400
 const FILL_VALUE_BYTES = 64 * 1024
 const FILL_AT_ONCE = 16
 
-const { values } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '60' },
-    'restart-every': { type: 'string', default: '120' },
-    workers: { type: 'string', default: '16' },
-    dir: { type: 'string' },
-    help: { type: 'boolean', default: false },
-  },
+const given = options({
+  minutes: option.real(60, 'how long', 0.01, 30_000),
+  restartEvery: option.real(120, 'seconds between restarts of a node', 0.1, 100_000),
+  workers: option.whole(16, 'clients; each comes and goes', 1, 100_000),
 })
-
-function above0(name: 'minutes' | 'restart-every' | 'workers'): number {
-  const value = Number(values[name])
-  if (value > 0 && value <= 100_000) return value
-  console.error(`--${name} takes a number above 0\n\n${USAGE}`)
-  process.exit(2)
-}
 
 /** The second and the third node in turn, until it is over. */
 async function restart(cluster: Cluster, everyMs: number, over: AbortSignal): Promise<number> {
@@ -68,9 +50,9 @@ async function fill(urls: readonly string[]): Promise<void> {
 
 async function soak(cluster: Cluster, durationMs: number, restartMs: number): Promise<boolean> {
   const over = new AbortController()
-  const urls = cluster.clientPorts.map((port) => `http://127.0.0.1:${port}`)
+  const { urls } = cluster
   await fill(urls)
-  const workers = Array.from({ length: above0('workers') }, (_, number) => new Worker(number, urls))
+  const workers = Array.from({ length: given.workers }, (_, number) => new Worker(number, urls))
   const growth = new Growth(cluster.pidsOf(0)[0]!, urls[0]!)
   const watching = growth.watch(durationMs, over.signal)
   const restarting = restart(cluster, restartMs, over.signal)
@@ -90,20 +72,5 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   return faults.length === 0
 }
 
-if (values.help) console.log(USAGE)
-else {
-  const [minutes, restartSeconds] = [above0('minutes'), above0('restart-every')]
-  const directory = freshDirectory(values.dir)
-  const cluster = await Cluster.start({
-    system: 'rotunda',
-    directory: join(directory, 'nodes'),
-    durability: 'fsync',
-    moreArguments: ['--cache-bytes', CACHE],
-  })
-  try {
-    process.exitCode = (await soak(cluster, minutes * 60_000, restartSeconds * 1_000)) ? 0 : 1
-  } finally {
-    await cluster.stop()
-    rmSync(directory, { recursive: true, force: true })
-  }
-}
+const cluster = await Cluster.start({ moreArguments: ['--cache-bytes', CACHE] })
+process.exitCode = (await soak(cluster, given.minutes * 60_000, given.restartEvery * 1_000)) ? 0 : 1

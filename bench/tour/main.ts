@@ -1,17 +1,15 @@
-/**
- * The pictures of the README, made anew from a real cluster: the page of a node in both themes, and a terminal.
- *
- *     npm run tour [-- --port 7400] [--seconds 90]
- */
+/** The pictures of the README, made anew from a real cluster: the page of a node in both themes, and a terminal. */
+
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { parseArgs, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { connect } from '../../src/client/node.js'
 import { Browser, browserName, type Page } from '../../test/model/browser.js'
-import { Cluster } from '../clusters.js'
-import { freshDirectory } from '../disk.js'
+import { Cluster } from '../harness/cluster.js'
+import * as option from '../harness/options.js'
+import { atEnd, options } from '../harness/run.js'
 import { type Typed, terminalPicture } from './terminal.js'
 
 const ROTUNDA = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
@@ -60,43 +58,34 @@ async function photograph(page: Page, theme: 'light' | 'dark'): Promise<void> {
   writeFileSync(`${PICTURES}page-${theme}.png`, Buffer.from(data, 'base64'))
 }
 
-const { values } = parseArgs({
-  options: { port: { type: 'string', default: '7400' }, seconds: { type: 'string', default: '90' } },
+const given = options({
+  port: option.whole(7_400, 'the port of the first node', 1, 65_000),
+  seconds: option.real(90, 'of load before the pictures are taken'),
 })
-const first = Number(values.port)
+const first = given.port
 const name = browserName()
 if (name === undefined) throw new Error('no chromium on the PATH: apt-get install chromium')
 const ports = [0, 1, 2, 100, 101, 102].map((more) => first + more)
-const directory = freshDirectory(undefined)
-const cluster = await Cluster.start({ system: 'rotunda', directory, durability: 'fsync', ports })
+const cluster = await Cluster.start({ ports })
 const ended = new AbortController()
-let endBrowser = async () => {}
-try {
-  const url = `http://127.0.0.1:${first}`
-  const loaded = load(url, ended.signal)
-  const browser = await Browser.start(name, (end) => {
-    endBrowser = end
-  })
-  const page = await browser.open(url)
-  await page.send('Emulation.setDeviceMetricsOverride', { ...SIZE, deviceScaleFactor: 1, mobile: false })
-  await page.send('Emulation.setScrollbarsHidden', { hidden: true })
-  await sleep(Number(values.seconds) * 1_000)
-  for (const theme of ['light', 'dark'] as const) await photograph(page, theme)
-  const session = [
-    await typed(url, 'put', 'carts', 'alice', 'milk, eggs'),
-    await typed(url, 'put', 'carts', 'alice', 'milk, bread'),
-    await typed(url, 'get', 'carts', 'alice'),
-    await typed(url, 'explain', 'carts', 'alice'),
-    await typed(url, 'put', 'carts', 'alice', 'milk, eggs, bread', '--replace'),
-  ]
-  await cluster.killNode(2)
-  await sleep(NOTICED_MS)
-  session.push(await typed(url, 'doctor'))
-  writeFileSync(`${PICTURES}terminal.svg`, terminalPicture(session, 'A conflict, and a node that is away'))
-  ended.abort()
-  await loaded
-} finally {
-  ended.abort()
-  await endBrowser()
-  await cluster.stop()
-}
+const url = `http://127.0.0.1:${first}`
+const loaded = load(url, ended.signal)
+const browser = await Browser.start(name, atEnd)
+const page = await browser.open(url)
+await page.send('Emulation.setDeviceMetricsOverride', { ...SIZE, deviceScaleFactor: 1, mobile: false })
+await page.send('Emulation.setScrollbarsHidden', { hidden: true })
+await sleep(given.seconds * 1_000)
+for (const theme of ['light', 'dark'] as const) await photograph(page, theme)
+const session = [
+  await typed(url, 'put', 'carts', 'alice', 'milk, eggs'),
+  await typed(url, 'put', 'carts', 'alice', 'milk, bread'),
+  await typed(url, 'get', 'carts', 'alice'),
+  await typed(url, 'explain', 'carts', 'alice'),
+  await typed(url, 'put', 'carts', 'alice', 'milk, eggs, bread', '--replace'),
+]
+await cluster.killNode(2)
+await sleep(NOTICED_MS)
+session.push(await typed(url, 'doctor'))
+writeFileSync(`${PICTURES}terminal.svg`, terminalPicture(session, 'A conflict, and a node that is away'))
+ended.abort()
+await loaded

@@ -3,15 +3,15 @@
  * its own, so all have the same age and history. The watcher's client shares a thread with the writers, which lowers
  * the throughput but is not in the servers' processor time.
  */
-import { median } from '../measure/statistics.js'
-import type { Options } from './options.js'
-import { figure, printTable, ratio } from './report.js'
-import { inTurns, type Round, withClusters } from './watched.js'
+import { figure, printTable, ratio } from '../harness/report.js'
+import { inTurns, median } from '../measure/statistics.js'
+import type { Options } from './main.js'
+import { type Round, withClusters } from './watched.js'
 
 const KEYS = 10_000
 
 export async function measureCost(options: Options): Promise<void> {
-  const { build, seconds, rounds, warmUpSeconds } = options
+  const { build, seconds, rounds, warmUp } = options
   const rows = [
     ...(build === undefined ? [] : [{ name: 'the other build', build }]),
     { name: 'no watcher', build: undefined },
@@ -22,7 +22,7 @@ export async function measureCost(options: Options): Promise<void> {
     await clusters.at(-1)!.connect([0])
     await clusters.at(-1)!.watch(['bucket'])
     const runs = clusters.map((cluster) => () => cluster.run(seconds))
-    await inTurns(Math.ceil(warmUpSeconds / seconds / runs.length), runs)
+    await inTurns(Math.ceil(warmUp / seconds / runs.length), runs)
     const atTop = await inTurns(rounds, runs)
     print('top load', atTop)
     // At top load the watcher's client takes time from the writers, whose smaller batches then cost more.

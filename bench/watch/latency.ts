@@ -1,8 +1,8 @@
 /** How long a change takes to a watcher of its bucket. The writers use two nodes, and the watcher the third. */
-import { median } from '../measure/statistics.js'
-import type { Options } from './options.js'
-import { figure, printTable } from './report.js'
-import { inTurns, type Round, withClusters } from './watched.js'
+import { figure, printTable } from '../harness/report.js'
+import { inTurns, median } from '../measure/statistics.js'
+import type { Options } from './main.js'
+import { type Round, withClusters } from './watched.js'
 
 const KEYS = 10_000
 const QUIET_RATE = 50
@@ -17,10 +17,10 @@ export const LATENCIES: readonly (readonly [name: string, pick: (round: Round) =
 ]
 
 export async function measureLatency(options: Options): Promise<void> {
-  const { seconds, rounds, warmUpSeconds } = options
+  const { seconds, rounds, warmUp } = options
   await withClusters([{ system: 'rotunda', keys: KEYS, writerNodes: 2 }], options, async (clusters) => {
     const cluster = clusters[0]!
-    await cluster.run(warmUpSeconds / 10)
+    await cluster.run(warmUp / 10)
     const [tops] = await inTurns(TOP_ROUNDS, [() => cluster.run(seconds / 2)])
     const top = tops!.map(({ perSecond }) => perSecond)
     const half = median(top) / 2

@@ -1,10 +1,40 @@
-/** `npm run bench:watch`: what watches cost, and how fast they are. `--help` lists the parts and options. */
-import { rmSync } from 'node:fs'
-import { freshDirectory } from '../disk.js'
+/** What watches cost, and how fast they are. */
+
+import * as option from '../harness/options.js'
+import { options } from '../harness/run.js'
+import { SYSTEMS } from '../peers/systems.js'
 import { measureCost } from './cost.js'
 import { measureLatency } from './latency.js'
 import { measureMany } from './many.js'
-import { type Options, parseOptions, usage } from './options.js'
+
+const PART_NAMES = ['cost', 'latency', 'keys', 'bucket'] as const
+const WATCHABLE = Object.keys(SYSTEMS).filter((name) => /^(rotunda|nats)/.test(name))
+
+const given = options({
+  only: option.someOf(
+    PART_NAMES,
+    PART_NAMES,
+    "parts (a put's cost, one watcher's latency, many watchers of keys, of a bucket)",
+  ),
+  seconds: option.seconds(3),
+  rounds: option.rounds(4),
+  warmUp: option.real(
+    75,
+    'cost: seconds of load before the first window; the other parts take a tenth of it',
+  ),
+  build: option.build,
+  systems: option.someOf(
+    WATCHABLE,
+    ['rotunda', 'nats'],
+    'keys, bucket: the first is compared with the others',
+  ),
+  watchers: option.whole(1_000, 'keys, bucket: how many'),
+  connections: option.whole(30, "keys, bucket: the watchers' connections, spread over the three nodes"),
+  keyRate: option.whole(500, 'keys: puts a second'),
+  bucketRate: option.whole(10, 'bucket: puts a second'),
+  valueBytes: option.valueBytes(),
+})
+export type Options = typeof given
 
 const PARTS = {
   cost: measureCost,
@@ -13,25 +43,7 @@ const PARTS = {
   bucket: (options: Options) => measureMany('bucket', options),
 }
 
-function optionsOf(args: readonly string[]): Options {
-  try {
-    const given = parseOptions(args)
-    return { ...given, root: freshDirectory(given.directory) }
-  } catch (error) {
-    console.error(`${(error as Error).message}\n\n${usage}`)
-    process.exit(2)
-  }
-}
-
-const args = process.argv.slice(2)
-if (args.includes('--help')) console.log(usage)
-else {
-  const options = optionsOf(args)
-  const { rounds, seconds, valueBytes } = options
-  console.log(`Values of ${valueBytes} bytes. Medians of ${rounds} × ${seconds} s, ± half of their range.`)
-  try {
-    for (const part of options.parts) await PARTS[part](options)
-  } finally {
-    rmSync(options.root, { recursive: true, force: true })
-  }
-}
+console.log(
+  `Values of ${given.valueBytes} bytes. Medians of ${given.rounds} × ${given.seconds} s, ± half of their range. In brackets: 95 % confidence.`,
+)
+for (const part of given.only) await PARTS[part](given)

@@ -8,12 +8,13 @@
  * All clients share one thread. Where a put wakes a thousand watchers, its acknowledgement waits among their messages:
  * compare the latency from the start of the put then, which includes the clients' own work.
  */
+import { figure, printTable, ratio } from '../harness/report.js'
+import { inTurns } from '../measure/statistics.js'
 import { programOfNats } from '../peers/nats.js'
 import { Missing } from '../peers/system.js'
 import { LATENCIES } from './latency.js'
-import type { Options } from './options.js'
-import { figure, printTable, ratio } from './report.js'
-import { inTurns, type Round, type Watched, withClusters } from './watched.js'
+import type { Options } from './main.js'
+import { type Round, type Watched, withClusters } from './watched.js'
 
 /** Few, because each watcher of the bucket first gets all of them. */
 const BUCKET_KEYS = 10
@@ -34,8 +35,8 @@ function installed(system: string): boolean {
 
 /** Warms the cluster up, measures it without watchers, and begins the watches. */
 async function begin(cluster: Watched, shape: Shape, rate: number, options: Options) {
-  const { watchers, connections, seconds, warmUpSeconds } = options
-  await cluster.run(warmUpSeconds / 10)
+  const { watchers, connections, seconds, warmUp } = options
+  await cluster.run(warmUp / 10)
   const { cpuUs: aloneUs } = await cluster.run(seconds, rate)
   const beforeBytes = cluster.bytes
   await cluster.connect(Array.from({ length: connections }, (_, number) => number % 3))
@@ -43,7 +44,7 @@ async function begin(cluster: Watched, shape: Shape, rate: number, options: Opti
   await cluster.watch(Array.from({ length: watchers }, (_, key) => (shape === 'keys' ? key : 'bucket')))
   const readyMs = performance.now() - startMs
   const addedBytes = cluster.bytes - beforeBytes
-  await cluster.run(warmUpSeconds / 30, rate)
+  await cluster.run(warmUp / 30, rate)
   return { aloneUs, readyMs, addedBytes }
 }
 

@@ -1,16 +1,15 @@
 /** Three nodes of one system, with writers and watchers in this process. Every value that a watcher sees is checked. */
-import { mkdtempSync } from 'node:fs'
-import { join } from 'node:path'
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../test/cluster/free-ports.js'
+import { quantiles } from '../harness/report.js'
 import { Values } from '../load/workload.js'
 import { cpuTime, ownBytes } from '../measure/cpu.js'
 import { Subject } from '../peers/subject.js'
 import type { Peer, PeerClient } from '../peers/system.js'
-import { SYSTEMS } from '../peers/systems.js'
+import { startSystem } from '../peers/systems.js'
 import { Ledger } from './ledger.js'
-import type { Options } from './options.js'
-import { quantiles } from './report.js'
+import type { Options } from './main.js'
 import { type WatchClient, watchClient } from './watch-clients.js'
 
 const IN_FLIGHT = 128
@@ -54,24 +53,18 @@ export class Watched {
   }
 
   /** Starts the nodes and puts every key once. */
-  static async start(plan: Plan, { root, valueBytes }: Options): Promise<Watched> {
+  static async start(plan: Plan, { valueBytes }: Options): Promise<Watched> {
     const { system, keys, build, writerNodes = 3 } = plan
     const ports = await freePorts(6)
-    const peer = await SYSTEMS[system]!({ directory: mkdtempSync(join(root, system)), ports, build })
+    const peer = (await startSystem(system, { ports, build }))!
     const ledger = new Ledger(keys)
     const noting: Peer = {
       ...peer,
       connect: async (number) => noted(await peer.connect(number % writerNodes), ledger),
     }
-    try {
-      const load = { inFlight: Math.min(IN_FLIGHT, keys), rate: undefined, valueBytes, keys: [keys] }
-      const subject = await Subject.start(noting, load)
-      await subject.fill(keys)
-      return new Watched(plan, ports, subject, ledger, new Values(valueBytes))
-    } catch (error) {
-      await peer.stop()
-      throw error
-    }
+    const subject = await Subject.start(noting, { inFlight: Math.min(IN_FLIGHT, keys), valueBytes, keys })
+    await subject.fill(keys)
+    return new Watched(plan, ports, subject, ledger, new Values(valueBytes))
   }
 
   /** Private memory of the servers. */
@@ -155,23 +148,9 @@ export async function withClusters(
   use: (clusters: readonly Watched[]) => Promise<void>,
 ): Promise<void> {
   const clusters: Watched[] = []
-  try {
-    for (const plan of plans) clusters.push(await Watched.start(plan, options))
-    await use(clusters)
-  } finally {
-    await Promise.all(clusters.map((cluster) => cluster.stop()))
-  }
-}
-
-/** Runs each measurement once a round, and begins each round with another. Returns the rounds of each. */
-export async function inTurns(rounds: number, runs: readonly (() => Promise<Round>)[]): Promise<Round[][]> {
-  const results = runs.map((): Round[] => [])
-  for (let round = 0; round < rounds; round++)
-    for (let step = 0; step < runs.length; step++) {
-      const place = (round + step) % runs.length
-      results[place]!.push(await runs[place]!())
-    }
-  return results
+  for (const plan of plans) clusters.push(await Watched.start(plan, options))
+  await use(clusters)
+  await Promise.all(clusters.map((cluster) => cluster.stop()))
 }
 
 /** A writer whose puts are in the ledger. A value begins with the numbers of its key and version. */

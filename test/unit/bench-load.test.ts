@@ -4,7 +4,6 @@ import { decodeFrame, encodeFrame, type Message } from '../../bench/floor/frames
 import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../bench/load/connection.js'
 import { BlindWorkload, KeyedWorkload, KeySet, type Turn, Values } from '../../bench/load/workload.js'
 import { XorShift } from '../../bench/load/xorshift.js'
-import { parseOptions, UsageError } from '../../bench/options.js'
 
 const NOTHING = Buffer.alloc(0)
 
@@ -144,18 +143,4 @@ test("the floor's frames come out as they went in, and a cut one is an error", (
   fc.assert(law)
   const frame = encodeFrame([{ kind: 1, id: 1, key: Buffer.from('k'), value: Buffer.from('v') }])
   t.throws(() => decodeFrame(frame.subarray(0, -1), () => t.fail()), { message: /longer than its frame/ })
-})
-
-test('options have defaults, and what is out of range is refused by name', (t) => {
-  const options = parseOptions([])
-  t.deepEqual([options.connections, options.valueBytes, options.keys], [32, 1024, 20_000])
-  t.deepEqual(parseOptions(['--only', 'mixed,put']).rows, ['put', 'mixed'])
-  const refused = (message: RegExp, ...argv: string[]) =>
-    t.throws(() => parseOptions(argv), { instanceOf: UsageError, message })
-  refused(/--siblings/, '--siblings', '129')
-  refused(/--value-bytes/, '--value-bytes', '15')
-  refused(/--only: one of/, '--only', 'delete')
-  refused(/--keys: each connection/, '--keys', '8')
-  refused(/--seconds/, '--seconds', '')
-  refused(/unknown/i, '--nonsense')
 })

@@ -1,7 +1,7 @@
 /** The bookkeeping of `npm run bench:watch`: it must not flatter a watch that skips or misses states. */
 import test from 'ava'
+import { figure, quantiles, ratio } from '../../bench/harness/report.js'
 import { Ledger } from '../../bench/watch/ledger.js'
-import { figure, quantiles, ratio } from '../../bench/watch/report.js'
 
 function watchedKey() {
   const ledger = new Ledger(1)
@@ -44,5 +44,5 @@ test('a watcher is behind unless the last state that it saw is the last one put'
 test('figures keep their sign, and ratios are taken round by round', (t) => {
   t.deepEqual(quantiles([10, -2, -1, 9]), { p50: -1, p99: 10 })
   t.is(figure([-3, -1, 1]), '-1.00 ± 2.00')
-  t.is(ratio([2, 20, 200], [1, 10, 100]), '2.00 ± 0.00')
+  t.is(ratio([2, 20, 200], [1, 10, 100]), '2.00 (2.00 to 2.00)')
 })

@@ -1,9 +1,13 @@
 /** Reports the rounds as a table and as JSON. */
+
 import { cpus } from 'node:os'
-import { Histogram } from '../src/cli/commands/bench/histogram.js'
-import { median, ratioOfMedians, spread } from './measure/statistics.js'
-import type { BenchOptions, RowName, SystemName } from './options.js'
-import type { Round } from './subject.js'
+import { Histogram } from '../../src/cli/commands/bench/histogram.js'
+import type { SystemName } from '../harness/cluster.js'
+import { printTable } from '../harness/report.js'
+import { fail } from '../harness/run.js'
+import { median, ratioOfMedians, spread } from '../measure/statistics.js'
+import type { Options } from './main.js'
+import type { Round, RowName } from './subject.js'
 
 export interface Line {
   readonly row: RowName
@@ -30,7 +34,7 @@ export interface Line {
   readonly firstFault: string | undefined
 }
 
-export function linesOf(rounds: readonly Round[], { rows, systems }: BenchOptions): Line[] {
+export function linesOf(rounds: readonly Round[], { only: rows, systems }: Options): Line[] {
   return rows.flatMap((row) =>
     systems.map((system) => {
       const own = rounds.filter((round) => round.row === row && round.system === system)
@@ -69,28 +73,33 @@ function cpuUs(round: Round): number {
   return round.serverCpu.totalUs / round.operations
 }
 
-const COLUMNS = [
-  ['row', 6],
-  ['system', 8],
-  ['ops/s', 8],
-  ['p50 ms', 8],
-  ['p99 ms', 8],
-  ['p99.9 ms', 9],
-  ['CPU µs/op', 10],
-  ['±', 5],
-  ['main thread', 12],
-  ['× floor', 8],
-  ['generator', 14],
-] as const
+const HEAD = [
+  'row',
+  'system',
+  'ops/s',
+  'p50 ms',
+  'p99 ms',
+  'p99.9 ms',
+  'CPU µs/op',
+  '±',
+  'main thread',
+  '× floor',
+  'generator',
+]
 
-export function tableOf(lines: readonly Line[]): string {
-  const head = COLUMNS.map(([title, width]) => title.padStart(width)).join(' ')
-  return [head, ...lines.map(tableRow), ...lines.flatMap(faultsOf)].join('\n')
+export function printLines(
+  lines: readonly Line[],
+  { nodes, connections, valueBytes, rounds, seconds }: Options,
+): void {
+  const title = `${nodes} nodes, ${connections} connections, values of ${valueBytes} bytes, ${rounds} × ${seconds} s a row`
+  printTable(title, HEAD, lines.map(tableRow))
+  for (const { row, system, faults, firstFault } of lines)
+    if (faults > 0) fail(`${row} on ${system}: ${faults} wrong answers, the first: ${firstFault}`)
 }
 
-function tableRow(line: Line): string {
+function tableRow(line: Line): string[] {
   const ms = (us: number): string => (us / 1000).toFixed(2)
-  const cells = [
+  return [
     line.row,
     line.system,
     line.operationsPerSecond.toFixed(0),
@@ -103,19 +112,14 @@ function tableRow(line: Line): string {
     orDash(line.ratio, (value) => value.toFixed(2)),
     `${line.generatorCpuUs.toFixed(1)} µs, ${(line.generatorShare * 100).toFixed(0)}%`,
   ]
-  return cells.map((cell, i) => cell.padStart(COLUMNS[i]![1])).join(' ')
 }
 
 function orDash(value: number, shown: (value: number) => string): string {
   return Number.isFinite(value) ? shown(value) : '–'
 }
 
-function faultsOf({ row, system, faults, firstFault }: Line): string[] {
-  return faults === 0 ? [] : [`  ! ${row} on ${system}: ${faults} wrong answers, the first: ${firstFault}`]
-}
-
 /** Everything that was measured, with what it was measured on. */
-export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options: BenchOptions): string {
+export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options: Options): object {
   const machine = {
     node: process.version,
     platform: process.platform,
@@ -128,7 +132,7 @@ export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options
     p50Us: latency.quantile(0.5),
     p99Us: latency.quantile(0.99),
   }))
-  return `${JSON.stringify({ at: new Date().toISOString(), machine, options, lines, rounds: plain }, null, 2)}\n`
+  return { at: new Date().toISOString(), machine, options, lines, rounds: plain }
 }
 
 /** The rows that cost more than `most` times the floor; blind puts have no equal there and are not judged. */

@@ -1,41 +1,45 @@
-/** Starts Rotunda or the floor as real processes, on free ports and in a temporary directory. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+/** Starts Rotunda or the floor as real processes, on free ports and in a temporary directory. They end with the benchmark. */
+
+import type { ChildProcess } from 'node:child_process'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { freePorts } from '../test/cluster/free-ports.js'
-import { processTree } from './measure/cpu.js'
-import type { SystemName } from './options.js'
+import { freePorts } from '../../test/cluster/free-ports.js'
+import { processTree } from '../measure/cpu.js'
+import { freshDirectory, hasEnded, launch, stop } from './run.js'
+
+export const SYSTEM_NAMES = ['floor', 'rotunda'] as const
+export type SystemName = (typeof SYSTEM_NAMES)[number]
 
 const NODES = 3
-const ROTUNDA = '../../native/rotunda.cjs'
+const ROTUNDA = '../../../native/rotunda.cjs'
 const READY_MS = 30_000
 /** Extra time for each node, because they join one at a time. */
 const READY_MS_EACH = 5_000
 const POLL_MS = 25
-const STOP_MS = 15_000
 
 export interface ClusterOptions {
-  readonly system: SystemName
-  readonly directory: string
-  readonly durability: string
+  /** Default: rotunda, a fresh directory, fsync. */
+  readonly system?: SystemName
+  readonly directory?: string
+  readonly durability?: string
   readonly nodes?: number
   /** Client ports, then peer ports. Default: free ones. */
-  readonly ports?: readonly number[]
+  readonly ports?: readonly number[] | undefined
   /** The ports to advertise instead, if the nodes are behind a proxy. */
   readonly told?: readonly number[] | undefined
   /** Extra arguments of `rotunda start`, for all nodes. */
   readonly moreArguments?: readonly string[]
   /** The folder of another build of Rotunda, to be compared with this one. */
   readonly build?: string | undefined
-  /** Arguments for the first node's `node`. */
-  readonly firstNodeArguments?: readonly string[]
   /** A delay added to each fsync (Linux, with `strace`). */
   readonly syncDelayMs?: number
   /** Opens the nodes' inspectors on consecutive ports, starting at this one. */
-  readonly firstInspectorPort?: number
+  readonly firstInspectorPort?: number | undefined
 }
+
+type Setup = ClusterOptions & Required<Pick<ClusterOptions, 'system' | 'directory' | 'durability'>>
 
 interface NodeProcess {
   readonly process: ChildProcess
@@ -51,32 +55,33 @@ interface Ports {
 export class Cluster {
   readonly system: SystemName
   readonly #nodes: NodeProcess[]
-  readonly #options: ClusterOptions
+  readonly directory: string
+  readonly #options: Setup
   readonly #ports: Ports
-  readonly #directory: string
 
-  private constructor(options: ClusterOptions, nodes: NodeProcess[], ports: Ports) {
+  private constructor(options: Setup, nodes: NodeProcess[], ports: Ports) {
     this.system = options.system
     this.#options = options
-    this.#directory = options.directory
+    this.directory = options.directory
     this.#nodes = nodes
     this.#ports = ports
   }
 
   /** Starts the nodes; resolves when each says that it is ready and counts all of them as members. */
-  static async start(options: ClusterOptions): Promise<Cluster> {
+  static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.spawn(options)
-    try {
-      await Promise.all(cluster.#nodes.map((node) => untilReady(node, cluster)))
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
+    await Promise.all(cluster.#nodes.map((node) => untilReady(node, cluster)))
     return cluster
   }
 
   /** Starts the nodes and does not wait for them. */
-  static async spawn(options: ClusterOptions): Promise<Cluster> {
+  static async spawn(wish: ClusterOptions): Promise<Cluster> {
+    const options: Setup = {
+      system: 'rotunda',
+      durability: 'fsync',
+      ...wish,
+      directory: wish.directory ?? freshDirectory(),
+    }
     mkdirSync(options.directory, { recursive: true })
     const count = options.nodes ?? NODES
     const ports = options.ports ?? (await freePorts(2 * count))
@@ -88,6 +93,10 @@ export class Cluster {
 
   get clientPorts(): readonly number[] {
     return this.#nodes.map((node) => node.clientPort)
+  }
+
+  get urls(): string[] {
+    return this.clientPorts.map((port) => `http://127.0.0.1:${port}`)
   }
 
   /** All processes of the cluster, launchers and what they launched. */
@@ -110,21 +119,18 @@ export class Cluster {
 
   /** Stops one node cleanly; its data stays. */
   async stopNode(number: number): Promise<void> {
-    await stopProcess(this.#nodes[number]!.process)
+    await stop(this.#nodes[number]!.process)
   }
 
   /** Kills a node without a clean stop, and keeps its data. */
   async killNode(number: number): Promise<void> {
-    const { process: child } = this.#nodes[number]!
-    const exited = once(child, 'exit')
-    child.kill('SIGKILL')
-    await exited
+    await stop(this.#nodes[number]!.process, 'SIGKILL')
   }
 
   /** Starts a stopped node again, on an empty directory where `wiped`; resolves when it is ready. */
   async startNode(number: number, wiped = false): Promise<void> {
     const { clientPorts, peerPorts } = this.#ports
-    if (wiped) rmSync(join(this.#directory, `n${number + 1}`), { recursive: true, force: true })
+    if (wiped) rmSync(join(this.directory, `n${number + 1}`), { recursive: true, force: true })
     const node = spawnNode(this.#options, number, clientPorts, peerPorts)
     this.#nodes[number] = node
     await untilReady(node, this)
@@ -141,8 +147,7 @@ export class Cluster {
 
   /** The process of the last node has ended by itself. */
   get lastHasEnded(): boolean {
-    const { exitCode, signalCode } = this.#nodes.at(-1)!.process
-    return exitCode !== null || signalCode !== null
+    return hasEnded(this.#nodes.at(-1)!.process)
   }
 
   /** The last node is stopped, if it still runs, and forgotten with its data. */
@@ -150,33 +155,29 @@ export class Cluster {
     const node = this.#nodes.pop()!
     this.#ports.clientPorts.pop()
     this.#ports.peerPorts.pop()
-    await stopProcess(node.process)
-    rmSync(join(this.#directory, `n${this.size + 1}`), { recursive: true, force: true })
+    await stop(node.process)
+    rmSync(join(this.directory, `n${this.size + 1}`), { recursive: true, force: true })
   }
 
   /** Sends SIGTERM, then SIGKILL if needed, and removes the data. */
   async stop(): Promise<void> {
-    await Promise.all(this.#nodes.map((node) => stopProcess(node.process)))
-    rmSync(this.#directory, { recursive: true, force: true })
+    await Promise.all(this.#nodes.map((node) => stop(node.process)))
+    rmSync(this.directory, { recursive: true, force: true })
   }
 }
 
 function spawnNode(
-  options: ClusterOptions,
+  options: Setup,
   number: number,
   clientPorts: readonly number[],
   peerPorts: readonly number[],
 ): NodeProcess {
   const logFile = join(options.directory, `n${number + 1}.log`)
-  const log = openSync(logFile, 'a')
   const { firstInspectorPort: inspector } = options
   const inspected = inspector === undefined ? [] : [`--inspect=127.0.0.1:${inspector + number}`]
-  const nodeArguments = [...inspected, ...(number === 0 ? (options.firstNodeArguments ?? []) : [])]
   const command = commandOf(options, number, clientPorts, peerPorts)
-  const [program, ...rest] = [...slowly(options.syncDelayMs), process.execPath, ...nodeArguments, ...command]
-  const child = spawn(program!, rest, { stdio: ['ignore', log, log] })
-  closeSync(log)
-  return { process: child, clientPort: clientPorts[number]!, logFile }
+  const [program, ...rest] = [...slowly(options.syncDelayMs), process.execPath, ...inspected, ...command]
+  return { process: launch(program!, rest, logFile), clientPort: clientPorts[number]!, logFile }
 }
 
 /** The command prefix that delays syncs. Other system calls are unaffected, and the node stays our child process. */
@@ -187,7 +188,7 @@ function slowly(syncDelayMs: number | undefined): string[] {
 }
 
 function commandOf(
-  options: ClusterOptions,
+  options: Setup,
   number: number,
   clientPorts: readonly number[],
   peerPorts: readonly number[],
@@ -196,7 +197,7 @@ function commandOf(
   switch (options.system) {
     case 'floor':
       mkdirSync(data, { recursive: true })
-      return [entry('./floor/main.js'), String(number), data, clientPorts.join(','), peerPorts.join(',')]
+      return [entry('../floor/main.js'), String(number), data, clientPorts.join(','), peerPorts.join(',')]
     case 'rotunda': {
       const { told } = options
       const join = number === 0 ? [] : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
@@ -244,7 +245,7 @@ async function untilReady(node: NodeProcess, cluster: Cluster): Promise<void> {
         `a node of ${cluster.system} ${why}:\n${readFileSync(node.logFile, 'utf8').slice(-2000)}`,
       )
     }
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+    await sleep(POLL_MS)
   }
 }
 
@@ -259,13 +260,4 @@ async function isReady(port: number, cluster: Cluster): Promise<boolean> {
   } catch {
     return false
   }
-}
-
-async function stopProcess(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return
-  const exited = once(child, 'exit')
-  child.kill('SIGTERM')
-  const force = setTimeout(() => child.kill('SIGKILL'), STOP_MS)
-  await exited
-  clearTimeout(force)
 }

@@ -1,43 +1,47 @@
 /** One system under load: its cluster, the connections to it, and what the generator knows of its keys. */
 
-import { Cluster } from './clusters.js'
-import { keyName } from './load/connection.js'
-import { fill, Generator, type LoadResult } from './load/generator.js'
-import { BLIND_BUCKET, BlindWorkload, KeyedWorkload, KeySet, Values, type Workload } from './load/workload.js'
-import { type CpuTime, cpuTime } from './measure/cpu.js'
-import type { BenchOptions, RowName, SystemName } from './options.js'
+import { Cluster, type SystemName } from '../harness/cluster.js'
+import { keyName } from '../load/connection.js'
+import { fill, Generator, type Tally } from '../load/generator.js'
+import {
+  BLIND_BUCKET,
+  BlindWorkload,
+  KeyedWorkload,
+  KeySet,
+  Values,
+  type Workload,
+} from '../load/workload.js'
+import { type CpuTime, cpuTime } from '../measure/cpu.js'
+import type { Options } from './main.js'
+
+export const ROW_NAMES = ['put', 'get', 'mixed', 'blind'] as const
+export type RowName = (typeof ROW_NAMES)[number]
 
 const BLIND_KEYS_AT_A_TIME = 16
 
-export interface Round extends LoadResult {
+export interface Round extends Omit<Tally, 'shedLatency'> {
+  readonly operations: number
   readonly row: RowName
   readonly system: SystemName
   /** Of all servers together, over the window. */
   readonly serverCpu: CpuTime
 }
 
-interface SubjectPlan {
-  readonly system: SystemName
-  readonly directory: string
-  /** Port for the first node's inspector, where profiles are wanted. */
-  readonly inspectorPort: number | undefined
-}
-
 export class Subject {
   readonly system: SystemName
   readonly #cluster: Cluster
   readonly #generator: Generator
-  readonly #options: BenchOptions
+  readonly #options: Options
   readonly #keys: KeySet
   readonly #values: Values
   #nextBlindKey = 0
   /** Rows that have had their long warm-up. */
   readonly #warm = new Set<RowName>()
 
-  private constructor(cluster: Cluster, generator: Generator, options: BenchOptions) {
+  private constructor(cluster: Cluster, options: Options) {
     this.system = cluster.system
     this.#cluster = cluster
-    this.#generator = generator
+    this.#generator = new Generator(cluster.clientPorts, options.valueBytes)
     this.#options = options
     this.#keys = new KeySet(options.keys)
     this.#values = new Values(options.valueBytes)
@@ -45,26 +49,15 @@ export class Subject {
 
   /** Starts the cluster and puts every key once. */
   static async start(
-    { system, directory, inspectorPort }: SubjectPlan,
-    options: BenchOptions,
+    system: SystemName,
+    firstInspectorPort: number | undefined,
+    options: Options,
   ): Promise<Subject> {
-    const firstNodeArguments = inspectorPort === undefined ? [] : [`--inspect=127.0.0.1:${inspectorPort}`]
-    const cluster = await Cluster.start({
-      system,
-      directory,
-      durability: options.durability,
-      nodes: options.nodes,
-      firstNodeArguments,
-    })
-    try {
-      const generator = await Generator.open(cluster.clientPorts, options.connections, options.valueBytes)
-      const subject = new Subject(cluster, generator, options)
-      await fill(generator, subject.#keys, subject.#values)
-      return subject
-    } catch (error) {
-      await cluster.stop()
-      throw error
-    }
+    const { durability, nodes, connections } = options
+    const cluster = await Cluster.start({ system, durability, nodes, firstInspectorPort })
+    const subject = new Subject(cluster, options)
+    await fill(cluster.clientPorts, connections, subject.#keys, subject.#values)
+    return subject
   }
 
   /** One warm-up and one window of a row. */
@@ -72,28 +65,29 @@ export class Subject {
     const workload = this.#workloadOf(row)
     const { pids } = this.#cluster
     let before = cpuTime(pids)
-    let after = before
-    const result = await this.#generator.runWindow(workload, {
-      warmupMs: this.#options.warmupSeconds * 1000,
+    const { shedLatency: _, ...tally } = await this.#generator.run(workload, this.#options.connections, {
+      warmupMs: this.#options.warmup * 1000,
       warmupOperations: this.#warm.has(row) ? 0 : this.#options.warmupOperations,
       measureMs: this.#options.seconds * 1000,
       onStart: () => {
         before = cpuTime(pids)
         onStart()
       },
-      onEnd: () => {
-        after = cpuTime(pids)
-      },
     })
+    const after = cpuTime(pids)
+    const late = await this.#generator.rest()
+    const faults = { faults: tally.faults + late.faults, firstFault: tally.firstFault ?? late.firstFault }
     this.#warm.add(row)
     const serverCpu = { totalUs: after.totalUs - before.totalUs, mainUs: after.mainUs - before.mainUs }
-    const round = { ...result, row, system: this.system, serverCpu }
+    const round = {
+      ...tally,
+      ...faults,
+      operations: tally.latency.total,
+      row,
+      system: this.system,
+      serverCpu,
+    }
     return workload instanceof BlindWorkload ? this.#afterBlind(round, workload) : round
-  }
-
-  async stop(): Promise<void> {
-    this.#generator.close()
-    await this.#cluster.stop()
   }
 
   #workloadOf(row: RowName): Workload {
