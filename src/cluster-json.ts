@@ -68,7 +68,8 @@ export interface RefusedNode {
   readonly name: string
   readonly peerAddress: string
   readonly build: string
-  readonly why: 'other-cluster' | 'no-common-version' | 'other-secret'
+  /** `clone`: a second process of a member. `split`: it belongs to another cluster with the same id. */
+  readonly why: 'other-cluster' | 'no-common-version' | 'other-secret' | 'clone' | 'split'
   /** The same as a sentence. */
   readonly reason: string
 }

@@ -97,6 +97,11 @@ export const limits = {
   /** Refused nodes listed for operators, and how long they stay after their last attempt. */
   refusedNodes: 16,
   refusedNodeMs: 600_000,
+  /** Starts that a directory remembers, to tell its own history from that of a copy. */
+  startsRemembered: 1_000,
+  /** The latest removed members whose addresses are probed, and for how long: they may be the other side of a split. */
+  removedProbed: 16,
+  removedProbedMs: 30 * 86_400_000,
   /** Requests that one node coordinates at a time. More are rejected before any work. */
   requestsInFlight: 10_000,
   /**

@@ -71,7 +71,7 @@ export class Member {
       ...{ clock, random: prng, log: QUIET_LOG, network, membership, peers, outbox: this.#outbox },
       ...{ scheduler: this.#scheduler(), guard: this.#guard(), replica: EMPTY, speaks: SPEAKS },
       ...{ seeds: [], seedsAfterMs: undefined, cores: undefined, coresChanged: () => {} },
-      ...{ wake: () => this.#wake(), adopted: () => {}, confirmed: () => {} },
+      ...{ wake: () => this.#wake(), adopted: () => {}, confirmed: () => {}, overtaken: () => {} },
       fatal: ({ message }) => {
         throw new Error(`${id}: ${message}`)
       },

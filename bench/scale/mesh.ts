@@ -39,6 +39,7 @@ export class Mesh {
       start: (_hello, _sink, done) => done(),
       setPeers: () => {},
       dial: () => {},
+      probe: () => {},
       undial: () => {},
       drop: (peer, reason) => {
         throw new Error(`${id} drops ${peer}: ${reason}`)

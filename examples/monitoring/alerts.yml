@@ -14,6 +14,17 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} is cut off from a member'
+      - alert: RotundaClusterSplit
+        expr: rotunda_cluster_split == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} meets another cluster with the same id'
+      - alert: RotundaCloneRefused
+        expr: rotunda_clones_refused > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} refused a copy of a running member'
       - alert: RotundaStorageClosed
         expr: rotunda_storage_open == 0
         for: 30s

@@ -12,6 +12,7 @@ import {
   secrets,
 } from './configuration.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
+import { clones, splitCluster } from './identity.js'
 import { lostData } from './losses.js'
 import { joinNames } from './members.js'
 import {
@@ -39,7 +40,18 @@ import type { Survey } from './survey.js'
 
 /** Keyed by topic, as the "All is well" line prints it. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
-  members: [network, secrets, unableToServe, clusters, away, cutOff, pendingJoins, unknown],
+  members: [
+    splitCluster,
+    clones,
+    network,
+    secrets,
+    unableToServe,
+    clusters,
+    away,
+    cutOff,
+    pendingJoins,
+    unknown,
+  ],
   restarts: [restartLoops],
   disks: [freeSpace, disk],
   requests: [unansweredRequests, failingClients],
@@ -95,6 +107,7 @@ export function notJoinedFinding(waitsFor: string): Finding {
     urgency: 'now',
     members: [],
     problem: `This node is no member of a cluster yet: ${waitsFor}`,
-    remedy: 'Start the nodes that it waits for: docs/operations.md#how-a-cluster-begins',
+    remedy:
+      'Start the nodes that it waits for, or correct its --join: docs/operations.md#how-a-cluster-begins',
   }
 }

@@ -133,7 +133,8 @@ export const refusedNodes: Check = ({ members }) => {
   const refused = new Map<string, { member: string; reason: string }>()
   for (const { name, report } of members)
     for (const { id, why, reason } of report?.refused ?? [])
-      if (why !== 'other-secret' && !refused.has(id)) refused.set(id, { member: name, reason })
+      if ((why === 'other-cluster' || why === 'no-common-version') && !refused.has(id))
+        refused.set(id, { member: name, reason })
   return [...refused.values()].map(({ member, reason }) => ({
     urgency: 'soon',
     members: [member],

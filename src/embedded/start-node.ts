@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs'
 import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../cli/startup/compose.js'
-import { prepareDataDirectory } from '../cli/startup/data-directory.js'
+import { markAsClone, prepareDataDirectory } from '../cli/startup/data-directory.js'
 import { checkPeerListen, listen, withPorts } from '../cli/startup/listen.js'
 import { type NodeConfig, secretOf } from '../cli/startup/node-config.js'
 import { setAside } from '../cli/startup/storage.js'
@@ -47,12 +47,8 @@ export class StartedNode {
   readonly #client: Client
   readonly #stop: () => void
 
-  constructor(
-    { name, advertise, peerAdvertise, tls }: NodeConfig,
-    composed: ComposedNode,
-    client: Client,
-    remove: () => void,
-  ) {
+  constructor(config: NodeConfig, composed: ComposedNode, client: Client, remove: () => void) {
+    const { name, advertise, peerAdvertise, tls } = config
     this.name = name
     this.url = `${tls === undefined ? 'http' : 'https'}://${hostPortText(advertise)}`
     this.peerAddress = hostPortText(peerAdvertise)
@@ -67,7 +63,7 @@ export class StartedNode {
     this.ended = end.then(async (failure) => {
       await close(composed, failure, this.#client)
       remove()
-      return failure?.message
+      return failure && endText(config, failure)
     })
   }
 
@@ -90,6 +86,10 @@ export class StartedNode {
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
   }
+}
+
+function endText({ dataDirectory }: NodeConfig, { kind, message }: StartFailure): string {
+  return kind === 'clone' ? markAsClone(dataDirectory, message) : message
 }
 
 /** If storage is stuck, this waits for neither the pending requests nor the database: they would never finish. */
@@ -177,7 +177,7 @@ async function startServing(
   }
   await close(composed, failure === 'aborted' ? undefined : failure)
   if (failure === 'aborted') throw signal!.reason
-  if (failure.kind !== 'superseded') throw new Error(failure.message)
+  if (failure.kind !== 'superseded') throw new Error(endText(config, failure))
   // The data directory is an outdated copy. Restart with an empty one, which the other members refill.
   const directory = await setAside(config, Date.now())
   log.warn('set-aside', { reason: failure.message, directory })

@@ -60,6 +60,8 @@ export function measurements(
   out.set('requests_in_flight', conversations.size)
   out.set('replica_operations', replica.operations)
   out.set('peers_connected', running.peers.ids.length)
+  out.set('cluster_split', running.identity.isSplit ? 1 : 0)
+  out.set('clones_refused', running.identity.conflicts.filter(({ why }) => why === 'clone').length)
   out.set('peers_in_the_clear', network.inTheClear?.().length ?? 0)
   out.set('peers_suspected', running.peers.suspected)
   out.set('control_round_trip_seconds', running.peers.longestRoundTripMs / 1_000)

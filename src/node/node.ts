@@ -348,6 +348,8 @@ export class RotundaNode implements Database {
       running === undefined ? [] : warningsOf(this.#guard, running.membership, running.rebuilder.suspectRows)
     const { warning } = this.#foreignCluster
     if (warning !== undefined) warnings.push(warning)
+    for (const { why, reason } of running?.identity.conflicts ?? [])
+      if (why === 'split') warnings.push(reason)
     return { live: true, ready: reasons.length === 0, reasons, warnings }
   }
 
@@ -381,7 +383,8 @@ export class RotundaNode implements Database {
     if (this.#running === undefined) return [this.#joiner?.waitsFor ?? 'the node is starting']
     if (this.#running.lacksMembership)
       return ['the membership was lost with other rows; the node waits for a member to call']
-    if (this.#awaitsPeers) return ['the other members have not been reached yet']
+    if (this.#awaitsPeers)
+      return [this.#running.identity.doubt ?? 'the other members have not been reached yet']
     return reasonsNotReady(this.#running, this.#guard)
   }
 
@@ -415,8 +418,8 @@ export class RotundaNode implements Database {
    */
   get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
-    const { membership, peers } = this.#running
-    if (membership.isOut) return true
+    const { membership, peers, identity } = this.#running
+    if (membership.isOut || identity.doubt !== undefined) return true
     if (this.#ports.clock.monotonicMs() >= this.#awaitPeersUntilMs) return false
     const isUntried = (id: string) =>
       id !== membership.self && !peers.isConnected(id) && !this.#unreachable.has(id)
@@ -440,6 +443,7 @@ export class RotundaNode implements Database {
         addresses,
         unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
+        hearMs: this.#options.hearMembersMs ?? 0,
         begin: () => startup.found(nodeId, report),
         accepted: (answer, storageInUse) => startup.joined(answer, storageInUse, report),
         refused: (message) => this.#startDone({ kind: 'fault', message }),
@@ -487,7 +491,7 @@ export class RotundaNode implements Database {
       return
     }
     network.start(
-      () => this.#describe(),
+      (peerId, theirs) => this.#describe(peerId, theirs),
       this.#sink(),
       (error) => {
         this.#networkUp = error === undefined
@@ -500,15 +504,18 @@ export class RotundaNode implements Database {
   /** Peers connected while this node had no cluster. */
   readonly #strangers = new Set<string>()
 
-  #describe(): Hello {
-    const own = this.#running?.membership.own
-    if (own === undefined) return this.#hello
-    const { boot, incarnation } = own
-    return { ...this.#hello, boot, incarnation, ...announced(speaksOf(own)) }
+  #describe(peerId: string | undefined, theirs: Hello | undefined): Hello {
+    if (this.#running === undefined) return this.#hello
+    const { membership, identity } = this.#running
+    const { boot, incarnation } = membership.own
+    const hello = { ...this.#hello, boot, incarnation, ...announced(speaksOf(membership.own)) }
+    return peerId === undefined ? hello : { ...hello, ...identity.introduce(peerId, theirs) }
   }
 
   #sink(): NetworkSink {
     return {
+      admits: (hello, isDialled) =>
+        !this.#ended && (this.#running?.identity.admits(hello, isDialled) ?? true),
       peerUp: (peer, hello) => {
         if (this.#running !== undefined) this.#running.peerUp(peer, hello)
         else {
@@ -522,7 +529,10 @@ export class RotundaNode implements Database {
       },
       frame: (peer, channel, bytes) => this.#frame(peer, channel, bytes),
       drained: (peer) => this.#running?.drained(peer),
-      peerDialFailed: (peer) => void this.#unreachable.add(peer),
+      peerDialFailed: (peer) => {
+        this.#unreachable.add(peer)
+        this.#running?.identity.dialFailed(peer)
+      },
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
       sought: (caller, name) => this.#sought(caller, name),

@@ -62,7 +62,7 @@ export interface NodeOptions {
   readonly cores?: number
   /** Clients' writes are held back while the cluster has fewer members. */
   readonly awaitMembers?: number
-  /** How long a starting node waits for another member before serving, to learn whether it was removed. Default 0. */
+  /** How long nodes that have not answered yet are waited for: before serving, joining or giving way. Default 0. */
   readonly hearMembersMs?: number
   /** Approximate interval of anti-entropy between two replicas; 0 = this node starts no exchange. */
   readonly exchangeEveryMs?: number
@@ -129,11 +129,12 @@ export interface StartFailure {
    * - `config`: the settings are invalid (exit 2).
    * - `fault`: an operating error (exit 1).
    * - `superseded`: the directory is an old copy. Set it aside and start on an empty one with `join`.
+   * - `clone`: another process runs as this member. The directory must not be started again (exit 1).
    * - `left`: the node was asked to leave and has transferred everything (exit 0).
    * - `removed`: an operator removed or replaced it (exit 1).
    * - `stuck`: the storage and thus the node cannot close, so the process must end (exit 1).
    */
-  readonly kind: 'config' | 'fault' | 'superseded' | 'left' | 'removed' | 'stuck'
+  readonly kind: 'config' | 'fault' | 'superseded' | 'clone' | 'left' | 'removed' | 'stuck'
   /** One sentence or two for the operator. */
   readonly message: string
   readonly join?: readonly string[]
@@ -168,4 +169,5 @@ export type RunningOptions = Pick<
   | 'watchPageBytes'
   | 'join'
   | 'seedsAfterMs'
+  | 'hearMembersMs'
 >

@@ -1,4 +1,6 @@
 /** The node's system records in its database, such as identity, membership and rebuild progress. */
+
+import type { Start } from '../protocol/membership/state.js'
 import { asFlag, ByteReader, ByteWriter, WireError } from '../wire/bytes.js'
 
 export const RECORDS = {
@@ -22,6 +24,8 @@ export const RECORDS = {
   restarts: 'restarts',
   /** Partitions that removals left without a copy. Earlier builds ignore it. */
   losses: 'losses',
+  /** The latest starts in this directory. Earlier builds ignore it. */
+  starts: 'starts',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const
@@ -52,6 +56,31 @@ export function decodeStandalone(bytes: Uint8Array | 'unreadable' | undefined): 
     return reader.u8() === 1 ? reader.text() : undefined
   } catch (error) {
     if (error instanceof WireError) return undefined
+    throw error
+  }
+}
+
+export function encodeStarts(starts: readonly Start[]): Uint8Array {
+  const writer = new ByteWriter(256)
+  writer.u8(1)
+  for (const { boot, session } of starts) {
+    writer.u53(boot)
+    writer.text(session)
+  }
+  return writer.take()
+}
+
+/** Empty if the record is missing or unreadable. Other members' knowledge is then judged by its boot count alone. */
+export function decodeStarts(bytes: Uint8Array | 'unreadable' | undefined): readonly Start[] {
+  if (bytes === undefined || bytes === 'unreadable') return []
+  try {
+    const reader = new ByteReader(bytes)
+    const starts: Start[] = []
+    if (reader.u8() === 1)
+      while (reader.left > 0) starts.push({ boot: reader.u53(), session: reader.text(16) })
+    return starts
+  } catch (error) {
+    if (error instanceof WireError) return []
     throw error
   }
 }

@@ -17,6 +17,7 @@ import { ReplicaAnswers } from './health/replica-answers.js'
 import { Restarts } from './health/restarts.js'
 import { HintReplay } from './hints/hint-replay.js'
 import { BucketSettings } from './membership/bucket-settings.js'
+import { IdentityService } from './membership/identity-service.js'
 import { LossRegister } from './membership/loss-register.js'
 import { MembershipService, StartupMembers } from './membership/membership-service.js'
 import { PeerMonitor, Peers } from './membership/peers.js'
@@ -65,6 +66,7 @@ export class RunningNode implements NodeServices {
   readonly tokens: TokenService | undefined
   readonly backups: Backups
   readonly membershipService: MembershipService
+  readonly identity: IdentityService
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly hintReplay: HintReplay
@@ -143,8 +145,26 @@ export class RunningNode implements NodeServices {
       coresChanged,
       adopted: (ringChanged) => this.services.adopted(ringChanged),
       confirmed: () => this.#confirmed(),
+      overtaken: (from, rival) => this.identity.overtaken(from, rival),
     })
     this.membershipService = membershipService
+    this.identity = new IdentityService({
+      clock,
+      log,
+      network,
+      guard,
+      membership,
+      peers,
+      trees,
+      fatal,
+      starts: started.starts,
+      hearMembersMs: options.hearMembersMs,
+      challenge: (peer, number) => {
+        this.#peerMonitor.challenge(peer, number)
+        wake()
+      },
+      reclaim: (boot) => this.#reclaim(boot),
+    })
     const wireInUse = () => membershipService.versions.inUse.wire
     this.listing = new Listing({ clock, membership, coordinator, conversations, perform, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
@@ -301,6 +321,7 @@ export class RunningNode implements NodeServices {
       this.restarts,
       this.losses,
       memberProxy,
+      this.identity,
       membershipService,
       this.prunable,
       this.rebuilder,
@@ -418,6 +439,15 @@ export class RunningNode implements NodeServices {
     const { own, ring } = this.membership
     this.#ports.log.info('identity-confirmed', { boot: own.boot, incarnation })
     if (ring.members.length > 1) this.requests.replica.renew(new ActorSource(incarnation, boot))
+  }
+
+  /** A clone has run as this member. It may have used the same actors, and taken writes that this replica lacks. */
+  #reclaim(boot: number): void {
+    if (this.#stopped) return
+    const incarnation = Buffer.from(this.#ports.random.bytes(8)).toString('hex')
+    this.requests.replica.renew(new ActorSource(incarnation, boot))
+    this.membershipService.describeSelf({ boot, incomplete: true })
+    this.rebuilder.reopened({ lost: 'tail' })
   }
 
   #tickIn(delayMs: number): void {

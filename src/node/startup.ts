@@ -5,7 +5,7 @@
 import { limits } from '../limits.js'
 import type { Trees } from '../protocol/anti-entropy/trees.js'
 import { removalMessage } from '../protocol/membership/replacement.js'
-import type { ClusterState, MemberFacts } from '../protocol/membership/state.js'
+import type { ClusterState, MemberFacts, Start } from '../protocol/membership/state.js'
 import { mergeStates, presentMembers, removed } from '../protocol/membership/state.js'
 import { decodeState, encodeState } from '../protocol/membership/state-codec.js'
 import { tableOf } from '../protocol/membership/table.js'
@@ -13,11 +13,19 @@ import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
-import { rangeText, SPEAKS, type SupportedVersions } from '../wire/versions.js'
+import { rangeText, SPEAKS, type SupportedVersions, WIRE_OF_SESSIONS } from '../wire/versions.js'
 import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-store.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
-import { decodeIdentity, decodeStandalone, encodeIdentity, encodeStandalone, RECORDS } from './records.js'
+import {
+  decodeIdentity,
+  decodeStandalone,
+  decodeStarts,
+  encodeIdentity,
+  encodeStandalone,
+  encodeStarts,
+  RECORDS,
+} from './records.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
 import { UnseenRanges } from './tombstone-gc/tombstones.js'
 
@@ -32,6 +40,8 @@ export interface Started {
   readonly report: OpenReport
   readonly state: ClusterState
   readonly own: MemberFacts
+  /** The latest starts in this directory, this one last. */
+  readonly starts: readonly Start[]
   readonly hasRows: boolean
   readonly freshlyJoined: boolean
   /** The membership was lost with other rows: nothing is served before a member was heard. */
@@ -65,11 +75,9 @@ export class Startup {
   readonly #listener: StartupListener
   #report: OpenReport | undefined
   #hasRows = false
-  #treesRecord: RowRead
-  #tombstonesRecord: RowRead
+  /** The system records, by name. */
+  readonly #records = new Map<string, RowRead>()
   #history: GcHistory | undefined
-  #changeLog: Uint8Array | undefined
-  #indexHasGaps = false
   #isStandalone = false
   /** The directory belonged to an abandoned cluster. */
   #isRejoining = false
@@ -94,7 +102,7 @@ export class Startup {
       }
       this.#report = report
       this.#hasRows = report.hasRows
-      this.#readRecords((records) => this.#decide(records))
+      this.#readRecords(() => this.#decide())
     })
   }
 
@@ -127,7 +135,7 @@ export class Startup {
     )
   }
 
-  #readRecords(done: (records: readonly RowRead[]) => void): void {
+  #readRecords(done: () => void): void {
     const names: string[] = [
       RECORDS.identity,
       RECORDS.membership,
@@ -137,14 +145,12 @@ export class Startup {
     ]
     if (this.#options.reapHistory) names.push(RECORDS.gcHistory, RECORDS.gcHistoryBuckets)
     if (this.#options.resumesChangeLog) names.push(RECORDS.changeLog)
-    const records: RowRead[] = []
+    if (this.#remembersStarts) names.push(RECORDS.starts)
     const next = (): void => {
-      const name = names[records.length]
-      if (name === undefined) return done(records)
+      const name = names[this.#records.size]
+      if (name === undefined) return done()
       this.#guard.readSystem(name, (value, why) => {
-        const isLog = name === RECORDS.changeLog
-        if (isLog && value !== 'unreadable') this.#changeLog = value
-        records.push(isLog ? undefined : value)
+        this.#records.set(name, value)
         if (why !== undefined) this.#damage.set(name, why)
         next()
       })
@@ -152,23 +158,31 @@ export class Startup {
     next()
   }
 
-  #decide([
-    identity,
-    membership,
-    rebuild,
-    trees,
-    tombstones,
-    gcHistory,
-    gcHistoryBuckets,
-  ]: readonly RowRead[]): void {
+  get #remembersStarts(): boolean {
+    return this.#speaks.wire.max >= WIRE_OF_SESSIONS
+  }
+
+  /** For records that the node can do without. */
+  #readable(name: string): Uint8Array | undefined {
+    const record = this.#records.get(name)
+    return record === 'unreadable' ? undefined : record
+  }
+
+  #decide(): void {
     const report = this.#report!
-    this.#treesRecord = trees
-    this.#tombstonesRecord = tombstones
-    this.#history = report.lost === 'nothing' ? knownHistory(gcHistory, gcHistoryBuckets, report) : undefined
-    this.#indexHasGaps = saysIndexHasGaps(trees)
+    const [identity, membership] = [
+      this.#records.get(RECORDS.identity),
+      this.#records.get(RECORDS.membership),
+    ]
+    if (report.lost === 'nothing')
+      this.#history = knownHistory(
+        this.#readable(RECORDS.gcHistory),
+        this.#readable(RECORDS.gcHistoryBuckets),
+        report,
+      )
     if (identity === 'unreadable' || membership === 'unreadable') return this.#fail(this.#identityError())
     if (identity !== undefined && membership !== undefined) {
-      this.#resume(identity, membership, rebuild === 'unreadable' ? undefined : rebuild, report)
+      this.#resume(identity, membership, this.#readable(RECORDS.rebuild), report)
     } else if (this.#hasRows) this.#fail(this.#identityError())
     else if (this.#options.join.length > 0 && !this.#isNewCluster) this.#listener.join(this.#hex(16), report)
     else if (!mayFound(report)) this.#fail(LOST)
@@ -299,23 +313,29 @@ export class Startup {
     if (this.#options.reapHistory) this.#history ??= new GcHistory(this.#hex(8), false, report.boot)
     if (lost) this.#ports.log.warn('rebuilding', { reason: `the directory lost ${report.lost}` })
     const { partitions } = tableOf(state.birth, state.changes)
-    loadTrees(this.#guard, this.#ports.log, partitions, report, this.#treesRecord, (trees) =>
+    const starts = [...decodeStarts(this.#records.get(RECORDS.starts)), own].slice(-limits.startsRemembered)
+    const treesRecord = this.#records.get(RECORDS.trees)
+    loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
+      // After the trees are loaded, which are valid only if nothing was written since they were saved.
+      if (this.#remembersStarts)
+        this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
       this.#listener.started({
         report,
         state,
         own,
+        starts,
         hasRows: this.#hasRows,
         freshlyJoined,
         rebuild: lost ? undefined : rebuild,
         forgotOthers,
-        indexHasGaps: this.#indexHasGaps,
+        indexHasGaps: saysIndexHasGaps(treesRecord),
         trees,
-        unseen: UnseenRanges.resume(this.#tombstonesRecord, report),
+        unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         history: this.#history,
-        changeLog: this.#changeLog,
+        changeLog: this.#readable(RECORDS.changeLog),
         isStandalone: this.#isStandalone,
-      }),
-    )
+      })
+    })
   }
 
   #facts(identity: Identity, report: OpenReport, session: string, incomplete: boolean): MemberFacts {
@@ -337,6 +357,7 @@ export class Startup {
   }
 
   #saveIdentity(identity: Identity, state: ClusterState, done: () => void): void {
+    this.#records.delete(RECORDS.starts)
     const old = this.#isRejoining
       ? [
           RECORDS.rebuild,
@@ -373,10 +394,14 @@ export class Startup {
 }
 
 /** An unreadable history counts as none. Its successor has a new name and vouches for nothing earlier. */
-function knownHistory(bytes: RowRead, buckets: RowRead, { boot }: OpenReport): GcHistory | undefined {
-  if (bytes === undefined || bytes === 'unreadable') return undefined
+function knownHistory(
+  bytes: Uint8Array | undefined,
+  buckets: Uint8Array | undefined,
+  { boot }: OpenReport,
+): GcHistory | undefined {
+  if (bytes === undefined) return undefined
   try {
-    return GcHistory.resume(bytes, boot, buckets === 'unreadable' ? undefined : buckets)
+    return GcHistory.resume(bytes, boot, buckets)
   } catch (error) {
     if (!(error instanceof WireError)) throw error
     return undefined

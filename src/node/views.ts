@@ -66,7 +66,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
       .filter(({ id }) => isJoined(membership, id))
       .map(({ id }) => memberView(running, id, statusOf(id))),
     versions: versions.inUse,
-    refused: running.membershipService.refusedNodes,
+    refused: [...running.identity.conflicts, ...running.membershipService.refusedNodes],
     pendingHints: replica.hints.count.hints,
     tombstones: replica.tombstones.count,
     reapingStoppedBy: tombstoneGc.stoppedBy.map(({ member, reason }) => {

@@ -1,34 +1,13 @@
 /** Messages between nodes: ordered, checked and bounded, on connections that may break at any time. */
+import type { Hello } from '../hello.js'
+
+export type { Hello }
 
 /** `control` carries probes, gossip and membership and is never behind bulk; `data` carries everything else. Each is a socket of its own. */
 export type Channel = 'control' | 'data'
 
-/** What a node tells in the handshake of every connection, proven with the cluster's secret. */
-export interface Hello {
-  /** 16 random bytes as 32 lower-case hex digits; made with the data directory. */
-  readonly nodeId: string
-  /** 32 hex digits, or '' for a node that has no cluster yet and wants to join. */
-  readonly clusterId: string
-  readonly name: string
-  /** host:port where others reach this node's peer port. */
-  readonly peerAddress: string
-  /** How often this node's directory has been started; higher is later. */
-  readonly boot: number
-  /** 16 hex digits; changes after every unclean start. */
-  readonly incarnation: string
-  /** Wire versions spoken, lowest and highest. */
-  readonly wireMin: number
-  readonly wireMax: number
-  /** Storage versions that it can read; the lowest is at least the one that it writes. */
-  readonly storageMin: number
-  readonly storageMax: number
-  /** The version of its package, for people; '' where it does not say. */
-  readonly build: string
-  /** The node has no cluster, and takes part in bootstrapping one (message `birth`). */
-  readonly births?: true
-  /** The node encrypts its links. Two nodes that set this never link in plain text. */
-  readonly encrypts?: true
-}
+/** Makes this node's Hello for a peer. `theirs`: the peer's own, if it has come already. */
+export type HelloSource = (peerId?: string, theirs?: Hello) => Hello
 
 /** A peer that a node keeps a connection with. */
 export interface NamedPeer {
@@ -39,6 +18,11 @@ export interface NamedPeer {
 }
 
 export interface NetworkSink {
+  /**
+   * Whether to link with this compatible node. Asked in every handshake of a control connection, also when the other
+   * side refuses. A refused dialler tries again. Absent: yes.
+   */
+  admits?(hello: Hello, isDialled: boolean): boolean
   /**
    * Both channels to this peer are up and proven. `hello.clusterId` is this node's own (any, if this node has none yet), or ''
    * for a peer that wants to join. Comes before every frame of this connection, and never twice without a `peerDown` between.
@@ -85,7 +69,7 @@ export type SendResult =
 /** The sink is never called from within a call to this port. */
 export interface Network {
   /** Starts listening; `done` gets an error text when the address cannot be had. `hello()` is asked anew for every handshake. */
-  start(hello: () => Hello, sink: NetworkSink, done: (error?: string) => void): void
+  start(hello: HelloSource, sink: NetworkSink, done: (error?: string) => void): void
   /**
    * Keeps one connection to each of these peers, reconnecting with jittered backoff. Disconnects peers no longer
    * listed.
@@ -94,6 +78,8 @@ export interface Network {
   /** Connects to an address whose node is not known yet (a seed), with retries, until `dialReached` for it or `undial`. */
   dial(address: string): void
   undial(address: string): void
+  /** Dials a node that is no peer once, so that both sides see each other's Hello. A failure is not reported. */
+  probe(peer: NamedPeer): void
   /** Closes the connection to this peer now (it misbehaved, or was refused). */
   drop(peerId: string, reason: string): void
   /**

@@ -13,7 +13,15 @@ import { type StartedNode, startNode } from '../embedded/start-node.js'
 import { eventLoopScheduler } from '../io/clock.js'
 import { limits } from '../limits.js'
 import { RotundaNode } from '../node/node.js'
-import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../ports/network.js'
+import type {
+  Channel,
+  Hello,
+  HelloSource,
+  NamedPeer,
+  Network,
+  NetworkSink,
+  SendResult,
+} from '../ports/network.js'
 import type { Scheduler } from '../ports/scheduler.js'
 
 /** Replicas compare their trees this often, so that `heal()` is quick. */
@@ -177,9 +185,10 @@ class FaultyNetwork implements Network {
     }
   }
 
-  start(hello: () => Hello, nodeSink: NetworkSink, done: (error?: string) => void): void {
+  start(hello: HelloSource, nodeSink: NetworkSink, done: (error?: string) => void): void {
     this.#sink = nodeSink
     const filter: Required<NetworkSink> = {
+      admits: (...args) => this.#sink?.admits?.(...args) ?? true,
       peerUp: (peerId, peerHello) => {
         this.#connected.set(peerId, peerHello)
         this.#emitUnlessCut(peerId, (sink) => sink.peerUp(peerId, peerHello))
@@ -210,6 +219,10 @@ class FaultyNetwork implements Network {
 
   undial(address: string): void {
     this.#real.undial(address)
+  }
+
+  probe(peer: NamedPeer): void {
+    this.#real.probe(peer)
   }
 
   drop(peerId: string, reason: string): void {

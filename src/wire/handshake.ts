@@ -14,9 +14,11 @@
  *
  * Each message opens with 'R' 'H', the handshake's version and its own type. Integers little endian.
  */
+
+import type { Hello, PeerView } from '../hello.js'
 import { limits } from '../limits.js'
-import type { Channel, Hello } from '../ports/network.js'
-import { ByteReader, ByteWriter, WireError } from './bytes.js'
+import type { Channel } from '../ports/network.js'
+import { ByteReader, ByteWriter, readChoice, WireError } from './bytes.js'
 
 const HANDSHAKE_VERSION = 1
 export const NONCE_BYTES = 32
@@ -24,6 +26,7 @@ export const LINK_BYTES = 16
 const MAC_BYTES = 32
 const NODE_ID_BYTES = 16
 const INCARNATION_BYTES = 8
+const SESSION_BYTES = 8
 /** The longest name and address, so that a Hello easily fits a handshake message. */
 export const HELLO_TEXT_BYTES = 255
 /** The largest handshake message without its MAC. Extensions that do not fit are left out. */
@@ -42,7 +45,7 @@ const VERDICTS = [
   'same-node',
   /** The ranges of wire versions do not meet, or those of storage versions. */
   'no-common-version',
-  /** Another connection of these two nodes wins over this one. */
+  /** Another connection of these two nodes wins over this one, or the node does not admit the dialler. */
   'duplicate',
   /** A data connection whose control connection is not there. */
   'no-such-link',
@@ -195,13 +198,57 @@ function writeHello(writer: ByteWriter, hello: Hello): void {
   if (hello.births === true) writeExtension(writer, EXTENSION.births, NOTHING)
   // These two bytes always fit. Without them an attacker could downgrade the link to plain text.
   if (hello.encrypts === true) writeExtension(writer, EXTENSION.encrypts, NOTHING)
+  writeIdentity(writer, hello)
+}
+
+/** The order is the wire's: append only. */
+const CLAIMS = ['none', 'linked', 'running', 'removed'] as const satisfies readonly PeerView['claim'][]
+const ESTABLISHED = 1
+const APART = 2
+
+function writeIdentity(writer: ByteWriter, { session, view, isEstablished, summary }: Hello): void {
+  if (session === undefined || view === undefined) return
+  const content = new ByteWriter(64)
+  content.raw(fromHex(session, SESSION_BYTES))
+  content.u8((isEstablished ? ESTABLISHED : 0) | (view.isApart ? APART : 0))
+  content.u8(CLAIMS.indexOf(view.claim))
+  content.u53(view.boot)
+  content.raw(fromHex(view.session, SESSION_BYTES))
+  writeExtension(writer, EXTENSION.identity, content.take())
+  if (summary === undefined) return
+  const held = new ByteWriter(256)
+  held.u53(summary.keys)
+  held.text(summary.members)
+  writeExtension(writer, EXTENSION.summary, held.take())
+}
+
+/** Later builds may append to both extensions. */
+function readIdentity(extensions: ReadonlyMap<number, Buffer>): Partial<Hello> {
+  const [identity, summary] = [extensions.get(EXTENSION.identity), extensions.get(EXTENSION.summary)]
+  if (identity === undefined) return {}
+  const content = new ByteReader(identity)
+  const session = content.raw(SESSION_BYTES).toString('hex')
+  const flags = content.u8()
+  const view = {
+    claim: readChoice(content, CLAIMS),
+    boot: content.u53(),
+    session: content.raw(SESSION_BYTES).toString('hex'),
+    isApart: (flags & APART) !== 0,
+  }
+  const held = summary && new ByteReader(summary)
+  return {
+    session,
+    view,
+    ...((flags & ESTABLISHED) !== 0 && { isEstablished: true }),
+    ...(held && { summary: { keys: held.u53(), members: held.text(HELLO_TEXT_BYTES) } }),
+  }
 }
 
 /**
  * Optional fields after the Hello: u8 type, u8 length, bytes. Every build skips those that it does not know, so that
  * it can still tell a later build that it is too new.
  */
-const EXTENSION = { seeks: 1, births: 2, encrypts: 3 } as const
+const EXTENSION = { seeks: 1, births: 2, encrypts: 3, identity: 4, summary: 5 } as const
 const NOTHING = new Uint8Array(0)
 
 function writeExtension(writer: ByteWriter, extension: number, content: Uint8Array): void {
@@ -243,6 +290,7 @@ function readHello(reader: ByteReader): { readonly hello: Hello; readonly seeks:
   const said = {
     ...(extensions.has(EXTENSION.births) && { births: true as const }),
     ...(extensions.has(EXTENSION.encrypts) && { encrypts: true as const }),
+    ...readIdentity(extensions),
   }
   const hello = { nodeId, clusterId, name, peerAddress, boot, incarnation, ...versions, ...said }
   return { hello, seeks: extensions.get(EXTENSION.seeks)?.toString('utf8') }

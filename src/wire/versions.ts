@@ -80,6 +80,9 @@ export const WIRE_OF_REMOVALS = 11
 /** From this wire version on members tell each other of partitions that a removal left without a copy. */
 export const WIRE_OF_LOSSES = 11
 
+/** From this wire version on a Hello names the sender's session, and what it knows of the receiver. */
+export const WIRE_OF_SESSIONS = 11
+
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
 

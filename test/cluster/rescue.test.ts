@@ -51,7 +51,16 @@ test.serial(
 
     await n3.stop()
     before.launch()
-    await Promise.all([n1.ended(), n2.ended(), before.untilReady()])
+    for (const { url } of [n1, before])
+      await until('both sides report the split', async () =>
+        /^now +Two clusters have one id/.test((await run('doctor', '--url', url)).said),
+      )
+    t.is(`${(await n2.request('GET', '/v1/kv/b/k')).body}`, 'acknowledged', 'the majority goes on')
+
+    // Machines that were off when they were removed are no second cluster, even if they start together.
+    await Promise.all([n1.stop(), n2.stop()])
+    for (const node of [n1, n2]) node.launch()
+    await Promise.all([n1.ended(), n2.ended()])
     t.true(n1.lines.some((line) => line.includes(`rotunda backup --data ${n1.setup.directory} OUT`)))
     const out = join(cluster.directory, 'rescued')
     t.regex((await run('backup', '--data', n1.setup.directory, out)).said, /^1 key,/)

@@ -72,7 +72,8 @@ export class Dial {
     const acceptor = fabric.listener(this.#address)
     const refused = (): void => this.#finish({ status: 'failed', reason: 'unreachable: connection refused' })
     if (acceptor === undefined) return this.#travel(false, () => process.enter('refused', refused))
-    this.#travel(false, () => process.enter('challenge', () => this.#prove(acceptor, this.#dialler.hello())))
+    const prove = () => this.#prove(acceptor, this.#dialler.hello(acceptor.hello().nodeId))
+    this.#travel(false, () => process.enter('challenge', prove))
   }
 
   #prove(acceptor: SimNetwork, hello: Hello): void {
@@ -94,7 +95,14 @@ export class Dial {
     else if (verdict !== 'welcome') this.#refuse(answer, `${verdict}: refused by the acceptor`)
     else if (isAnother) this.#refuse(answer, 'wrong-node: another node answers there')
     else if (acceptor.fabric.isConnected(acceptor, this.#dialler)) this.#refuse(answer, 'duplicate')
-    else this.#accept(acceptor, answer, hello)
+    else this.#admit(acceptor, hello)
+  }
+
+  #admit(acceptor: SimNetwork, hello: Hello): void {
+    const isAdmitted = acceptor.sink.admits?.(hello, false) ?? true
+    const answer = acceptor.hello(hello.nodeId, hello)
+    if (isAdmitted) this.#accept(acceptor, answer, hello)
+    else this.#refuse(answer, 'duplicate', () => this.#dialler.sink.admits?.(answer, true))
   }
 
   #accept(acceptor: SimNetwork, answer: Hello, hello: Hello): void {
@@ -110,11 +118,16 @@ export class Dial {
 
   #welcomed(connection: Connection): void {
     if (this.#done === undefined) return
+    const { peerId, peerHello } = connection.dialler
+    if (this.#dialler.sink.admits?.(peerHello, true) === false) {
+      this.#abandon('not admitted')
+      return this.#finish({ status: 'duplicate', peerId })
+    }
     if (connection.isBroken) return this.#finish({ status: 'failed', reason: 'unreachable: closed' })
     this.#connection = undefined
     this.#dialler.adopt(connection)
     this.#dialler.raise(connection)
-    this.#finish({ status: 'up', peerId: connection.dialler.peerId })
+    this.#finish({ status: 'up', peerId })
   }
 
   /** Both are told that they are not to talk to each other. */

@@ -204,6 +204,11 @@ export class SimDisk {
     return { rows: new Map(this.#durable), slots: [...this.slots] }
   }
 
+  /** As `image`, with the writes that are not synced yet: a snapshot of the file system. */
+  snapshot(): DiskImage {
+    return { rows: new Map(this.#visible), slots: [...this.slots] }
+  }
+
   restore(image: DiskImage): void {
     this.wipe()
     this.#durable = new Map(image.rows)

@@ -51,7 +51,7 @@ export class Nemesis {
     if (this.#faults.length === 0) return
     this.#world.timeline.after(this.#prng.exponential(this.#world.config.calmMs), 'nemesis', () => {
       if (this.#stopped) return
-      this.#injectFault(this.#prng.pick(this.#faults))
+      if (!this.#world.isSpared) this.#injectFault(this.#prng.pick(this.#faults))
       this.start()
     })
   }

@@ -1,6 +1,14 @@
 /** The network port of one simulated process. */
 import { limits } from '../../src/limits.js'
-import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../../src/ports/network.js'
+import type {
+  Channel,
+  Hello,
+  HelloSource,
+  NamedPeer,
+  Network,
+  NetworkSink,
+  SendResult,
+} from '../../src/ports/network.js'
 import type { Connection } from './connection.js'
 import { Dial, type DialOutcome } from './dial.js'
 import type { Fabric } from './fabric.js'
@@ -30,7 +38,7 @@ export class SimNetwork implements Network {
   /** Peers of whose end the node is still to be told, and why. */
   readonly #dropped = new Map<string, string>()
   readonly #seeds = new Map<string, Target>()
-  #hello: (() => Hello) | undefined
+  #hello: HelloSource | undefined
   #sink: NetworkSink | undefined
   #stopped = false
 
@@ -49,12 +57,12 @@ export class SimNetwork implements Network {
     return this.#stopped
   }
 
-  hello(): Hello {
+  hello(peerId?: string, theirs?: Hello): Hello {
     if (this.#hello === undefined) throw new Error('the network was not started')
-    return this.#hello()
+    return this.#hello(peerId, theirs)
   }
 
-  start(hello: () => Hello, sink: NetworkSink, done: (error?: string) => void): void {
+  start(hello: HelloSource, sink: NetworkSink, done: (error?: string) => void): void {
     this.#hello = hello
     this.#sink = sink
     this.#later(0.5, 'listen', () => {
@@ -82,6 +90,10 @@ export class SimNetwork implements Network {
 
   undial(address: string): void {
     this.#release(this.#seeds, address)
+  }
+
+  probe({ id, address }: NamedPeer): void {
+    if (!this.#connections.has(id)) new Dial(this, address, { id, name: undefined }, () => {}).begin()
   }
 
   drop(peerId: string, reason: string): void {
@@ -243,6 +255,7 @@ export class SimNetwork implements Network {
     if (outcome.status === 'failed') {
       this.#try(target, this.#backoffMs(target))
       if (target.id === undefined) this.sink.dialFailed(target.address, outcome.reason)
+      else this.sink.peerDialFailed?.(target.id)
     } else if (!this.isUp(outcome.peerId)) this.#try(target, this.#backoffMs(target))
     else {
       target.failures = 0

@@ -1,4 +1,5 @@
 /** Makes the real node on simulated ports. */
+import { limits } from '../../src/limits.js'
 import { RotundaNode } from '../../src/node/node.js'
 import { FIRST, SPEAKS } from '../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
@@ -15,6 +16,7 @@ export function makeNode(config: Config): NodeMaker {
   const cacheBytes = prng.pick([0, 4_096, 8 * 1024 * 1024])
   // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
   const inlineObjectBytes = prng.pick([0, 0, 4_096])
+  const isPresent = config.hearsMembers || config.clones !== 'none'
   return (ports, identity, join, place) =>
     new RotundaNode(ports, {
       ...identity,
@@ -43,12 +45,14 @@ export function makeNode(config: Config): NodeMaker {
       watchPageBytes: config.watchPageBytes,
       speaks:
         config.sessions ||
+        isPresent ||
         config.insists + config.cores + config.watchers > 0 ||
         (config.mixed && builds.chance(0.6))
           ? SPEAKS
           : FIRST,
+      ...(isPresent ? { hearMembersMs: limits.hearMembersMs } : {}),
       prunableAfterMs: config.prunableAfterMs,
       ...(config.backups > 0 ? { reapHistory: true } : {}),
-      seedsAfterMs: config.mixed || config.islands ? SEEDS_AFTER_MS : 0,
+      seedsAfterMs: config.mixed || config.islands || isPresent ? SEEDS_AFTER_MS : 0,
     })
 }

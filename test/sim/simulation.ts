@@ -27,6 +27,7 @@ import { Prng } from './prng.js'
 import { RequestBurst } from './request-burst.js'
 import { AddressChangeScenario } from './scenarios/address-change.js'
 import { BackupScenario } from './scenarios/backups.js'
+import { CloneScenario } from './scenarios/clones.js'
 import { CoresScenario } from './scenarios/cores.js'
 import { DeadNodeScenario } from './scenarios/dead-node.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
@@ -72,6 +73,7 @@ export class Simulation {
   readonly #prng: Prng
   readonly #sessions: ExpiryScenario | undefined
   readonly #watches: WatchScenario | undefined
+  readonly #clones: CloneScenario | undefined
 
   constructor(config: Config, make: NodeMaker, keepTranscript = false) {
     this.#config = config
@@ -113,6 +115,8 @@ export class Simulation {
     this.#sessions = config.sessions
       ? new ExpiryScenario(this.#deps, this.#prng.split('sessions'))
       : undefined
+    this.#clones =
+      config.clones === 'none' ? undefined : new CloneScenario(this.#deps, this.#prng.split('clones'), make)
     this.#watches =
       config.watchers > 0
         ? new WatchScenario(this.#deps, this.#prng.split('watches'), this.#sessions?.histories ?? [])
@@ -129,6 +133,7 @@ export class Simulation {
       ).run(this.#sessions, this.#watches)
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
+    if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     return this.#verdict()
   }
 
@@ -176,7 +181,7 @@ export class Simulation {
     for (const client of clients) client.start()
     const mover = new AddressChangeScenario(this.#world, this.#prng.split('mover'), this.#counters)
     const divider = new CoresScenario(this.#world, this.#prng.split('divider'), this.#counters)
-    const lasting = [sessions, this.#watches].filter((scenario) => scenario !== undefined)
+    const lasting = [sessions, this.#watches, this.#clones].filter((scenario) => scenario !== undefined)
     const others = [
       nemesis,
       operator,
@@ -313,5 +318,5 @@ function describe(config: Config): string {
     config.watchers === 0
       ? ''
       : `, ${config.watchers} watchers (logs of ${config.changeLogBytes} bytes, queues of ${config.watchQueueKeys} keys)`
-  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${sessions}${watchers}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

@@ -140,6 +140,10 @@ export interface Config {
   readonly leavesOut: boolean
   /** What one member does for most of the run. */
   readonly absence: 'none' | 'dead' | 'restarting'
+  /** Nodes have the real waits for other members, and the present build. */
+  readonly hearsMembers: boolean
+  /** Copies of running members are started with a way to the originals, or first without one. */
+  readonly clones: 'none' | 'beside' | 'staging'
   /** The number of clients that watch. */
   readonly watchers: number
   /** Each member's log of changed keys, and a slow reader's queue. Small ones force restarts. */
@@ -227,8 +231,10 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     ...NO_WATCHERS,
     leavesOut: false,
     absence: 'none',
+    hearsMembers: false,
+    clones: 'none',
   }
-  return apply({ ...config, ...watchersOf(config), ...absenceOf(config) }, overrides)
+  return apply({ ...config, ...watchersOf(config), ...absenceOf(config), ...clonesOf(config) }, overrides)
 }
 
 /** Turns off newer options for canaries and kept seeds, so that they run as they were recorded. */
@@ -467,6 +473,29 @@ function absenceOf({ seed, faults, nodes, n, copies }: Config): Partial<Config> 
     splits: 0,
     copies: [],
     cores: 0,
+    islands: false,
+  }
+}
+
+/** Recorded seeds below this one are older than clones, and stay what they were. */
+const CLONES_FROM = 13_000_000
+
+/** Every fourth seed has no clones, and plays what the identity rules must still allow: old copies, moves, removals. */
+function clonesOf({ seed, faults, nodes, n, sessions }: Config): Partial<Config> {
+  if (seed < CLONES_FROM) return {}
+  const prng = new Prng(`seed ${seed}`).split('clones')
+  const present = { hearsMembers: true, mixed: false }
+  if (seed % 4 === 0) {
+    const mayLose = !sessions && Math.min(n, nodes) >= 2 && DISASTERS.some((fault) => faults.has(fault))
+    return { ...present, ...(mayLose && { faults: new Set([...faults, 'old-copy' as const]) }) }
+  }
+  return {
+    ...present,
+    clones: prng.pick(['beside', 'staging'] as const),
+    nodes: Math.max(2, nodes),
+    faults: new Set([...faults].filter((fault) => !DISASTERS.includes(fault))),
+    unbudgeted: false,
+    death: false,
     islands: false,
   }
 }

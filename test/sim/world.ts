@@ -62,6 +62,10 @@ export class World {
     () => {}
   /** A member that is not started, however long that takes. */
   keptOff: SimHost | undefined
+  /** No new faults begin while this is set. */
+  isSpared = false
+  /** Replaces the operator, who would start the node again. */
+  onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations
   readonly #counters: Counters
   readonly #failedStarts = new Map<string, number>()
@@ -354,6 +358,9 @@ export class World {
       return
     }
     this.timeline.trace.act(this.timeline.nowMs, `${host.name} gave up (${failure.kind}): ${failure.message}`)
+    if (this.onEnded !== undefined) return this.onEnded(host, failure)
+    if (failure.kind === 'clone' || (failure.kind === 'superseded' && this.config.clones !== 'none'))
+      return this.#violations.add('identity', `${host.name} gave way: ${failure.message}`)
     if (failure.kind === 'removed' && host === this.lossyHost) return this.markRemoved(host)
     // A disk that is full now is no fault of the node.
     const counts = (this.#sound || !this.#founded) && !host.disk.full

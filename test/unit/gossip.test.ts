@@ -223,7 +223,7 @@ test('a later life of this node is noticed in news, too; and one that knows none
     { type: 'gossipNews', id: 0, summary: new Uint8Array(0), news: encodeDelta(rumour(base, later)) },
     out,
   )
-  t.like(out, [{ kind: 'superseded', boot: 5 }])
+  t.like(out, [{ kind: 'overtaken', rival: { boot: 5 } }])
 
   const restarted = new GossipPair(base, withFacts(base, factsOf(3, 2)))
   const [again, peer] = restarted.nodes as [Membership, Membership]

@@ -13,7 +13,7 @@ function joinerOf(addresses: readonly string[], knownIn?: string): { joiner: Joi
     ...{ boot: 1, incarnation: '', place: undefined },
   }
   const joiner = new Joiner({
-    ...{ network, request, addresses, knownIn, unfit: undefined },
+    ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0 },
     random: { below: () => 0, bytes: () => new Uint8Array() },
     log: { debug() {}, info() {}, warn() {}, error() {} },
     begin() {},

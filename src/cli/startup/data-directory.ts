@@ -12,6 +12,8 @@ import {
   mkdtempSync,
   openSync,
   readFileSync,
+  rmSync,
+  writeFileSync,
   writeSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -49,13 +51,45 @@ export function temporaryDirectory(): string {
   }
 }
 
+const CLONE = 'clone'
+
+/**
+ * Marks the directory as a copy of a running member, and returns the message with its path. A supervisor would
+ * otherwise restart the copy until the original is down for a moment, and the copy would take its place.
+ */
+export function markAsClone(directory: string, message: string): string {
+  const text = namingDirectory(message, directory)
+  try {
+    writeFileSync(join(directory, CLONE), `${message}\n`, { mode: 0o600, flush: true })
+    syncDirectoryNow(directory)
+    return text
+  } catch (error) {
+    return `${text} Do not start it again: it could not be marked (${(error as Error).message}).`
+  }
+}
+
+/** Puts the path into the `--data DIR` of a node's message. */
+export function namingDirectory(message: string, directory: string): string {
+  return message.replace('--data DIR', () => `--data ${directory}`)
+}
+
+function refuseClone(directory: string): void {
+  const mark = join(directory, CLONE)
+  if (!existsSync(mark) || !hasData(directory)) return rmSync(mark, { force: true })
+  const said = namingDirectory(readFileSync(mark, 'utf8').trim(), directory)
+  throw new Fault(
+    `An earlier start found: ${said} If this is the last directory of that member, delete ${mark}.`,
+  )
+}
+
 const RECORD = 'engine'
 
 /** These exist once a node has stored anything. */
 const DATA = ['rows', 'boots']
 
-/** Records the engine in an empty directory. Throws Fault if it belongs to another engine. */
+/** Records the engine in an empty directory. Throws Fault if it belongs to another engine, or is a clone. */
 export function claimDirectory(directory: string, engine: Exclude<EngineName, 'memory'>): void {
+  refuseClone(directory)
   const owner = ownerOf(directory)
   if (owner === engine) return
   if (owner !== undefined) {

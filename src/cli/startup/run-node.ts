@@ -12,6 +12,7 @@ import { VERSION } from '../../version.js'
 import { Fault, UsageError } from '../errors.js'
 import { type ComposedNode, composeNode, endAudit } from './compose.js'
 import type { CoreProcesses } from './core-processes.js'
+import { markAsClone, namingDirectory } from './data-directory.js'
 import { fatalExit } from './fatal-exit.js'
 import { checkPeerListen, listen } from './listen.js'
 import type { NodeConfig } from './node-config.js'
@@ -46,7 +47,9 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
     case 'config':
       throw new UsageError(end.message)
     case 'removed':
-      throw new Fault(end.message.replace('--data DIR', () => `--data ${config.dataDirectory}`))
+      throw new Fault(namingDirectory(end.message, config.dataDirectory))
+    case 'clone':
+      throw new Fault(markAsClone(config.dataDirectory, end.message))
     case 'fault':
     case 'stuck':
       throw new Fault(end.message)

@@ -1,6 +1,6 @@
 /** Outgoing peer connections: redialling, single attempts and backoff. */
 import type { Clock } from '../../ports/clock.js'
-import type { Channel, Hello, NamedPeer } from '../../ports/network.js'
+import type { Channel, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { WireError } from '../../wire/bytes.js'
@@ -148,7 +148,8 @@ export interface LinkDeps {
   readonly timing: NetworkTiming
   readonly listener: LinkListener
   keyring(): Keyring
-  hello(): Hello
+  readonly hello: HelloSource
+  admits(hello: Hello, isDialled: boolean): boolean
   connectionOptions(channel: Channel): ConnectionOptions
   /** Starts connecting. Throws TypeError for an invalid address. */
   connect(address: string, isEncrypted: boolean): PeerSocket
@@ -186,7 +187,7 @@ export type Outcome =
  * One attempt to make a link: connect control, prove both ways, then the same for data. Ends exactly once with an outcome,
  * within the handshake's deadline; after 'linked' it has no part in the link any more.
  */
-class DialAttempt implements OpenDial {
+export class DialAttempt implements OpenDial {
   readonly #deps: LinkDeps
   readonly #address: string
   readonly #expected: NamedPeer | undefined
@@ -299,7 +300,7 @@ class DialAttempt implements OpenDial {
 
   #challenge(socket: PeerSocket, channel: Channel, handshake: DiallerHandshake, bytes: Uint8Array): void {
     const peerId = handshake.challenged(bytes)
-    const mine = this.#deps.hello()
+    const mine = this.#deps.hello(peerId)
     if (peerId === mine.nodeId) return this.#fail('same-node', 'this address leads back to this node')
     const expectedId = this.#link?.peerId ?? this.#expected?.id
     if (expectedId !== undefined && expectedId !== peerId)
@@ -350,7 +351,9 @@ class DialAttempt implements OpenDial {
     bytes: Uint8Array,
   ): void {
     const { verdict, hello } = handshake.answered(bytes)
-    const judgement = verdict === 'welcome' ? this.#judge(mine, hello) : verdict
+    let judgement = verdict === 'welcome' ? this.#judge(mine, hello) : verdict
+    const isAsked = channel === 'control' && (judgement === 'welcome' || judgement === 'duplicate')
+    if (isAsked && !this.#deps.admits(hello, true)) judgement = 'duplicate'
     if (judgement !== 'welcome') return this.#fail(judgement, refusalText(judgement, mine, hello), hello)
     socket.trust()
     this.#socket = undefined

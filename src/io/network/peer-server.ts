@@ -250,8 +250,8 @@ export class InboundHandshake {
 
   #prove(bytes: Uint8Array): void {
     const proof = this.#handshake.proven(bytes)
-    const mine = this.#deps.hello()
-    const verdict = this.#judge(proof, mine)
+    const verdict = this.#judge(proof, this.#deps.hello())
+    const mine = this.#deps.hello(proof.hello.nodeId, proof.hello)
     this.#socket.send(this.#handshake.answer(verdict, mine))
     if (verdict !== 'welcome') {
       if (proof.seeks !== undefined && verdict !== 'in-the-clear')
@@ -273,9 +273,10 @@ export class InboundHandshake {
       const verdict = checkCompatibility(mine, proof.hello)
       return verdict === 'welcome' ? 'wrong-node' : verdict
     }
-    return this.#handshake.channel === 'control'
-      ? links.judgeControl(mine, proof.hello, this.#challengeOrder)
-      : links.judgeData(proof.hello, proof.link)
+    if (this.#handshake.channel === 'data') return links.judgeData(proof.hello, proof.link)
+    const verdict = links.judgeControl(mine, proof.hello, this.#challengeOrder)
+    if (verdict !== 'welcome' && verdict !== 'duplicate') return verdict
+    return this.#deps.admits(proof.hello, false) ? verdict : 'duplicate'
   }
 
   #attach(proof: Proof): void {

@@ -15,10 +15,18 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { LogEvent } from '../../ports/log-events.js'
-import type { Channel, Hello, NamedPeer, Network, NetworkSink, SendResult } from '../../ports/network.js'
+import type {
+  Channel,
+  Hello,
+  HelloSource,
+  NamedPeer,
+  Network,
+  NetworkSink,
+  SendResult,
+} from '../../ports/network.js'
 import { clearInterval, setInterval } from '../../real-timers.js'
 import { PieceSlabs } from './connection.js'
-import { Dialler, type DiallerListener, type LinkDeps, type Outcome } from './dialler.js'
+import { DialAttempt, Dialler, type DiallerListener, type LinkDeps, type Outcome } from './dialler.js'
 import { Keyring } from './handshake.js'
 import { type Link, type LinkListener, Links } from './link.js'
 import { DEFAULT_TIMING, type NetworkTiming, type WsNetworkOptions, windowsOf } from './options.js'
@@ -38,12 +46,14 @@ export class WsNetwork implements Network {
   /** One for each peer of `setPeers`, and one for each address of `dial`. */
   readonly #named = new Map<string, Dialler>()
   readonly #seeds = new Map<string, Dialler>()
+  /** By node id. */
+  readonly #probes = new Map<string, DialAttempt>()
   readonly #slabs = new PieceSlabs()
   readonly #sockets = new Set<PeerSocket>()
   /** When each link that is up came up. */
   readonly #upSinceMs = new Map<Link, number>()
   #keyring: Keyring
-  #hello: () => Hello = () => {
+  #hello: HelloSource = () => {
     throw new Error('the network was not started')
   }
   #sink: NetworkSink | undefined
@@ -73,7 +83,7 @@ export class WsNetwork implements Network {
     return this.#server.address
   }
 
-  start(hello: () => Hello, sink: NetworkSink, done: (error?: string) => void): void {
+  start(hello: HelloSource, sink: NetworkSink, done: (error?: string) => void): void {
     this.#hello = hello
     this.#server.listen((error) => {
       if (error !== undefined) return done(error)
@@ -116,6 +126,13 @@ export class WsNetwork implements Network {
   undial(address: string): void {
     this.#seeds.get(address)?.stop()
     this.#seeds.delete(address)
+  }
+
+  probe({ id, address }: NamedPeer): void {
+    if (this.#sink === undefined || this.#probes.has(id)) return
+    const attempt = new DialAttempt(this.#deps, address, { id, address }, () => this.#probes.delete(id))
+    this.#probes.set(id, attempt)
+    attempt.start()
   }
 
   drop(peerId: string, reason: string): void {
@@ -174,6 +191,7 @@ export class WsNetwork implements Network {
     this.#sink = undefined
     clearInterval(this.#ticker)
     for (const dialler of [...this.#named.values(), ...this.#seeds.values()]) dialler.stop()
+    for (const attempt of [...this.#probes.values()]) attempt.abort()
     this.#named.clear()
     this.#seeds.clear()
     for (const link of [...this.#links.all()]) link.end('stopping', 'stopping')
@@ -199,7 +217,11 @@ export class WsNetwork implements Network {
       timing: this.#timing,
       listener: this.#linkListener(),
       keyring: () => this.#keyring,
-      hello: () => ({ ...this.#hello(), ...(this.#options.links !== 'clear' && { encrypts: true }) }),
+      hello: (peerId, theirs) => ({
+        ...this.#hello(peerId, theirs),
+        ...(this.#options.links !== 'clear' && { encrypts: true }),
+      }),
+      admits: (hello, isDialled) => this.#sink?.admits?.(hello, isDialled) ?? true,
       connectionOptions: (channel) => ({
         channel,
         windowBytes: this.#windows[channel],

@@ -6,12 +6,14 @@
  * bootstrap. `ForeignClusterCheck` later notices if the node has ended up in the wrong cluster.
  */
 
+import { isCoreName } from '../../core-names.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/membership/bootstrap.js'
+import { SeenClusters } from '../../protocol/membership/seen-clusters.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   decodeBatch,
@@ -43,6 +45,8 @@ interface JoinerDeps {
   readonly unfit: string | undefined
   /** The id of a cluster that has dialled this node as its member, if any. */
   readonly knownIn: string | undefined
+  /** How long listed addresses that have not answered yet are waited for. They may lead to another cluster. */
+  readonly hearMs: number
   /** Called when no cluster exists and this node is to found it. */
   begin(): void
   /** `storageInUse`: the sponsor's storage version. */
@@ -55,7 +59,13 @@ export class Joiner {
   readonly #up: string[] = []
   readonly #storageOf = new Map<string, number>()
   readonly #bootstrap: Bootstrap
+  readonly #seen = new SeenClusters()
+  /** Listed addresses that have neither answered nor failed. */
+  readonly #untried = new Set<string>()
   readonly #callers = new Set<string>()
+  /** The only cluster that this node may join, if that is settled. */
+  #clusterId: string | undefined
+  #firstMemberMs: number | undefined
   #asked = ''
   #id = 0
   #retryAtMs = 0
@@ -73,15 +83,23 @@ export class Joiner {
       list: addresses,
       unfit,
     })
-    for (const address of addresses) if (!this.#bootstrap.isOwn(address)) deps.network.dial(address)
+    this.#clusterId = deps.knownIn
+    for (const address of addresses) if (!this.#bootstrap.isOwn(address)) this.#untried.add(address)
+    for (const address of this.#untried) deps.network.dial(address)
   }
 
   /** Why the node is still waiting, as a sentence without a full stop. */
   get waitsFor(): string {
+    const conflict = this.#conflict
+    if (conflict !== undefined) return conflict
     if (this.#up.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
     if (this.#deps.knownIn !== undefined)
       return 'the node goes over to the cluster that knows it as a member, and waits for one of its nodes to answer'
     return `no cluster has been found yet: ${this.#bootstrap.waitsFor}`
+  }
+
+  get #conflict(): string | undefined {
+    return this.#clusterId === undefined ? this.#seen.conflict : undefined
   }
 
   /** The number of nodes that bootstrapped together, or 1 if there was no bootstrap. */
@@ -90,6 +108,7 @@ export class Joiner {
   }
 
   peerUp(peer: string, hello: Hello): void {
+    this.#seen.met(hello)
     if (hello.clusterId === '') {
       const { name, peerAddress, births = false } = hello
       return this.#run((out) => this.#bootstrap.newcomerUp(peer, { name, peerAddress, births }, out))
@@ -105,11 +124,16 @@ export class Joiner {
     const at = this.#up.indexOf(peer)
     if (at >= 0) this.#up.splice(at, 1)
     if (this.#asked === peer) this.#asked = ''
+    this.#seen.lost(peer)
     this.#bootstrap.peerDown(peer)
   }
 
   dialReached(address: string, peer: string): void {
+    this.#untried.delete(address)
     this.#bootstrap.reached(address, peer)
+    // A worker's list starts with its own member, which has chosen already.
+    const { request, addresses } = this.#deps
+    if (isCoreName(request.name) && address === addresses[0]) this.#clusterId ??= this.#seen.clusterOf(peer)
   }
 
   /**
@@ -126,6 +150,7 @@ export class Joiner {
   }
 
   dialFailed(address: string, reason: string): void {
+    this.#untried.delete(address)
     if (reason.startsWith('same-node')) return this.#bootstrap.reached(address, this.#deps.request.nodeId)
     this.#bootstrap.failed(address, reason.replace(/^[a-z-]+: /, ''))
     if (/^(bad-proof|other-cluster|no-common-version)/.test(reason))
@@ -156,9 +181,20 @@ export class Joiner {
       this.#logAtMs = nowMs + (this.#logAtMs > 0 ? LOG_EVERY_MS : LOG_FIRST_MS)
     }
     if (this.#retryAtMs === -1) this.#backOff(nowMs)
-    if (nowMs < this.#retryAtMs || this.#up.length === 0) return
+    this.#seen.tick(nowMs)
+    const sponsors = nowMs < this.#retryAtMs ? [] : this.#sponsors(nowMs)
+    if (sponsors.length === 0) return
     this.#retryAtMs = nowMs + ANSWER_MS
-    this.#ask(this.#up[this.#deps.random.below(this.#up.length)]!)
+    this.#ask(sponsors[this.#deps.random.below(sponsors.length)]!)
+  }
+
+  /** The members that may be asked now. None while it is unclear which cluster is meant. */
+  #sponsors(nowMs: number): readonly string[] {
+    if (this.#clusterId !== undefined)
+      return this.#up.filter((peer) => this.#seen.clusterOf(peer) === this.#clusterId)
+    if (this.#up.length === 0 || this.#conflict !== undefined) return []
+    this.#firstMemberMs ??= nowMs
+    return this.#untried.size > 0 && nowMs - this.#firstMemberMs < this.#deps.hearMs ? [] : this.#up
   }
 
   /** A load balancer may have connected this node to another new one, although a member is behind it too. */

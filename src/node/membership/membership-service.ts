@@ -84,6 +84,7 @@ interface MembershipServiceDeps {
   wake(): void
   adopted(ringChanged: boolean): void
   confirmed(): void
+  overtaken(from: string, rival: MemberFacts): void
   fatal(failure: StartFailure): void
 }
 
@@ -269,8 +270,8 @@ export class MembershipService implements Service {
       case 'spread':
         this.#spread(effect.state, effect.news)
         return
-      case 'superseded':
-        this.#superseded(effect.boot)
+      case 'overtaken':
+        this.#deps.overtaken(effect.from, effect.rival)
         return
       case 'confirmed':
         this.#deps.confirmed()
@@ -358,15 +359,6 @@ export class MembershipService implements Service {
     const dialled = others.filter(({ peerAddress }) => peerAddress !== '')
     network.setPeers(dialled.map(({ id, peerAddress, name }) => ({ id, address: peerAddress, name })))
     this.#deps.outbox.keepOnly(new Set(others.map(({ id }) => id)))
-  }
-
-  #superseded(boot: number): void {
-    const { membership } = this.#deps
-    const message = `Other members have seen start ${boot} of this node, and this directory knows only ${membership.own.boot}: it is an old copy, or another process runs under its identity.`
-    const join = presentMembers(membership.state)
-      .filter(({ id, peerAddress }) => id !== membership.self && peerAddress !== '')
-      .map(({ peerAddress }) => peerAddress)
-    this.#deps.fatal({ kind: 'superseded', message, join })
   }
 }
 

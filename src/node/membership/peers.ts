@@ -33,6 +33,8 @@ interface Peer {
   owesRoundTrip: boolean
   /** When it last refused a forwarded write. */
   unwillingMs?: number
+  /** The highest challenge that it has answered. */
+  challenge?: number
 }
 
 export class Peers {
@@ -81,6 +83,15 @@ export class Peers {
 
   probeAnswered(id: string, nowMs: number): void {
     this.#connected.get(id)?.detector.probeAnswered(nowMs)
+  }
+
+  noteChallengeAnswer(id: string, number: number): void {
+    const peer = this.#connected.get(id)
+    if (peer !== undefined) peer.challenge = Math.max(number, peer.challenge ?? 0)
+  }
+
+  challengeAnswered(id: string): number {
+    return this.#connected.get(id)?.challenge ?? 0
   }
 
   /** Notes that a request is about to be sent. False if the peer is down or suspected. */
@@ -212,7 +223,7 @@ export class Peers {
 
 /**
  * Ping ids. `roundTrip` follows a local pause or a peer's silence and is ordered with other messages. `probe` belongs
- * to the failure detector.
+ * to the failure detector. The ids above it are challenges, which prove that a process runs while a clone calls.
  */
 export const PING = { roundTrip: 1, probe: 2 } as const
 
@@ -283,6 +294,11 @@ export class PeerMonitor implements Service {
     })
   }
 
+  /** `number` starts at 1. */
+  challenge(peer: string, number: number): void {
+    this.#deps.probe(peer, { type: 'ping', id: PING.probe + number })
+  }
+
   answered(peer: string, nowMs: number): void {
     if (this.#deps.peers.answered(peer, nowMs)) this.#deps.log.info('peer-answers-again', { peer })
   }
@@ -290,6 +306,7 @@ export class PeerMonitor implements Service {
   /** Only the ordered ping proves that all earlier messages have arrived. */
   #pong(from: string, id: number): void {
     if (id === PING.probe) this.#deps.peers.probeAnswered(from, this.#lastTurnMs)
+    else if (id > PING.probe) this.#deps.peers.noteChallengeAnswer(from, id - PING.probe)
     else this.#deps.peers.madeRoundTrip(from)
   }
 

@@ -79,7 +79,7 @@ export class Rebuilder implements Service {
   }
 
   /** Starts a rebuild if rows were lost and there are other members. */
-  reopened({ lost }: ReopenReport): void {
+  reopened({ lost }: Pick<ReopenReport, 'lost'>): void {
     if (lost === 'nothing' || this.#deps.membership.ring.members.length < 2) return
     this.#byTrees = lost === 'tail'
     this.#begin(undefined)

@@ -27,6 +27,7 @@ import { Ring, sameDigest } from './ring.js'
 import {
   type ClusterState,
   factsOf,
+  isOtherLaterStart,
   type MemberFacts,
   mergeStates,
   removed,
@@ -48,8 +49,8 @@ export type MembershipEffect =
   | { readonly kind: 'tell'; readonly to: string; readonly message: Message }
   /** Gossip the adopted state: `news` to a few peers that support deltas, `state` to all that do not. */
   | { readonly kind: 'spread'; readonly state: Message; readonly news: () => Message }
-  /** A peer knows a later boot of this node: this directory is an old copy, or another process has its identity. */
-  | { readonly kind: 'superseded'; readonly boot: number }
+  /** A peer knows a later start of this member (identity.ts). Its message was not merged. */
+  | { readonly kind: 'overtaken'; readonly from: string; readonly rival: MemberFacts }
   /** A peer has confirmed that it knows no later boot of this node. */
   | { readonly kind: 'confirmed' }
 
@@ -232,7 +233,7 @@ export class Membership {
   #hear(from: string, message: GossipNews, out: MembershipEffect[]): void {
     if (message.summary.length === 0 && this.#rumours.has(message.news)) return
     const news = decodeDelta(message.news)
-    if (this.#isSuperseded(news.facts, out)) return
+    if (this.#isOvertaken(from, news.facts, out)) return
     if (news.ring?.moves.left.includes(this.self) === true) this.#isKnownToHaveLeft = true
     const heard = applyDelta(this.#adopted, news)
     this.offer(heard.state, out)
@@ -259,7 +260,7 @@ export class Membership {
     const theirs = heard.state
     if (theirs.birth.clusterId !== this.#adopted.birth.clusterId)
       throw new WireError('the state of another cluster')
-    if (this.#isSuperseded(theirs.facts, out)) return false
+    if (this.#isOvertaken(from, theirs.facts, out)) return false
     this.#peerKnowsNothingLater(theirs, out)
     const news = !heard.isKnown && this.offer(theirs, out)
     heard.isKnown = true
@@ -288,13 +289,11 @@ export class Membership {
     return heard.lack.theyLack
   }
 
-  #isSuperseded(theirs: readonly MemberFacts[], out: MembershipEffect[]): boolean {
-    const seen = theirs.find(({ id }) => id === this.self)
-    if (seen === undefined) return false
-    const { boot, session } = this.#own
-    const later = seen.boot > boot || (seen.boot === boot && seen.session !== session)
-    if (later) out.push({ kind: 'superseded', boot: seen.boot })
-    return later
+  #isOvertaken(from: string, theirs: readonly MemberFacts[], out: MembershipEffect[]): boolean {
+    const rival = theirs.find(({ id }) => id === this.self)
+    if (rival === undefined || !isOtherLaterStart(rival, this.#own)) return false
+    out.push({ kind: 'overtaken', from, rival })
+    return true
   }
 
   #peerKnowsNothingLater(theirs: ClusterState, out: MembershipEffect[]): void {

@@ -227,6 +227,14 @@ export function isLater(a: MemberFacts, b: MemberFacts): boolean {
   )
 }
 
+/** True if `known` is a later start of a member than `own`, or another one with the same count. */
+export function isOtherLaterStart(known: Start, own: Start): boolean {
+  return known.boot > own.boot || (known.boot === own.boot && known.session !== own.session)
+}
+
+/** One run of a member's process. */
+export type Start = Pick<MemberFacts, 'boot' | 'session'>
+
 function factsKey(facts: MemberFacts): string {
   const { name, address, peerAddress, incarnation, incomplete, speaks } = facts
   return JSON.stringify([name, address, peerAddress, incarnation, incomplete, speaks])
@@ -281,7 +289,7 @@ export function departed(state: ClusterState): ReadonlySet<string> {
 }
 
 /** The member that this act removes or replaces, if any. */
-function removedBy(act: Act): string | undefined {
+export function removedBy(act: Act): string | undefined {
   if (act.kind === 'replace') return act.replaced
   return act.kind === 'remove' ? act.member : undefined
 }

@@ -2,8 +2,10 @@
 import {
   decodeIdentity,
   decodeStandalone,
+  decodeStarts,
   encodeIdentity,
   encodeStandalone,
+  encodeStarts,
 } from '../../../src/node/records.js'
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
@@ -36,6 +38,7 @@ const notes: Target = {
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 1 }),
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 2 }),
     encodeStandalone('why'),
+    encodeStarts([{ boot: 3, session: '4'.repeat(16) }]),
     Buffer.from('01010001006100000100620300000063656c', 'hex'),
     Buffer.from('{"members":[{"id":"a","address":"127.0.0.1:7400/"}]}'),
   ],
@@ -43,6 +46,7 @@ const notes: Target = {
   run(bytes) {
     roundTrip(bytes, decodeIdentity, encodeIdentity, WireError)
     decodeStandalone(bytes)
+    decodeStarts(bytes)
     decoded(() => decodeProgress(bytes), WireError)
     decoded(() => decodeView(bytes), WireError)
   },

@@ -95,6 +95,15 @@ const handshakes: Target = {
     handshake.encodeChallenge({ nonce: NONCE, nodeId: 'a'.repeat(32) }),
     handshake.encodeProof({ link: 'd'.repeat(32), hello: HELLO, seeks: '127.0.0.1:7501' }),
     handshake.encodeAnswer({ verdict: 'welcome', hello: HELLO }),
+    handshake.encodeAnswer({
+      verdict: 'duplicate',
+      hello: {
+        ...HELLO,
+        session: '1'.repeat(16),
+        view: { boot: 2, session: '2'.repeat(16), claim: 'running', isApart: true },
+        summary: { members: 'n1, n2', keys: 7 },
+      },
+    }),
     handshake.encodeAnswer({ verdict: 'welcome', hello: { ...HELLO, clusterId: '' } }),
   ],
   run(bytes) {

@@ -44,8 +44,8 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/startup.js',
-        find: "report.lost === 'nothing' ? knownHistory(gcHistory, gcHistoryBuckets, report) : undefined",
-        replace: 'knownHistory(gcHistory, gcHistoryBuckets, report)',
+        find: "if (report.lost === 'nothing')",
+        replace: 'if (true)',
       },
     ],
   },

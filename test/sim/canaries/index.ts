@@ -10,6 +10,7 @@ import type { Canary } from './canary.js'
 import { EXPIRY_CANARIES } from './expiry.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
+import { IDENTITY_CANARIES } from './identity.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { STORAGE_CANARIES } from './storage.js'
@@ -29,6 +30,7 @@ export const CANARIES: readonly Canary[] = [
   ...HISTORY_CANARIES,
   ...EXPIRY_CANARIES,
   ...WATCH_CANARIES,
+  ...IDENTITY_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

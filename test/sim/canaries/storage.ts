@@ -53,7 +53,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/membership/membership-service.js',
-        find: 'this.#superseded(effect.boot);',
+        find: 'this.#deps.overtaken(effect.from, effect.rival);',
         replace: 'this.#deps.confirmed();',
       },
     ],

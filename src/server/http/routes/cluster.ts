@@ -304,7 +304,7 @@ const REFUSED = object({
   name: TEXT,
   peerAddress: TEXT,
   build: { ...TEXT, description: 'The version of its package; empty if its secret differs.' },
-  why: { enum: ['other-cluster', 'no-common-version', 'other-secret'] },
+  why: { enum: ['other-cluster', 'no-common-version', 'other-secret', 'clone', 'split'] },
   reason: { ...TEXT, description: 'A sentence.' },
 })
 

@@ -1,0 +1,42 @@
+/** Checks for clones of members, and for a second cluster with the same id. */
+
+import { hostName } from '../core-names.js'
+import type { Check } from './finding.js'
+import type { Survey } from './survey.js'
+
+function refusals({ members }: Survey, wanted: 'clone' | 'split') {
+  return members.flatMap(({ name, report }) =>
+    (report?.refused ?? [])
+      .filter(({ why }) => why === wanted)
+      .map((one) => ({ ...one, by: hostName(name) })),
+  )
+}
+
+/** One finding, however many members have met the other cluster. */
+export const splitCluster: Check = (survey) => {
+  const all = refusals(survey, 'split')
+  const [first] = all
+  if (first === undefined) return []
+  return [
+    {
+      urgency: 'now',
+      members: [...new Set(all.map(({ by }) => by))],
+      problem: first.reason,
+      remedy:
+        'Send all clients to the one that you keep. If the other has writes that you need, run "rotunda backup OUT" there and "rotunda restore OUT" here. Then stop all of its nodes: docs/troubleshooting.md#two-clusters-have-one-id',
+    },
+  ]
+}
+
+/** Reports each cloned member once. */
+export const clones: Check = (survey) =>
+  survey.members.flatMap(({ id, name }) => {
+    const refusal = refusals(survey, 'clone').find((one) => one.id === id)
+    if (refusal === undefined) return []
+    return {
+      urgency: 'soon',
+      members: [name],
+      problem: refusal.reason,
+      remedy: `${name} itself is unharmed. See that the copy has ended, and make staging clusters from backups: docs/backup.md#a-staging-cluster`,
+    }
+  })

@@ -1,0 +1,363 @@
+/**
+ * Decides which process is a member when there are several, and keeps two clusters with one id apart.
+ *
+ * A copy of a data directory has the member's id, and usually the higher boot count. So counts alone decide nothing.
+ * Every handshake names the sender's *session*, which is new with each start, and the start of the receiver that the
+ * sender knows. No link is made, and no state or row exchanged, until both ends have admitted each other:
+ *
+ *     clone of n1 ── hello ──▶ n2 ── ping ──▶ n1
+ *                 ◀─ `linked` ─                       n2 has a link with another n1; it may be half-open
+ *                 ── hello ──▶    ◀── pong ──
+ *                 ◀─ `running` ─                      the first n1 answered after the second had started
+ *
+ * 1. A second process of a member is refused while the first one is linked. At a new address it also waits until the
+ *    known address has been tried.
+ * 2. A node is *established* once a majority of the members, itself included, has admitted its present start. With such
+ *    a majority it never gives way: a peer that objects to it belongs to another cluster, and is reported.
+ * 3. A node without a majority gives way to objections. It heeds only those of nodes that it has dialled itself, since
+ *    any copy can dial in. If it has been established, the objectors and the other process must be a majority.
+ * 4. A member that was cut off may have admitted a clone, whose boot count then spreads by gossip. The established
+ *    process refutes it with a higher count, as in SWIM. The clone recognises the session that it displaced, and ends.
+ * 5. Two nodes that have removed each other never link: merging their states would end one side.
+ */
+
+import type { Hello, PeerView } from '../../hello.js'
+import { limits } from '../../limits.js'
+import type { Membership } from './membership.js'
+import { turnoutOf } from './removal-vote.js'
+import {
+  factsOf,
+  isAwaited,
+  isOtherLaterStart,
+  type MemberFacts,
+  presentMembers,
+  removed,
+  type Start,
+} from './state.js'
+import { hostOf } from './table.js'
+
+/** An objection lapses after this time. A refused node dials again within ten seconds. */
+const OBJECTION_MS = 15_000
+
+/** The links of this node, as the failure detector sees them. */
+export interface Links {
+  readonly ids: readonly string[]
+  helloOf(id: string): Hello | undefined
+  isUp(id: string): boolean
+  heardMs(id: string): number | undefined
+  /** The highest challenge that the linked process has answered, or 0. */
+  challengeAnswered(id: string): number
+}
+
+export type IdentityEffect =
+  /** Ping the linked process of this member with this number. */
+  | { readonly kind: 'challenge'; readonly peer: string; readonly number: number }
+  /** This process was refused, because the first process of its member runs. */
+  | { readonly kind: 'clone-refused'; readonly hello: Hello }
+  /** This node belongs to another cluster with the same id. `cause`: why there are two. */
+  | { readonly kind: 'split'; readonly hello: Hello; readonly cause: 'removal' | 'copy' }
+  /** Raise this node's boot count to `boot`, then call `refuted`. */
+  | { readonly kind: 'refute'; readonly boot: number }
+  | { readonly kind: 'unlink'; readonly peer: string }
+  /** Another process of this member runs, and this one must end. */
+  | { readonly kind: 'is-clone' }
+  /** Members know a later start, whose process does not run: this directory is an old copy. */
+  | { readonly kind: 'is-outdated'; readonly boot: number }
+
+interface Objection {
+  /** `later`: it knows a start that this directory does not. The others are the claims of `PeerView`. */
+  readonly claim: 'later' | Exclude<PeerView['claim'], 'none'>
+  readonly hello: Hello
+  readonly boot: number
+  readonly firstMs: number
+  readonly lastMs: number
+}
+
+/** A process that asked for a link in the place of another. */
+interface Caller {
+  readonly firstMs: number
+  challenge?: { readonly holder: Hello; readonly number: number }
+  /** The first process answered the challenge. This one stays refused when that one restarts. */
+  isClone: boolean
+}
+
+export class IdentityGuard {
+  readonly #membership: Membership
+  readonly #links: Links
+  readonly #earlier: readonly Start[]
+  readonly #hearMs: number
+  readonly #startedMs: number
+  readonly #hasMoved: boolean
+  readonly #objections = new Map<string, Objection>()
+  /** By `startName`, the oldest first. */
+  readonly #callers = new Map<string, Caller>()
+  /** Members whose objection a majority has outlasted. */
+  readonly #apart = new Set<string>()
+  /** Members whose known address has failed since their last link. */
+  readonly #unreachable = new Set<string>()
+  /** Sessions of this member whose place this process has taken. */
+  readonly #displaced = new Set<string>()
+  readonly #refuted = new Set<string>()
+  #isEstablished = false
+  #refuting: string | undefined
+  #challenges = 0
+  #mutualRemovalMs = Number.NEGATIVE_INFINITY
+  #cloneRefusedMs = Number.NEGATIVE_INFINITY
+
+  /** `earlier`: the latest starts of this directory. `hearMs`: how long untried members are waited for. */
+  constructor(
+    membership: Membership,
+    links: Links,
+    earlier: readonly Start[],
+    hearMs: number,
+    nowMs: number,
+  ) {
+    this.#earlier = earlier
+    this.#membership = membership
+    this.#links = links
+    this.#hearMs = hearMs
+    this.#startedMs = nowMs
+    const { state, self, own } = membership
+    const before = factsOf(state, self) ?? own
+    this.#hasMoved = before.peerAddress !== own.peerAddress
+    this.#displace(before.session)
+  }
+
+  get isEstablished(): boolean {
+    return this.#isEstablished
+  }
+
+  /** The objection that keeps this node from serving clients, if any. */
+  get doubt(): Pick<Objection, 'claim' | 'hello'> | undefined {
+    return this.#isEstablished ? undefined : this.#objections.values().next().value
+  }
+
+  get hasObjections(): boolean {
+    return this.#objections.size > 0
+  }
+
+  /** What this node says about a peer in the handshake. `theirs`: the peer's hello, once it is known. */
+  viewOf(id: string, theirs: Hello | undefined): PeerView {
+    const { boot = 0, session = NO_SESSION } = factsOf(this.#membership.latest, id) ?? {}
+    return { boot, session, claim: this.#claimAbout(id, theirs), isApart: this.#apart.has(id) }
+  }
+
+  #claimAbout(id: string, theirs: Hello | undefined): PeerView['claim'] {
+    if (removed(this.#membership.state).includes(id)) return 'removed'
+    if (theirs === undefined || this.#holderInsteadOf(theirs) === undefined) return 'none'
+    return this.#callers.get(startName(theirs))?.isClone === true ? 'running' : 'linked'
+  }
+
+  /** Whether to link with a process of this cluster's id. `isDialled`: this node has dialled it. */
+  admits(hello: Hello, isDialled: boolean, nowMs: number, out: IdentityEffect[]): boolean {
+    const { nodeId: id, view } = hello
+    const { latest, state } = this.#membership
+    const facts = factsOf(latest, id)
+    this.#establish(nowMs)
+    if (removed(state).includes(id)) return this.#admitsRemoved(hello, isDialled, nowMs, out)
+    if (this.#refusesClone(hello, facts, nowMs, out)) return false
+    if (view?.claim === 'removed') return isDialled && this.#acceptsRemoval(hello, nowMs)
+    const { boot, session } = hello
+    if (facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session })) {
+      if (hello.isEstablished && view?.isApart) out.push({ kind: 'split', hello, cause: 'copy' })
+      return false
+    }
+    if (view !== undefined && (view.claim !== 'none' || this.#isForeign(view))) {
+      // A very old copy knows none of the present members, and can only be dialled.
+      if (isDialled || facts === undefined)
+        this.#object(hello, view.claim === 'none' ? 'later' : view.claim, view.boot, nowMs)
+      else if (hello.isEstablished && this.#isEstablished) out.push({ kind: 'split', hello, cause: 'copy' })
+      return false
+    }
+    if (isDialled) this.#objections.delete(id)
+    if (view !== undefined && !this.#isEstablished) this.#displace(view.session)
+    // While copies call, an unknown node may have joined their cluster. A real new member is heard of by gossip.
+    if (facts === undefined) return nowMs - this.#cloneRefusedMs > OBJECTION_MS
+    return isDialled || !this.#awaitsKnownAddress(hello, facts, nowMs)
+  }
+
+  /** True for a start of this member that did not happen in this directory. */
+  #isForeign(known: Start): boolean {
+    if (isOtherLaterStart(known, this.#membership.own)) return true
+    if (this.#refuted.has(known.session)) return false
+    const own = this.#earlier.filter(({ boot }) => boot === known.boot)
+    return own.length > 0 && own.every(({ session }) => session !== known.session)
+  }
+
+  /** A removed node gets a link when it calls, so that it learns of its removal. */
+  #admitsRemoved(hello: Hello, isDialled: boolean, nowMs: number, out: IdentityEffect[]): boolean {
+    const isMutual = hello.view?.claim === 'removed'
+    if (!isMutual && hello.view?.isApart !== true) return !isDialled
+    if (isMutual) this.#mutualRemovalMs = nowMs
+    out.push({ kind: 'split', hello, cause: 'removal' })
+    return false
+  }
+
+  /** True if this node links with a member that has removed it, and so learns of it and ends. */
+  #acceptsRemoval(hello: Hello, nowMs: number): boolean {
+    this.#object(hello, 'removed', 0, nowMs)
+    if (this.#apart.has(hello.nodeId) || nowMs - this.#mutualRemovalMs < OBJECTION_MS) return false
+    if (this.#isEstablished && this.#hasMajority()) return false
+    // The members that this node has removed are asked first: the removals may be mutual.
+    const hasRemoved = removed(this.#membership.state).length > 0
+    const { firstMs } = this.#objections.get(hello.nodeId)!
+    return nowMs - firstMs >= this.#hearMs || (!hasRemoved && this.#hasTriedAll())
+  }
+
+  #refusesClone(hello: Hello, facts: MemberFacts | undefined, nowMs: number, out: IdentityEffect[]): boolean {
+    const holder = this.#holderInsteadOf(hello)
+    const isKnownClone = this.#callers.get(startName(hello))?.isClone === true
+    if (holder === undefined && (!isKnownClone || facts?.session === hello.session)) return false
+    const caller = this.#callerOf(hello, nowMs)
+    if (holder !== undefined && !caller.isClone) {
+      if (caller.challenge?.holder !== holder) caller.challenge = { holder, number: ++this.#challenges }
+      const { number } = caller.challenge
+      caller.isClone = this.#links.challengeAnswered(hello.nodeId) >= number
+      if (!caller.isClone) out.push({ kind: 'challenge', peer: hello.nodeId, number })
+    }
+    if (!caller.isClone) return true
+    this.#cloneRefusedMs = nowMs
+    out.push(hello.view?.isApart ? { kind: 'split', hello, cause: 'copy' } : { kind: 'clone-refused', hello })
+    return true
+  }
+
+  /** The linked process of the same member, if it is another one. */
+  #holderInsteadOf(hello: Hello): Hello | undefined {
+    const holder = this.#links.helloOf(hello.nodeId)
+    const isOther = holder !== undefined && holder.clusterId !== '' && startName(holder) !== startName(hello)
+    return isOther ? holder : undefined
+  }
+
+  #awaitsKnownAddress(hello: Hello, facts: MemberFacts, nowMs: number): boolean {
+    if (hello.peerAddress === facts.peerAddress || isAwaited(facts)) return false
+    if (this.#unreachable.has(hello.nodeId) || this.#links.helloOf(hello.nodeId) !== undefined) return false
+    return nowMs - this.#callerOf(hello, nowMs).firstMs < this.#hearMs
+  }
+
+  #callerOf(hello: Hello, nowMs: number): Caller {
+    const name = startName(hello)
+    const caller = this.#callers.get(name) ?? { firstMs: nowMs, isClone: false }
+    this.#callers.delete(name)
+    this.#callers.set(name, caller)
+    if (this.#callers.size > limits.members) this.#callers.delete(this.#callers.keys().next().value!)
+    return caller
+  }
+
+  #object(hello: Hello, claim: Objection['claim'], boot: number, nowMs: number): void {
+    const { firstMs = nowMs } = this.#objections.get(hello.nodeId) ?? {}
+    this.#objections.set(hello.nodeId, { claim, hello, boot, firstMs, lastMs: nowMs })
+  }
+
+  #displace(session: string): void {
+    if (session !== this.#membership.own.session && this.#displaced.size < limits.members)
+      this.#displaced.add(session)
+  }
+
+  linked(hello: Hello): void {
+    this.#unreachable.delete(hello.nodeId)
+    if (hello.view?.claim === 'removed') return
+    this.#objections.delete(hello.nodeId)
+    this.#apart.delete(hello.nodeId)
+  }
+
+  /** A dial to the member's known address has failed. */
+  unreachable(id: string): void {
+    this.#unreachable.add(id)
+    if (this.#objections.get(id)?.claim === 'linked') this.#objections.delete(id)
+  }
+
+  /** A linked peer has gossiped a later start of this member. */
+  overtaken(from: string, rival: MemberFacts, nowMs: number, out: IdentityEffect[]): void {
+    if (this.#refuting !== undefined) return
+    const hello = this.#links.helloOf(from)
+    if (this.#displaced.has(rival.session) || this.#refuted.has(rival.session)) out.push({ kind: 'is-clone' })
+    else if (!this.#isEstablished) out.push({ kind: 'is-outdated', boot: rival.boot })
+    else if (this.#hasMajority()) {
+      this.#refuting = rival.session
+      out.push({ kind: 'refute', boot: rival.boot + 1 })
+    } else if (hello !== undefined) {
+      this.#object(hello, 'later', rival.boot, nowMs)
+      out.push({ kind: 'unlink', peer: from })
+    }
+  }
+
+  /** Ends a `refute`. If the count could not be saved, the next gossip brings another one. */
+  refuted(isSaved: boolean): void {
+    if (isSaved && this.#refuting !== undefined) this.#refuted.add(this.#refuting)
+    this.#refuting = undefined
+  }
+
+  tick(nowMs: number, out: IdentityEffect[]): void {
+    this.#establish(nowMs)
+    for (const [id, { claim, hello, firstMs, lastMs }] of this.#objections) {
+      if (nowMs - lastMs > OBJECTION_MS) this.#objections.delete(id)
+      else if (claim !== 'linked' && this.#isEstablished) {
+        // After a freeze the links look alive for a moment, so the majority must have been heard since.
+        if (this.#hasMajority(firstMs)) this.#apart.add(id)
+        if (this.#apart.has(id))
+          out.push({ kind: 'split', hello, cause: claim === 'removed' ? 'removal' : 'copy' })
+      }
+    }
+    this.#giveWay(nowMs, out)
+  }
+
+  #giveWay(nowMs: number, out: IdentityEffect[]): void {
+    if (this.#objections.size === 0) return
+    const all = [...this.#objections.values()].filter(({ hello }) => !this.#apart.has(hello.nodeId))
+    const against = all.filter(({ claim }) => claim === 'later' || claim === 'running')
+    const [first] = against
+    if (first === undefined) return
+    if (this.#isEstablished) {
+      if (this.#hasMajority() || !this.#isMajority(against.map(({ hello }) => hello.nodeId))) return
+    } else if (nowMs - first.firstMs < this.#hearMs && !this.#hasTriedAll()) return
+    if (against.some(({ claim }) => claim === 'running')) out.push({ kind: 'is-clone' })
+    else if (!all.some(({ claim }) => claim === 'linked')) out.push({ kind: 'is-outdated', boot: first.boot })
+  }
+
+  #establish(nowMs: number): void {
+    if (this.#isEstablished || !this.#hasMajority()) return
+    if (nowMs - this.#startedMs < this.#hearMs && !this.#hasTriedAll()) return
+    const objections = [...this.#objections.values()]
+    // Copies that were started together would be a majority by themselves.
+    const isVouchedFor = this.#links.ids.some((id) => this.#links.helloOf(id)?.isEstablished)
+    if (objections.length > 0 && !isVouchedFor) return
+    // A process that this directory knows is no copy, and it still hears the original.
+    const hearsOriginal = ({ claim, hello }: Objection) =>
+      (claim === 'linked' || claim === 'running') &&
+      factsOf(this.#membership.state, hello.nodeId)?.session === hello.session
+    this.#isEstablished = !(this.#hasMoved && objections.some(hearsOriginal))
+  }
+
+  /** Builds that send no view admit any process, so they do not count. Nor does a founder that never had company. */
+  #hasMajority(heardAfterMs = Number.NEGATIVE_INFINITY): boolean {
+    const links = this.#links
+    const admitting = links.ids.filter((id) => {
+      const claim = links.helloOf(id)?.view?.claim
+      return claim === 'none' && links.isUp(id) && (links.heardMs(id) ?? heardAfterMs) > heardAfterMs
+    })
+    const { state, self } = this.#membership
+    const hadCompany = state.facts.some(({ id }) => hostOf(state, id) !== hostOf(state, self))
+    return hadCompany && this.#isMajority(admitting)
+  }
+
+  /** True if these processes and this member are a majority of the members. */
+  #isMajority(others: readonly string[]): boolean {
+    const { state, self } = this.#membership
+    const { got, needed } = turnoutOf(state, [self, ...others])
+    return got >= needed
+  }
+
+  #hasTriedAll(): boolean {
+    const { state, self } = this.#membership
+    const isTried = (id: string) =>
+      this.#links.helloOf(id) !== undefined || this.#unreachable.has(id) || this.#objections.has(id)
+    return presentMembers(state).every((facts) => facts.id === self || isAwaited(facts) || isTried(facts.id))
+  }
+}
+
+const NO_SESSION = '0'.repeat(16)
+
+/** Tells the starts of a member apart. Builds before wire version 11 send no session. */
+function startName({ nodeId, session, boot }: Hello): string {
+  return `${nodeId} ${session ?? boot}`
+}

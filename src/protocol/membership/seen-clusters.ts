@@ -1,0 +1,74 @@
+/**
+ * The clusters that a joining node has met. One secret may serve several, and an address in `--join` may have passed to
+ * a node of another. A node that meets two cannot know which one is meant, so it joins neither.
+ */
+
+import type { Hello } from '../../hello.js'
+import { limits } from '../../limits.js'
+
+/** A member counts this long after its link is gone. Otherwise a restart would decide which cluster is joined. */
+const REMEMBER_MS = 60_000
+
+/** Limits the nodes that the message names for each cluster. */
+const NAMED = 3
+
+interface Sighting {
+  readonly hello: Hello
+  isLinked: boolean
+  forgetAtMs?: number
+}
+
+export class SeenClusters {
+  /** By peer address. */
+  readonly #sightings = new Map<string, Sighting>()
+
+  met(hello: Hello): void {
+    this.#sightings.delete(hello.peerAddress)
+    if (hello.clusterId !== '' && this.#sightings.size < limits.members)
+      this.#sightings.set(hello.peerAddress, { hello, isLinked: true })
+  }
+
+  lost(peer: string): void {
+    for (const sighting of this.#sightings.values())
+      if (sighting.hello.nodeId === peer) sighting.isLinked = false
+  }
+
+  tick(nowMs: number): void {
+    for (const [address, sighting] of this.#sightings) {
+      if (sighting.isLinked) continue
+      sighting.forgetAtMs ??= nowMs + REMEMBER_MS
+      if (nowMs >= sighting.forgetAtMs) this.#sightings.delete(address)
+    }
+  }
+
+  clusterOf(peer: string): string | undefined {
+    return [...this.#sightings.values()].find(({ hello }) => hello.nodeId === peer)?.hello.clusterId
+  }
+
+  /** Names the clusters if there are several, as a sentence without a full stop. */
+  get conflict(): string | undefined {
+    const all = [...this.#sightings.values()].map(({ hello }) => hello)
+    // The sides of a split have one id, and tell their members instead.
+    const sides = groupedBy(all, ({ summary }) => summary && `the side of ${summary.members}`)
+    const clusters = groupedBy(all, ({ clusterId }) => `cluster ${clusterId}`)
+    const found = [clusters, sides].find(({ size }) => size > 1)
+    if (found === undefined) return undefined
+    const named = [...found].map(([title, nodes]) => {
+      const some = nodes.slice(0, NAMED).map(({ name, peerAddress }) => `${name} at ${peerAddress}`)
+      return `${title} (${some.join(', ')})`
+    })
+    return `--join leads to ${found.size} clusters, ${named.sort().join(' and ')}: start the node again with addresses of only one`
+  }
+}
+
+function groupedBy(
+  all: readonly Hello[],
+  titleOf: (hello: Hello) => string | undefined,
+): Map<string, Hello[]> {
+  const groups = new Map<string, Hello[]>()
+  for (const hello of all) {
+    const title = titleOf(hello)
+    if (title !== undefined) groups.set(title, [...(groups.get(title) ?? []), hello])
+  }
+  return groups
+}

@@ -1,0 +1,62 @@
+/** Bugs in telling members from their clones. */
+import type { ConfigOverrides } from '../swarm.js'
+import { type Canary, CROWD } from './canary.js'
+
+const CLONES: ConfigOverrides = {
+  ...CROWD,
+  clients: 1,
+  writes: 20,
+  changes: 0,
+  cores: 0,
+  splits: 0,
+  only: [],
+}
+
+function canary(
+  name: string,
+  description: string,
+  find: string,
+  replace: string,
+  focus: ConfigOverrides,
+): Canary {
+  const patches = [{ file: 'src/protocol/membership/identity.js', find, replace }]
+  return {
+    name,
+    description,
+    breaks: ['identity', 'A12'],
+    patches,
+    focus: { ...CLONES, ...focus },
+    rare: true,
+  }
+}
+
+export const IDENTITY_CANARIES: readonly Canary[] = [
+  canary(
+    'clone-takes-the-link',
+    'A second process of a member replaces the link of the first.',
+    'if (this.#refusesClone(hello, facts, nowMs, out))',
+    'if (false)',
+    { clones: 'beside' },
+  ),
+  canary(
+    'staging-meets-production',
+    'A node links with a peer that knows a start of it from another directory.',
+    '#isForeign(known) {',
+    '#isForeign(known) { return false;',
+    { clones: 'staging', calmMs: 400, only: ['kill'] },
+  ),
+  canary(
+    'higher-count-wins',
+    'A node with a majority gives way when it hears of a later start.',
+    "out.push({ kind: 'refute', boot: rival.boot + 1 });",
+    "out.push({ kind: 'is-outdated', boot: rival.boot });",
+    { clones: 'beside' },
+  ),
+  canary(
+    'halves-link-again',
+    'Halves that have removed each other exchange their states.',
+    'if (removed(state).includes(id))',
+    'if (removed(state).includes(id)) return true; else if (false)',
+    { clones: 'beside' },
+  ),
+]
