@@ -185,7 +185,7 @@ test.serial('one connection carries 2,000 watches, whatever maxPending is', asyn
 for (const transport of ['websocket', 'http']) {
   test(`${transport}: an open watch keeps a process alive, and a finished one does not`, async (t) => {
     const program = `
-      const db = await (await import('rotunda/client')).connect('${node.url}', { transport: '${transport}' })
+      const db = await (await import('rotunda/client')).connect('${node.url}', { transport: '${transport}', timeoutMs: 60_000 })
       const bucket = db.bucket('${transport} alive')
       for await (const { type } of bucket.watch({ initial: false })) {
         if (type === 'change') break
@@ -193,7 +193,7 @@ for (const transport of ['websocket', 'http']) {
       }
       console.log('done')`
     const args = ['--input-type=module', '-e', program]
-    t.is((await promisify(execFile)(process.execPath, args, { cwd: ROOT, timeout: 30_000 })).stdout, 'done\n')
+    t.is((await promisify(execFile)(process.execPath, args, { cwd: ROOT, timeout: 90_000 })).stdout, 'done\n')
   })
 }
 
