@@ -28,6 +28,11 @@ export const limits = {
   maxTimeoutMs: 60_000,
   listPageKeys: 1_000,
   listPageKeysDefault: 100,
+  /** A member reads the row of each key that it lists. After this many bytes and this long, it ends the page early. */
+  listPageBytes: 64 * MiB,
+  listPageMs: 1_000,
+  /** Concurrent quorum reads of one page, for keys whose replicas differ. Each brings a whole value. */
+  listPageReads: 32,
   /** Each bucket of a page costs every member a seek and a short listing. */
   listPageBuckets: 100,
   /** Concurrent listings for that page. A member runs its scans one after another. */
@@ -147,6 +152,11 @@ export const limits = {
   /** Bytes of large writes in flight, and waiting. The first saturates a disk and network of 1 GB/s. */
   largeWriteBytes: 16 * MiB,
   largeWriteBytesWaiting: 128 * MiB,
+  /**
+   * Bytes of large rows that were read and are still held: by requests that wait for other replicas, by key queues
+   * that wait for the disk, and by hint replays. Further rows are read again later.
+   */
+  heldRowBytes: { requests: 32 * MiB, keyQueues: 32 * MiB, hints: 16 * MiB },
   /** Bytes of values held by requests in flight. */
   requestBytesInFlight: 256 * MiB,
   /** Bytes of large answers not yet taken by their clients: slow readers must not fill the memory. */
@@ -300,8 +310,9 @@ export const limits = {
    * one.
    */
   storageLookupRows: 512,
-  /** Approximate bytes per lookup. */
+  /** Bytes per lookup: if its rows are like recent ones, and if all are like the largest that the node has seen. */
   storageLookupBytes: 16 * MiB,
+  storageLookupMostBytes: 32 * MiB,
   storageLookups: 2,
   /** Scan pages in flight, queued, and the size of one page, which is verified in one event-loop turn. */
   storageScans: 1,

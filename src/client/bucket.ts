@@ -19,7 +19,7 @@ import { CodecError, RotundaError, SiblingsError, type Version } from './errors.
 import type { Draft, KeyQueue } from './key-queue.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
-import { type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
+import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'
@@ -140,6 +140,8 @@ function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } 
 
 export class Bucket<Value> {
   readonly #caller: Caller
+  /** The size of all values read so far. `entries` sizes its batches by it. */
+  #bytesRead = 0
   readonly #name: Key
   readonly #codec: Codec
   readonly #merge: Merge<Value> | undefined
@@ -310,7 +312,7 @@ export class Bucket<Value> {
 
   /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
   entries(options: EntriesOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    return entriesOf(this.#caller, this, options)
+    return entriesOf(this.#caller, this, options, () => this.#bytesRead)
   }
 
   /**
@@ -403,6 +405,7 @@ export class Bucket<Value> {
   }
 
   async #versions(key: Key, reply: Reply, deadline: Deadline): Promise<Versions<Value>> {
+    this.#bytesRead += creditFor(reply)
     const versions = await Promise.all(
       versionsOf(reply).map((version) => this.#decoded(key, version, deadline)),
     )

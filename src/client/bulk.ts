@@ -30,6 +30,8 @@ const AT_ONCE = 100
 const FIRST_BATCH = 8
 /** Batches double while they take less than this share of the time limit, and else halve: large values must not time each other out. */
 const QUICK_SHARE = 0.1
+/** The values that a batch may read, judging by the batch before it. */
+const BATCH_BYTES = 16 * 1024 * 1024
 
 /** The results of each batch. After a failure no further batch begins, and no call is under way when it rejects. */
 async function* inBatches<Item, Result>(
@@ -37,16 +39,19 @@ async function* inBatches<Item, Result>(
   options: CallOptions,
   items: Many<Item>,
   work: (item: Item) => Promise<Result>,
+  bytesRead = () => 0,
 ): AsyncGenerator<Result[]> {
   const batch: Item[] = []
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
   let size = Math.min(FIRST_BATCH, maxSize)
   const run = async (): Promise<Result[]> => {
     const deadline = caller.deadline(options)
+    const bytesBefore = bytesRead()
     const calls = batch.splice(0).map(work)
     await Promise.allSettled(calls)
     const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
     size = wasQuick ? Math.min(2 * size, maxSize) : Math.ceil(size / 2)
+    size = Math.min(size, Math.ceil((BATCH_BYTES * calls.length) / (bytesRead() - bytesBefore)))
     return Promise.all(calls)
   }
   for await (const item of items) if (batch.push(item) === size) yield run()
@@ -71,9 +76,10 @@ export async function* entriesOf<Value>(
   caller: Caller,
   bucket: Bucket<Value>,
   options: EntriesOptions,
+  bytesRead: () => number,
 ): AsyncGenerator<[key: string, value: Value], void, undefined> {
   const get = async (key: string) => [key, await bucket.get(key, options)] as const
-  for await (const reads of inBatches(caller, options, bucket.keys(options), get))
+  for await (const reads of inBatches(caller, options, bucket.keys(options), get, bytesRead))
     for (const [key, read] of reads) if (read.found) yield [key, read.value]
 }
 

@@ -239,3 +239,24 @@ test('a clear stops when its connection is closed', async (t) => {
   await until(() => server.acts.length === 2)
   t.is((await all(bucket.keys())).length, 1)
 })
+
+test('entries reads large values a few at a time', async (t) => {
+  const { server } = await opened(t)
+  let [reads, most] = [0, 0]
+  const codec = {
+    contentType: 'application/octet-stream',
+    encode: (value: Uint8Array) => value,
+    decode: (bytes: Uint8Array) => {
+      most = Math.max(most, ++reads)
+      return bytes
+    },
+  }
+  const db = new Client(nodePlatform, new LocalTargets(server.api.perform), { timeoutMs: 60_000 })
+  const bucket = db.bucket('b', { codec })
+  const value = new Uint8Array(1024 * 1024)
+  await bucket.setMany(pairs(60).map(([key]) => [key, value] as const))
+  reads = most = 0
+  for await (const _ of bucket.entries()) reads--
+  t.is(reads, 0)
+  t.true(most >= 8 && most <= 16, `${most} values at a time`)
+})

@@ -168,6 +168,15 @@ function scanTests({ opened }: Declare): void {
     t.deepEqual(await scan({ ...ALL, maxBytes: 18 }), { keys: ['a', 'b', 'c'], done: true })
   })
 
+  opened('a scan gives a large row among many small ones whole', async (t, { batch, rows }) => {
+    const values = Array.from({ length: 600 }, (_, i) => (i === 300 ? 'large'.repeat(20_000) : `${i}`))
+    await batch(values.map((value, i) => put(`key-${1000 + i}`, value)))
+    t.deepEqual(
+      (await rows(ALL)).rows.map(({ value }) => text(value)),
+      values,
+    )
+  })
+
   opened('pages put together are the whole', async (t, { batch, rows }) => {
     const names = Array.from({ length: 3000 }, (_, i) => `key-${(i * 7919) % 3000}`)
     await batch(names.map((key) => put(key, key.repeat(3))))

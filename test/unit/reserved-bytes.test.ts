@@ -39,6 +39,78 @@ function freeSpaceFor(world: World, values: number): void {
   world.timeline.advance(limits.storageMeasureMs)
 }
 
+const MiB = 1024 * 1024
+
+/** A world that was started again over these rows, of which it knows nothing yet. */
+function restartedWith(sizes: readonly number[]): World {
+  const before = new World()
+  before.open()
+  for (const [key, bytes] of sizes.entries()) before.put(`${key}`, 'v'.repeat(bytes))
+  before.timeline.run()
+  before.close()
+  const world = new World(before.disk)
+  world.open()
+  world.timeline.run()
+  return world
+}
+
+function lookups(world: World): number[] {
+  return world.engine.calls.filter((call) => call.startsWith('getMany')).map((call) => Number(call.slice(8)))
+}
+
+test('lookups stay small after a large row, however many small rows follow', (t) => {
+  const world = restartedWith([MiB - 1_000])
+  world.readNow('0')
+  for (let key = 0; key < 100; key++) world.readNow(`absent ${key}`)
+  world.engine.calls.length = 0
+  for (let key = 0; key < 80; key++) world.read(`row ${key}`)
+  world.timeline.run()
+  t.deepEqual(lookups(world), [32, 32, 16])
+
+  world.engine.calls.length = 0
+  let answers = 0
+  for (let key = 0; key < 80; key++) world.guard.readRecord('fallback', rowKeyOf(`${key}`), () => answers++)
+  world.timeline.run()
+  t.deepEqual([answers, lookups(world)], [80, [32, 32, 16]])
+
+  t.is(world.guard.rowsAtOnce, 64)
+  world.guard.largest.saw(8 * MiB)
+  t.is(world.guard.rowsAtOnce, 8)
+})
+
+test('while the disk waits, key queues hold only so many bytes of the rows that they replace', (t) => {
+  const world = restartedWith(Array.from({ length: 48 }, () => MiB - 1_000))
+  let committed = 0
+  const replica = replicaUpon(world, (effect) => {
+    if (effect.kind === 'committed' && effect.fault === undefined) committed++
+  })
+  for (let key = 0; key < 48; key++)
+    replica.submit(rowKeyOf(`${key}`), { ...MERGE, object: objectOf('x', { value: VALUE }) })
+  for (let turn = 0; turn < 2; turn++) {
+    world.timeline.run()
+    replica.flush()
+    world.timeline.run()
+    t.is(committed, turn === 0 ? 32 : 48)
+  }
+  t.true(replica.isIdle)
+})
+
+test('writes that wait for their row count against the bytes of the commit queue', (t) => {
+  const world = World.opened()
+  world.disk.freeBytes = 2 ** 40
+  world.timeline.advance(limits.storageMeasureMs)
+  const replica = replicaUpon(world)
+  const object = new Uint8Array(MiB)
+  let taken = 0
+  for (; taken < 1_000 && replica.refusal(() => false) === undefined; taken++)
+    replica.submit(rowKeyOf('hot'), { ...MERGE, object })
+  t.is(taken, limits.storageQueueBytes / MiB)
+  t.is(
+    replica.refusal(() => false),
+    'overloaded',
+  )
+})
+
 test('many writes of one turn are admitted only as far as there is free space, rows and hints alike', (t) => {
   const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES })
   world.open()

@@ -30,6 +30,8 @@ const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER
 /** The size of a scan's first query. Later ones follow the average row size. */
 const FIRST_ROWS = 8
 const GROWTH = 8
+/** The most that one query of a scan returns, also where large rows follow small ones. */
+const PIECE_BYTES = 16 * 1024 * 1024
 
 interface Sessions {
   /** Absent when open read-only. */
@@ -165,20 +167,22 @@ export class MysqlEngine implements Engine, Space {
     }
   }
 
-  /** Reads one snapshot in several queries, because rows may be large. */
+  /** Reads one snapshot in several queries, because rows may be large. A row that is too large for its piece is read alone. */
   async #collect(scanner: MysqlSession, { from, to, maxRows, maxBytes }: ScanRange): Promise<ScanResult> {
     const rows: ScanRow[] = []
     const end = to === undefined ? '' : 'AND k < ?'
     const sql = (isFirst: boolean) =>
-      `SELECT k, v FROM ${this.#table} WHERE k ${isFirst ? '>=' : '>'} ? ${end} ORDER BY k LIMIT ?`
+      `SELECT k, IF(LENGTH(v) <= ?, v, NULL) FROM ${this.#table} WHERE k ${isFirst ? '>=' : '>'} ? ${end} ORDER BY k LIMIT ?`
     let [bytesSoFar, wanted, after] = [0, Math.min(FIRST_ROWS, maxRows + 1), from]
     await scanner.query('START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY')
     try {
       for (;;) {
         const bounds = [after, ...(to === undefined ? [] : [to])].map(bytes)
-        const piece = rowsOf(await scanner.execute(sql(rows.length === 0), [...bounds, String(wanted)]))
-        for (const { key, value } of piece) {
+        const parameters = [String(Math.floor(PIECE_BYTES / wanted)), ...bounds, String(wanted)]
+        const piece = rowsOf(await scanner.execute(sql(rows.length === 0), parameters))
+        for (const { key, value: inPiece } of piece) {
           if (rows.length === maxRows || bytesSoFar >= maxBytes) return { rows, done: false }
+          const value = inPiece ?? (await this.#lookUp(scanner, [key]))[0]!
           rows.push({ key: owned(key), value: owned(value) })
           bytesSoFar += key.length + value.length
         }

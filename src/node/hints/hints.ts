@@ -287,8 +287,10 @@ export class Hints {
         })
         return
       }
-      for (const { target, rowKey, holdsRow, bytes } of entries(page))
+      for (const { target, rowKey, holdsRow, bytes } of entries(page)) {
         this.count.add(target, rowKey, holdsRow, bytes, 1)
+        this.#deps.guard.largest.saw(bytes)
+      }
       if (page.next !== undefined) this.#load(page.next, generation)
       else this.#loaded()
     })

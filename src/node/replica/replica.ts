@@ -5,6 +5,7 @@
 
 import { empty } from '../../fifo.js'
 import { mergeObjects, mergeObjectsBound, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
@@ -15,10 +16,12 @@ import {
   type KeyCommit,
   type KeyEffect,
   type KeyOperation,
+  type KeyQueue,
   KeyQueues,
 } from '../../protocol/replica/key-queues.js'
 import { GcWatchList } from '../../protocol/tombstone-gc/watch-list.js'
 import { ExpiryIndex } from '../expiry/expiry-index.js'
+import { HeldRows } from '../held-rows.js'
 import { Hints } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
@@ -78,6 +81,8 @@ export class Replica {
   readonly #listener: ReplicaListener
   readonly #cached: (rowKey: Uint8Array) => Uint8Array | undefined
   readonly #effects: KeyEffect[] = []
+  /** Large rows that key queues have read, until the commit that replaces them. */
+  readonly #heldRows = new HeldRows<KeyQueue>(limits.heldRowBytes.keyQueues)
   #draining = false
   #isRetired = false
   #hasRows: boolean
@@ -153,9 +158,10 @@ export class Replica {
     else this.#guard.read([rowKey], ([row]) => done(localRow(row)))
   }
 
+  /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
   readMany(rowKeys: readonly Uint8Array[], done: (rows: readonly LocalRow[]) => void): void {
     if (rowKeys.length === 0) done([])
-    else this.#guard.read(rowKeys, (rows) => done(rows.map(localRow)))
+    else this.#guard.read(rowKeys.slice(0, this.#guard.rowsAtOnce), (rows) => done(rows.map(localRow)))
   }
 
   /** Refuses all further writes, because this node is leaving and could not pass them on. */
@@ -238,6 +244,7 @@ export class Replica {
     for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)
     if (fault === undefined) this.onCommitted(commits)
     for (const commit of commits) this.#queues.committed(commit, reason, this.#effects)
+    for (const { queue } of commits) this.#heldRows.release(queue)
     this.#drain()
   }
 
@@ -271,9 +278,13 @@ export class Replica {
       })
   }
 
-  #readRow({ rowKey, queue }: KeyEffect & { kind: 'read-row' }): void {
+  #readRow(effect: KeyEffect & { kind: 'read-row' }): void {
+    const { rowKey, queue } = effect
     this.#guard.read([rowKey], ([row]) => {
+      const bytes = typeof row === 'object' ? row.length : 0
+      if (!this.#heldRows.take(queue, bytes, () => this.#readRow(effect))) return
       this.#queues.rowRead(queue, row, this.#effects)
+      if (!queue.dirty) this.#heldRows.release(queue)
       this.#drain()
     })
   }
@@ -325,19 +336,20 @@ interface ReadEachDeps {
  */
 export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
   const { guard, replica } = deps
-  let [read, bytes] = [0, 0]
+  let read = 0
   const next = (count: number): void => {
     const first = read
+    let largest = 1
     replica.readMany(rowKeys.slice(first, first + count), (rows) => {
       const goesOn = guard.slices.run(visitor.kind, () =>
         rows.every((row, index) => {
           read++
-          bytes += row.object?.length ?? 0
+          largest = Math.max(largest, row.object?.length ?? 0)
           return visitor.each(row, first + index) !== false
         }),
       )
       if (!goesOn || read === rowKeys.length) guard.slices.run(visitor.kind, visitor.done)
-      else next(Math.min(MAX_ROWS, Math.max(1, Math.floor((BYTES_AT_ONCE * read) / Math.max(1, bytes)))))
+      else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(BYTES_AT_ONCE / largest))))
     })
   }
   next(FIRST_ROWS)

@@ -7,6 +7,7 @@ import { empty } from '../../fifo.js'
 import { limits } from '../../limits.js'
 import type { Effect, Input, StateMachine } from '../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
+import { HeldRows } from '../held-rows.js'
 
 export type Perform = (effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>) => void
 
@@ -22,6 +23,11 @@ interface Entry {
 const LATE: Input = { kind: 'late' }
 
 export class Conversations {
+  /** Large rows that conversations have read, until their callback runs. Hint replays must not hold up requests. */
+  readonly #heldRows = {
+    requests: new HeldRows<number>(limits.heldRowBytes.requests),
+    hints: new HeldRows<number>(limits.heldRowBytes.hints),
+  }
   readonly #entries: ConversationTable<Entry>
   readonly #perform: Perform
   readonly #effects: Effect[] = []
@@ -67,6 +73,11 @@ export class Conversations {
 
   nextId(): number {
     return this.#entries.nextId()
+  }
+
+  /** True if the conversation may be given a row of this size now. Otherwise `readAgain` is called when it may. */
+  mayHold(id: number, kind: 'requests' | 'hints', bytes: number, readAgain: () => void): boolean {
+    return this.#entries.get(id)?.answered !== false || this.#heldRows[kind].take(id, bytes, readAgain)
   }
 
   begin(machine: StateMachine, nowMs: number, done: (outcome: unknown) => void): void {
@@ -179,6 +190,7 @@ export class Conversations {
     entry.answeredBytes = entry.machine.heldBytes ?? 0
     this.#answeredBytes += entry.answeredBytes
     entry.done(outcome)
+    this.#releaseRows(id)
     // Close early to bound memory. Later repair makes up for the read repairs and spare hints that are skipped.
     if (this.#answered > limits.requestsAnswered || this.#answeredBytes > limits.answeredBytes)
       this.#close(id)
@@ -191,6 +203,12 @@ export class Conversations {
       this.#answeredBytes -= entry.answeredBytes
     }
     this.#entries.delete(id)
+    this.#releaseRows(id)
+  }
+
+  #releaseRows(id: number): void {
+    this.#heldRows.requests.release(id)
+    this.#heldRows.hints.release(id)
   }
 }
 

@@ -23,6 +23,7 @@ import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
+  type KeyPage,
   type ListKeys,
   type Message,
   type RangeRead,
@@ -32,8 +33,8 @@ import {
   type ReplicaWrite,
 } from '../../wire/messages.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
-import type { LocalRow, Replica } from '../replica/replica.js'
-import type { ScanPage, StorageGuard } from '../storage/index.js'
+import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
+import type { IndexPage, ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
 import type { Outbox } from './outbox.js'
 
@@ -246,34 +247,31 @@ export class ReplicaHandler {
       { bucket, prefix, ...start, maxRows: Math.max(1, Math.min(limit, PAGE_ROWS * 2)) },
       (page) => {
         if (page.failed) this.#refuseList(from, id, ReplicaStatus.unavailable, NOTHING)
-        else this.#listed(from, id, bucket, page.keys, page.next === undefined, page.damaged)
+        else this.#listed(from, id, bucket, page)
       },
     )
   }
 
-  #listed(
-    from: string,
-    id: number,
-    bucket: Uint8Array,
-    keys: readonly Uint8Array[],
-    done: boolean,
-    damaged: boolean,
-  ): void {
-    const rowKeys = keys.map((key) => makeRowKey(bucket, key))
-    this.#deps.replica.readMany(rowKeys, (rows) => {
-      const wallMs = this.#deps.clock.wallMs()
-      const newest = propertiesOf(this.#deps.membership, bucket)?.newest === true
-      const entries = keys.map((key, i) => ({ key, ...summary(rows[i]!, wallMs, newest) }))
-      const incomplete = this.#deps.membership.own.incomplete || damaged
-      this.#deps.reply(from, {
-        type: 'keyPage',
-        id,
-        status: ReplicaStatus.ok,
-        incomplete,
-        state: NOTHING,
-        keys: entries,
-        done,
-      })
+  /** Keeps no rows. A page of large values ends early, so that it is answered in time. */
+  #listed(from: string, id: number, bucket: Uint8Array, page: IndexPage): void {
+    const { clock, membership, reply } = this.#deps
+    const rowKeys = page.keys.map((key) => makeRowKey(bucket, key))
+    const newest = propertiesOf(membership, bucket)?.newest === true
+    const [wallMs, untilMs] = [clock.wallMs(), clock.monotonicMs() + limits.listPageMs]
+    const keys: KeyPage['keys'][number][] = []
+    let bytes = 0
+    readEach(this.#deps, rowKeys, {
+      kind: 'scan',
+      each: (row, index) => {
+        keys.push({ key: page.keys[index]!, ...summary(row, wallMs, newest) })
+        bytes += row.object?.length ?? 0
+        return bytes < limits.listPageBytes || clock.monotonicMs() < untilMs
+      },
+      done: () => {
+        const incomplete = membership.own.incomplete || page.damaged
+        const done = page.next === undefined && keys.length === rowKeys.length
+        reply(from, { type: 'keyPage', id, status: ReplicaStatus.ok, incomplete, state: NOTHING, keys, done })
+      },
     })
   }
 

@@ -402,8 +402,11 @@ export class RequestPath {
     }
   }
 
-  #read({ conversation, rowKey }: Effect & { kind: 'read' }): void {
+  #read(effect: Effect & { kind: 'read' }): void {
+    const { conversation, rowKey } = effect
     this.replica.read(rowKey, ({ object, known, incomplete }) => {
+      const bytes = object?.length ?? 0
+      if (!this.conversations.mayHold(conversation, 'requests', bytes, () => this.#read(effect))) return
       if (incomplete) this.#node.rebuilder.suspect(rowKey)
       this.#route(conversation, {
         kind: 'row',
@@ -459,9 +462,13 @@ export class RequestPath {
     }
   }
 
-  #readHint({ conversation, rowKey, target }: Effect & { kind: 'read-hint' }): void {
-    const tell = (found: 'held' | 'gone' | 'unknown', object: Uint8Array, number: number) =>
-      this.#route(conversation, { kind: 'hint', found, object, number })
+  /** An owner's hint is small but stands for its whole row, so the size of a replay is known only here. */
+  #readHint(effect: Effect & { kind: 'read-hint' }): void {
+    const { conversation, rowKey, target } = effect
+    const tell = (found: 'held' | 'gone' | 'unknown', object: Uint8Array, number: number) => {
+      if (this.conversations.mayHold(conversation, 'hints', object.length, () => this.#readHint(effect)))
+        this.#route(conversation, { kind: 'hint', found, object, number })
+    }
     this.replica.hints.read(rowKey, (record) => {
       if (record === 'unreadable') tell('unknown', NOTHING, 0)
       else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)

@@ -25,7 +25,7 @@ import { holdsData, recordKey, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
-import { DamageLog, ReadQueue, RecordReads } from './read-queue.js'
+import { DamageLog, LargestRow, ReadQueue, RecordReads } from './read-queue.js'
 import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
@@ -63,6 +63,8 @@ export class StorageGuard {
   readonly slices: Slices
   /** Bytes of admitted writes that have not finished yet. See `reserveBytes`. */
   reservedBytes = 0
+  /** Sizes lookups. Tell it of large rows and records that were stored before this start. */
+  readonly largest = new LargestRow()
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
   readonly #turn: TurnQueue
@@ -84,7 +86,7 @@ export class StorageGuard {
 
   constructor(ports: GuardPorts, options: GuardOptions, listener: GuardListener) {
     const { scheduler, sideFile, space, log, random, clock } = ports
-    const stats = this.stats
+    const { stats, largest } = this
     this.#ports = ports
     this.#listener = listener
     const turn = new TurnQueue(scheduler)
@@ -113,9 +115,9 @@ export class StorageGuard {
     this.#cache = cache
     this.#buffer = buffer
     this.#commits = commits
-    this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead, damage })
+    this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead, damage, largest })
     this.#scans = new ScanQueue({ engine, turn, slices, commits, mayRead, mayWrite, damage })
-    this.#records = new RecordReads({ engine, turn, commits, mayRead })
+    this.#records = new RecordReads({ engine, turn, commits, mayRead, largest })
     this.#watermark = new WatermarkWriter({
       sideFile,
       scheduler,
@@ -218,6 +220,12 @@ export class StorageGuard {
   /** Returns one result per key. The reads of a turn share one lookup in the engine. */
   read(rowKeys: readonly Uint8Array[], done: (rows: readonly RowRead[]) => void): void {
     this.#reads.read(rowKeys, done)
+  }
+
+  /** The most keys for one `read`, which holds all its rows in memory. */
+  get rowsAtOnce(): number {
+    const bytes = limits.storageLookups * limits.storageLookupMostBytes
+    return Math.max(1, Math.floor(bytes / this.largest.bulkBytes))
   }
 
   /** Reads one of the node's own records. `why` explains `unreadable`. */
@@ -335,6 +343,8 @@ export class StorageGuard {
     if (gate !== undefined) return gate
     if (holdsRow && this.#commits.stalledMs > 0) return 'stalled'
     if (!this.#commits.hasCapacity) return 'overloaded'
+    // Writes that wait for their row, or behind others of their key, are not queued yet.
+    if (holdsRow && this.reservedBytes >= limits.storageQueueBytes) return 'overloaded'
     // Reserved bytes overlap with queued bytes, hence the maximum. Buffered rows have released their reservation.
     const bytesAhead = Math.max(this.#commits.bytesAhead, this.reservedBytes + this.stats.bufferedBytes)
     return holdsRow && this.#freeSpace.isLow(bytesAhead) ? 'full' : undefined
@@ -375,11 +385,13 @@ export class StorageGuard {
   }
 
   #applyToCache(operation: WriteOperation): void {
+    if (operation.type === 'record' && holdsData(operation)) this.largest.saw(operation.value!.length)
     if (operation.type !== 'row' && operation.type !== 'drop') return
     this.#reads.invalidate(operation.rowKey)
     if (operation.type === 'drop') this.#cache.delete(operation.rowKey)
     else {
       this.#cache.set(operation.rowKey, operation.row)
+      this.largest.saw(operation.row.length)
       this.stats.rowsWritten++
     }
   }

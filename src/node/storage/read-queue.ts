@@ -1,9 +1,9 @@
 /**
  * Point reads of rows and records, and the reporting of damage.
  *
- * The cache misses of a turn go to the engine in one getMany, sized to a few megabytes by recent row sizes. Every row
- * is verified against its key. If a lookup of many keys fails, each is retried alone, so that a damaged block hides
- * only its own rows.
+ * The cache misses of a turn go to the engine in one getMany, sized to a few megabytes by recent row sizes. Large rows
+ * may follow small ones, so it is also sized by the largest row so far. Every row is verified against its key. If a
+ * lookup of many keys fails, each is retried alone, so that a damaged block hides only its own rows.
  *
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
@@ -44,7 +44,22 @@ interface Lookup {
   invalidated: Set<string> | undefined
 }
 
+/** The size of the largest row or record that was read or written since the start. Engines cannot tell a size without reading. */
+export class LargestRow {
+  bytes = 1
+
+  saw(bytes: number): void {
+    if (bytes > this.bytes) this.bytes = bytes
+  }
+
+  /** What to expect in a read of many keys, which may be the first to reach the large rows of an earlier start. */
+  get bulkBytes(): number {
+    return Math.max(this.bytes, limits.valueBytes)
+  }
+}
+
 interface ReadQueueDeps {
+  readonly largest: LargestRow
   readonly engine: OwnedEngine
   readonly turn: Turn
   readonly cache: RowCache
@@ -135,7 +150,14 @@ export class ReadQueue {
     const alone = this.#misses.findIndex((miss) => miss.alone)
     if (alone === 0) return 1
     const fitting = Math.max(1, Math.floor(limits.storageLookupBytes / this.#rowBytes))
-    return Math.min(alone === -1 ? this.#misses.length : alone, limits.storageLookupRows, fitting)
+    const most = Math.min(alone === -1 ? this.#misses.length : alone, limits.storageLookupRows, fitting)
+    const { largest } = this.#deps
+    let bytes = 0
+    for (let count = 0; count < most; count++) {
+      bytes += this.#misses[count]!.asked.rowKeys.length > 1 ? largest.bulkBytes : largest.bytes
+      if (bytes > limits.storageLookupMostBytes) return Math.max(1, count)
+    }
+    return most
   }
 
   #start(misses: readonly Miss[]): void {
@@ -156,7 +178,10 @@ export class ReadQueue {
   }
 
   #found(lookup: Lookup, values: readonly (Uint8Array | undefined)[]): void {
-    for (const value of values) this.#rowBytes += WEIGHT * ((value?.length ?? 0) - this.#rowBytes)
+    for (const value of values) {
+      this.#rowBytes += WEIGHT * ((value?.length ?? 0) - this.#rowBytes)
+      this.#deps.largest.saw(value?.length ?? 0)
+    }
     for (let index = 0; index < lookup.misses.length; index++) {
       this.#check(lookup, lookup.misses[index]!, values[lookup.places[index]!])
     }
@@ -276,6 +301,7 @@ export class DamageLog {
 }
 
 interface RecordReadsDeps {
+  readonly largest: LargestRow
   readonly engine: OwnedEngine
   readonly commits: CommitQueue
   readonly turn: Turn
@@ -290,11 +316,13 @@ interface RecordRequest {
   readonly done: RecordCallback
 }
 
-/** Reads records by their engine key. The reads of a turn share one lookup. */
+/** Reads records by their engine key. The reads of a turn share one lookup, unless records may be large. */
 export class RecordReads {
   readonly #deps: RecordReadsDeps
   #asked: RecordRequest[] = []
   #waiting = 0
+  /** Records that the engine is looking up. */
+  #inFlight = 0
 
   constructor(deps: RecordReadsDeps) {
     this.#deps = deps
@@ -311,10 +339,12 @@ export class RecordReads {
   }
 
   #flush(): void {
-    const asked = this.#asked
-    this.#asked = []
+    const most = Math.max(1, Math.floor(limits.storageLookupMostBytes / this.#deps.largest.bytes))
+    const asked = this.#asked.splice(0, Math.max(0, most - this.#inFlight))
     for (let from = 0; from < asked.length; from += limits.storageLookupRows)
       this.#lookUp(asked.slice(from, from + limits.storageLookupRows))
+    // No lookup was started, so no completion will take the rest.
+    if (this.#inFlight === 0 && this.#asked.length > 0) this.#deps.turn.after(() => this.#flush())
   }
 
   #lookUp(asked: readonly RecordRequest[]): void {
@@ -322,9 +352,12 @@ export class RecordReads {
       for (const one of asked) this.#answer(one, 'unreadable')
       return
     }
+    this.#inFlight += asked.length
     this.#deps.engine.getMany(
       asked.map(({ key }) => key),
       (error, values) => {
+        this.#inFlight -= asked.length
+        if (this.#asked.length > 0) this.#deps.turn.after(() => this.#flush())
         if (error !== undefined) this.#lookupFailed(asked, error)
         else for (let index = 0; index < asked.length; index++) this.#show(asked[index]!, values[index])
       },
@@ -342,6 +375,7 @@ export class RecordReads {
   }
 
   #show(one: RecordRequest, record: Uint8Array | undefined): void {
+    this.#deps.largest.saw(record?.length ?? 0)
     const payload = record === undefined ? undefined : openPayload(one.key, record)
     if (payload === undefined) this.#answer(one, undefined)
     else if (payload === 'damaged') this.#answer(one, 'damaged', 'its checksum is wrong')

@@ -7,6 +7,7 @@
  */
 import type { Failure } from '../../errors.js'
 import { hasConflict, liveCount } from '../../kernel/index.js'
+import { limits } from '../../limits.js'
 import { type KeyPage, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement } from '../effects.js'
 import { type Found, TOO_FEW_TO_READ } from './read.js'
@@ -64,6 +65,8 @@ export class ListMachine {
   readonly #failed = new Set<string>()
   /** Keys that need a quorum read, and whether to list each; undefined until it is read. */
   readonly #reading = new Map<string, boolean | undefined>()
+  /** Those of them whose read has not started. */
+  readonly #unread: Uint8Array[] = []
   #candidates: readonly Seen[] = []
   #gathered = false
   #closed = false
@@ -111,6 +114,7 @@ export class ListMachine {
     const isListed =
       object !== undefined && (this.#task.conflicts ? hasConflict(object) : liveCount(object) > 0)
     this.#reading.set(text(key), isListed)
+    this.#readNext(1, out)
     this.#conclude(out)
   }
 
@@ -137,9 +141,15 @@ export class ListMachine {
     for (const seen of this.#candidates) {
       if (this.#verdict(seen) !== undefined) continue
       this.#reading.set(text(seen.key), undefined)
-      out.push({ kind: 'read-key', conversation: this.id, bucket: this.#task.bucket, key: seen.key })
+      this.#unread.push(seen.key)
     }
+    this.#readNext(limits.listPageReads, out)
     this.#conclude(out)
+  }
+
+  #readNext(count: number, out: ListEffect[]): void {
+    for (const key of this.#unread.splice(0, count))
+      out.push({ kind: 'read-key', conversation: this.id, bucket: this.#task.bucket, key })
   }
 
   /** With members away, every set of owners must still have R among those that answered. */
