@@ -37,8 +37,13 @@ for (const engine of ['rocksdb', 'log', 'lmdb'])
 
       const deleted = keys.filter((_, index) => index % 5 === 0)
       for (const key of deleted) t.is((await node.request('DELETE', `/v1/kv/b/${key}`)).status, 204)
-      await untilWritable(node)
-      t.true((await fillUp(node, 'again')).length > deleted.length / 2)
+      // Compaction may begin before the last delete, and then frees the space in several steps.
+      let again = 0
+      const isRefilled = async () => {
+        again += (await fillUp(node, `again-${again}-`)).length
+        return again > 0.7 * deleted.length
+      }
+      await until('new values have taken the space', isRefilled, 120_000)
       t.true(leastBytes > FLOOR_BYTES / 4, `${leastBytes} bytes were free at the least`)
       t.deepEqual(
         node.lines.filter((line) => line.includes('storage-fenced')),
