@@ -119,7 +119,11 @@ async function listAll(guard: StorageGuard, trees: Trees): Promise<Uint8Array[]>
 
 async function findTombstones({ tombstones }: Replica): Promise<void> {
   for (let nowMs = 0; !tombstones.isComplete; nowMs += limits.tombstoneScanMs) {
-    tombstones.tick(nowMs, () => true)
+    tombstones.tick(
+      nowMs,
+      () => true,
+      () => true,
+    )
     await new Promise((resolve) => setTimeout(resolve, 1))
   }
 }

@@ -78,12 +78,12 @@ class Node {
   }
 
   /** Runs the scan until it is idle, and returns the number of pages read. */
-  search(): number {
+  search(isMine: (rowKey: Uint8Array) => boolean = () => true): number {
     const { timeline, engine } = this.world
     const before = scansOf(engine.calls)
     for (let looks = 0; looks < 100; looks++) {
       timeline.advance(1_000)
-      this.tombstones.tick(timeline.nowMs, () => this.trees.stale === 0)
+      this.tombstones.tick(timeline.nowMs, () => this.trees.stale === 0, isMine)
       timeline.run()
     }
     return scansOf(engine.calls) - before
@@ -196,6 +196,29 @@ test('tombstones that overflow the table are found when the others have gone, al
   const again = new Node(node.stop())
   again.search()
   t.deepEqual([...gone, ...again.known].sort(), [...deleted].sort())
+})
+
+test('after an overflow the keys of other nodes make way for those that this one proposes', (t) => {
+  const node = new Node(new Disk(), undefined, 700)
+  for (const key of KEYS) node.put(key, true)
+  const mine = KEYS.slice(-8)
+  const nameOf = (rowKey: Uint8Array) => Buffer.from(rowKey).toString('latin1').slice(-6)
+  const isMine = (rowKey: Uint8Array) => mine.includes(nameOf(rowKey))
+  const gone: string[] = []
+  for (let rounds = 0; rounds < 10; rounds++) {
+    for (const { rowKey } of node.tombstones.due({ afterMs: 0, pruneAfterMs: 0, maxKeys: 100 }, isMine)) {
+      node.drop(nameOf(rowKey))
+      gone.push(nameOf(rowKey))
+    }
+    node.search(isMine)
+  }
+  t.deepEqual(gone.sort(), mine)
+})
+
+test('many scattered tombstones are found in a few pages after a clean stop', (t) => {
+  const node = new Node(diskWith(...Array.from({ length: 400 }, (_, index) => `k${10_000 + index}`)))
+  t.true(node.search() < 5)
+  t.is(node.known.length, 400)
 })
 
 test('a row that was left while trees are built is still to be looked at when they are ready', (t) => {

@@ -159,8 +159,7 @@ export class TombstoneGc implements Service {
 
   /** The members that expired values wait for. */
   get expiryStoppedBy(): readonly ExpiryStoppedBy[] {
-    if (this.leftOut === undefined) return this.#absent()
-    return this.expiredRows.lagMs > 0 ? this.#expiryStoppedBy : []
+    return this.leftOut === undefined ? this.#absent() : this.#expiryStoppedBy
   }
 
   /** The members without which expired values are removed now; undefined if too many are missing for that. */
@@ -213,7 +212,11 @@ export class TombstoneGc implements Service {
     if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
-    replica.tombstones.tick(nowMs, () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS))
+    replica.tombstones.tick(
+      nowMs,
+      () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS),
+      this.#isMine,
+    )
     if (this.#round !== undefined || this.#readingCandidates) return
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
@@ -228,17 +231,19 @@ export class TombstoneGc implements Service {
     this.#begin()
   }
 
+  /** Keys of a moving partition wait until the move is over. */
+  readonly #isMine = (rowKey: Uint8Array): boolean => {
+    const { ring, self } = this.#deps.membership
+    return ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
+  }
+
   #begin(): void {
     const { replica, membership, guard, afterMs, pruneAfterMs } = this.#deps
     if (guard.state !== 'open' || !membership.confirmed) return
     // A round with a member that hangs would keep expired values waiting until its deadline.
     this.#stoppedBy = this.leftOut ?? this.#absent()
     if (this.#stoppedBy.length > 0) return
-    const { ring, self } = membership
-    // Keys of a moving partition wait until the move is over.
-    const isMine = (rowKey: Uint8Array) =>
-      ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
-    const due = replica.tombstones.due({ afterMs, pruneAfterMs, maxKeys: this.#keysPerRound }, isMine)
+    const due = replica.tombstones.due({ afterMs, pruneAfterMs, maxKeys: this.#keysPerRound }, this.#isMine)
     if (due.length === 0) {
       if (replica.tombstones.isWalking) this.#nextMs = 0
       return
@@ -340,7 +345,7 @@ export class TombstoneGc implements Service {
     this.#expiryStoppedBy = stoppedBy.map(({ member, reason }) => {
       return { member, reason: reason === 'refused' ? 'clock' : reasonOf(reason) }
     })
-    // A clock is to be heard, membership spreads by itself, and a member that is away or back is seen to be.
+    // Other reasons pass by themselves, or must be waited for, like a slow clock.
     const blockers = stoppedBy
       .filter(({ reason }) => reason === 'silent' || reason === 'unavailable')
       .map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))

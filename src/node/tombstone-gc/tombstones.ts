@@ -2,6 +2,9 @@
  * Tracks the candidates for tombstone GC: rows with only tombstones, and rows whose version vector has many actors
  * without a sibling. It learns of them from commits, from the scans that build hash trees, and from a slow scan of the
  * ranges where an earlier run may have left some. A node without such rows spends nothing on GC.
+ *
+ * After a long absence of a member there are more candidates than the table holds. It then gives up those that other
+ * nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
  */
 import { clockActors, isLiveRow, liveCount, rowObject, unusedEntries } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
@@ -13,9 +16,15 @@ import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 const RETRY_MS = 1_000
 /** The most entries that one call of `due` examines. */
 const MAX_VISITS = 4_096
+/** With more ranges left to scan, a page goes on past the gaps between them. A page for each would take minutes. */
+const SCATTERED_RANGES = 256
+/** After an overflow, the share of the table up to which a scan adds the keys of other nodes. */
+const SHARE_OF_OTHERS = 1 / 4
 
 /** Memory per entry, not counting its key. */
 const ENTRY_BYTES = 128
+/** What a row takes on the disk beside its own bytes and its key, which the key index has too. */
+const STORED_BYTES = 32
 
 export class Tombstone {
   /** The row holds a value, so only its version vector is pruned. */
@@ -47,6 +56,8 @@ export interface DueRows {
 export class Tombstones {
   /** Set at every tick. */
   nowMs = 0
+  /** By how much rows without a value have grown on the disk since the start, also beyond the table. It can be negative. */
+  addedBytes = 0
   readonly #guard: StorageGuard
   readonly #unusedEntries: number
   readonly #maxBytes: number
@@ -64,6 +75,10 @@ export class Tombstones {
   /** A live iterator over `#found`: it sees insertions and deletions. */
   #walk: Iterator<Tombstone, undefined> | undefined
   #generation = 0
+  /** The table has overflowed, and not all ranges have been scanned since. */
+  #hasOverflowed = false
+  /** See `SCATTERED_RANGES`. It holds until the pass is over. */
+  #isScattered = false
 
   /** `unusedEntries`: version-vector entries without a sibling that are tolerated. `maxBytes`: the memory limit. */
   constructor(guard: StorageGuard, unseen: UnseenRanges, unusedEntries: number, maxBytes: number) {
@@ -99,10 +114,13 @@ export class Tombstones {
     return this.#unseen.unseen + this.#unseen.deferred === 0
   }
 
-  /** A row was committed; undefined: dropped. */
-  committed(rowKey: Uint8Array, row: Uint8Array | undefined): void {
+  /** A row was committed in place of `before`; undefined: dropped. */
+  committed(rowKey: Uint8Array, row: Uint8Array | undefined, before?: Uint8Array | 'unreadable'): void {
     this.#since?.add(textOf(rowKey))
+    // Without any such row, which is the usual case, neither needs another look.
+    if (this.count > 0 && before !== 'unreadable') this.addedBytes -= bytesWithoutValue(rowKey, before)
     this.#saw(rowKey, row)
+    if (this.count > 0) this.addedBytes += bytesWithoutValue(rowKey, row)
   }
 
   /** Removes a row that a read has shown to be no candidate. */
@@ -132,7 +150,10 @@ export class Tombstones {
       const restMs = tombstone.isLive ? pruneAfterMs : afterMs
       if (this.nowMs - tombstone.sinceMs < restMs) continue
       const { rowKey } = tombstone
-      if (!isMine(rowKey)) continue
+      if (!isMine(rowKey)) {
+        if (this.#hasOverflowed && !this.#hasCapacity(SHARE_OF_OTHERS)) this.#defer(rowKey)
+        continue
+      }
       bytes += rowKey.length
       due.push(tombstone)
       if (due.length >= maxKeys || bytes >= limits.gcKeyBytes) break
@@ -164,11 +185,15 @@ export class Tombstones {
 
   /**
    * Scans the next page if one is due and `isAllowed`. That is never while trees are built, since `observeScan` sees
-   * the rows then.
+   * the rows then. `isMine` is true for the keys that this node proposes.
    */
-  tick(nowMs: number, isAllowed: () => boolean): void {
+  tick(nowMs: number, isAllowed: () => boolean, isMine: (rowKey: Uint8Array) => boolean): void {
     this.nowMs = nowMs
-    const canResumeDeferred = this.#unseen.deferred > 0 && this.#hasCapacity(1 / 2)
+    if (this.isComplete) this.#hasOverflowed = false
+    if (this.#unseen.unseen === 0) this.#isScattered = false
+    // Only after a whole pass, or ranges that are deferred again and again would keep it from the later ones.
+    const canResumeDeferred =
+      this.#unseen.unseen === 0 && this.#unseen.deferred > 0 && this.#hasCapacity(1 / 2)
     if (this.#unseen.unseen === 0 && !canResumeDeferred) return
     if (this.#since !== undefined || nowMs < this.#nextMs) return
     if (this.#guard.state !== 'open' || !isAllowed()) return
@@ -177,10 +202,10 @@ export class Tombstones {
       // Restart the current range too: some of its rows may have been deferred.
       this.#run = undefined
     }
-    this.#scan()
+    this.#scan(isMine)
   }
 
-  #scan(): void {
+  #scan(isMine: (rowKey: Uint8Array) => boolean): void {
     const generation = this.#generation
     const run = this.#nextRun()
     this.#since = new Set()
@@ -194,7 +219,8 @@ export class Tombstones {
       if (failed || this.#guard.state !== 'open') return
       this.#guard.slices.run('reaping', () => {
         for (const { rowKey, row } of rows) {
-          if (row !== 'unreadable' && !since.has(textOf(rowKey))) this.#saw(rowKey, row)
+          if (row === 'unreadable' || since.has(textOf(rowKey))) continue
+          this.#saw(rowKey, row, this.#hasOverflowed && !isMine(rowKey) ? SHARE_OF_OTHERS : 1)
         }
       })
       const end = next === undefined ? run.end : rangeOf(next)
@@ -208,20 +234,30 @@ export class Tombstones {
     const run = this.#run
     if (run !== undefined && this.#unseen.has(run.first)) return run
     const next = this.#unseen.firstRun()!
-    return { ...next, cursor: startOfRange(next.first)! }
+    this.#isScattered ||= this.#unseen.unseen > SCATTERED_RANGES
+    const end = this.#isScattered ? this.#unseen.end : next.end
+    return { first: next.first, end, cursor: startOfRange(next.first)! }
   }
 
-  #saw(rowKey: Uint8Array, row: Uint8Array | undefined): void {
+  /** A candidate is listed if the table is below `share` of its limits. */
+  #saw(rowKey: Uint8Array, row: Uint8Array | undefined, share = 1): void {
     const isLive = row !== undefined && isLiveRow(row)
     if (row === undefined || (isLive && !this.#needsPruning(row))) {
       if (this.#found.size > 0) this.#forget(textOf(rowKey))
-    } else if (this.#hasCapacity(1)) {
+    } else if (this.#hasCapacity(share)) {
       const text = textOf(rowKey)
       this.#forget(text)
       if (isLive) this.#live++
       this.#bytes += ENTRY_BYTES + text.length
       this.#found.set(text, new Tombstone(text, isLive, this.nowMs))
-    } else this.#unseen.defer(rowKey)
+    } else this.#defer(rowKey)
+  }
+
+  /** Leaves a candidate to a later scan. */
+  #defer(rowKey: Uint8Array): void {
+    this.#forget(textOf(rowKey))
+    this.#unseen.defer(rowKey)
+    this.#hasOverflowed = true
   }
 
   /** Called for every committed row. One byte nearly always decides it. */
@@ -238,6 +274,10 @@ export class Tombstones {
   #hasCapacity(share: number): boolean {
     return this.#found.size < limits.tombstones * share && this.#bytes < this.#maxBytes * share
   }
+}
+
+function bytesWithoutValue(rowKey: Uint8Array, row: Uint8Array | undefined): number {
+  return row === undefined || isLiveRow(row) ? 0 : row.length + 2 * rowKey.length + STORED_BYTES
 }
 
 function textOf(rowKey: Uint8Array): string {
@@ -290,6 +330,11 @@ export class UnseenRanges {
   /** The number of ranges to scan once the table has capacity. */
   get deferred(): number {
     return this.#counts[DEFERRED]!
+  }
+
+  /** The range after the last unseen one. */
+  get end(): number {
+    return this.#states.lastIndexOf(UNSEEN) + 1
   }
 
   /** True if this range is unseen. */
