@@ -147,6 +147,8 @@ export interface ConditionJson {
   }
   readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
   readonly reapingStillSeconds: number
+  /** Null if the node has met no value with an expiry since it started. */
+  readonly expiry?: ExpiryJson | null
   /** The longest time for which a partition has not been found in sync with another owner. */
   readonly comparedSeconds: number
   /** Ids of members whose links are unencrypted although this node encrypts. */
@@ -220,6 +222,19 @@ export interface LossForecastJson {
   /** Partitions whose other copies are all on members that cannot be reached, and the names of those. */
   readonly atRisk: number
   readonly atRiskOn: readonly string[]
+}
+
+/** What expiry leaves on a node's disk. */
+export interface ExpiryJson {
+  /** Keys whose values expired more than four minutes ago and are still there, and their estimated size. */
+  readonly keys: number
+  readonly bytes: number
+  /** The members that they wait for. `clock`: they have not expired by its clock. */
+  readonly waitsFor: readonly { readonly name: string; readonly reason: GcBlocker['reason'] | 'clock' }[]
+  /** The members without which values are removed. The keys of those values wait for them. */
+  readonly leftOut: readonly Pick<GcBlocker, 'name' | 'reason'>[]
+  /** Of those values, keys without a value and hints together, over the last ten minutes. 0 if nothing waits. */
+  readonly growthBytesPerHour: number
 }
 
 /** Requests for keys since the node started. */

@@ -170,6 +170,20 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'tombstone GC waits for a member: deleted keys take room'
+      - alert: RotundaExpiryWaits
+        expr: rotunda_expiry_stopped_by > 0 or rotunda_expiry_waiting_keys > 1000
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'expired values stay on the disk of {{ $labels.instance }}'
+      - alert: RotundaExpiryFillsDisk
+        expr: >-
+          (max by (instance) (rotunda_storage_free_bytes) - 128 * 1024 * 1024)
+          / (sum by (instance) (rotunda_expiry_growth_bytes_per_second) > 0) < 12 * 3600
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: 'what waits for removal fills the disk of {{ $labels.instance }} in {{ $value | humanizeDuration }}'
       - alert: RotundaVersionsMixed
         expr: count(count by (version) (rotunda_node_info)) > 1
         for: 6h

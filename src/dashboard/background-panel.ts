@@ -1,4 +1,4 @@
-/** The state of background work: hints, rebalancing, anti-entropy, tombstones and free space. */
+/** The state of background work: hints, rebalancing, anti-entropy, tombstones, expired values and free space. */
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import type { Report } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
@@ -41,12 +41,21 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
       `${tombstones}`,
       tombstones === 0 ? 'No tombstone is left' : 'Tombstone GC removes them once all members have confirmed',
     ),
+    expiryItem(reports),
     item(
       'Disk space',
       least === undefined ? '–' : bytesText(least.bytes),
       least === undefined ? 'Not measured yet' : `Free on the disk of ${least.name}`,
     ),
   )
+}
+
+function expiryItem(reports: readonly Report[]): Node {
+  const bytes = sum(reports, ({ condition }) => condition?.expiry?.bytes ?? 0)
+  const growth = sum(reports, ({ condition }) => condition?.expiry?.growthBytesPerHour ?? 0)
+  if (bytes === 0) return item('Expired values', 'none', 'None is overdue for removal')
+  const growing = growth === 0 ? '' : `, growing by ${bytesText(growth)} an hour`
+  return item('Expired values', bytesText(bytes), `Overdue for removal${growing}`)
 }
 
 function sum(reports: readonly Report[], of: (report: Report) => number): number {

@@ -11,6 +11,7 @@ import {
   refusedNodes,
   secrets,
 } from './configuration.js'
+import { expiry } from './expiry.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
 import { clones, splitCluster } from './identity.js'
 import { lostData } from './losses.js'
@@ -68,6 +69,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   'hinted handoff': [hints],
   'anti-entropy': [antiEntropy],
   'tombstone GC': [tombstoneGc],
+  expiry: [expiry],
 }
 
 export const CHECK_TOPICS = Object.keys(CHECKS)

@@ -96,6 +96,7 @@ export function measurements(
   transferMeasurements(running, out)
   entropyMeasurements(running, out)
   gcMeasurements(running, out)
+  expiryMeasurements(running, out)
   watchMeasurements(running, out)
   healthMeasurements(running, out)
   return out
@@ -142,6 +143,14 @@ function gcMeasurements({ tombstoneGc, requests: { replica } }: RunningNode, out
   out.set('clocks_crowded', replica.tombstones.prunable)
   out.set('clocks_shed_total', pruned)
   out.set('reaping_stopped_by', tombstoneGc.stoppedBy.length)
+}
+
+function expiryMeasurements({ expiryBacklog }: RunningNode, out: Map<Series, number>): void {
+  out.set('expiry_waiting_keys', expiryBacklog.keys)
+  out.set('expiry_waiting_bytes', expiryBacklog.bytes)
+  out.set('expiry_stopped_by', expiryBacklog.stoppedBy.length)
+  out.set('expiry_left_out', expiryBacklog.leftOut.length)
+  out.set('expiry_growth_bytes_per_second', expiryBacklog.growthBytesPerSecond)
 }
 
 function watchMeasurements({ watches, watchReads, publisher }: RunningNode, out: Map<Series, number>): void {

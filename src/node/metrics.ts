@@ -98,6 +98,13 @@ export const METRICS = {
   tombstones: 'Keys of which this node holds nothing but tombstones',
   expired_keys_total: 'Expiry: keys whose expired values were removed in rounds that this node led',
   expiry_lag_seconds: 'Expiry: how long the next expired value has been waiting for its removal',
+  expiry_waiting_keys:
+    'Expiry: keys whose values expired more than four minutes ago and are still on the disk',
+  expiry_waiting_bytes: 'Expiry: the estimated size of those values',
+  expiry_stopped_by: 'Expiry: members that those values wait for',
+  expiry_left_out: 'Expiry: members without which values are removed',
+  expiry_growth_bytes_per_second:
+    'Expiry: growth of waiting values, keys without a value and hints; 0 if nothing waits',
   reaping_rounds_total: 'Tombstone GC: rounds started',
   reaping_rounds_stopped_total: 'Tombstone GC: rounds that could not finish because of another member',
   tombstones_reaped_total: 'Tombstone GC: tombstones removed',

@@ -12,6 +12,7 @@ import { WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
+import { ExpiryBacklog } from './expiry/expiry-backlog.js'
 import { ClientOutcomes } from './health/client-outcomes.js'
 import { ReplicaAnswers } from './health/replica-answers.js'
 import { Restarts } from './health/restarts.js'
@@ -73,6 +74,7 @@ export class RunningNode implements NodeServices {
   readonly transfers: Rebalancer
   readonly antiEntropy: AntiEntropy
   readonly tombstoneGc: TombstoneGc
+  readonly expiryBacklog: ExpiryBacklog
   readonly publisher: Publisher
   readonly watchReads: QuorumReads
   readonly watches: Watches
@@ -283,6 +285,15 @@ export class RunningNode implements NodeServices {
       hasExpiry,
       hasRemovals: () => options.expiryAsksAll !== true && wireInUse() >= WIRE_OF_REMOVALS,
     })
+    const { tombstoneGc } = this
+    this.expiryBacklog = new ExpiryBacklog({
+      clock,
+      guard,
+      replica,
+      governor,
+      tombstoneGc,
+      ...gcTimings(options),
+    })
     const memberProxy = new MemberProxy({
       clock,
       scheduler,
@@ -330,7 +341,8 @@ export class RunningNode implements NodeServices {
       this.transfers,
       // After transfers, because it runs the comparisons that they plan.
       antiEntropy,
-      this.tombstoneGc,
+      tombstoneGc,
+      this.expiryBacklog,
       publisher,
       watchReads,
       watches,

@@ -228,6 +228,19 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   return warnings
 }
 
+function expiryOf({ expiryBacklog, membership }: RunningNode): Condition['expiry'] {
+  if (!expiryBacklog.isUsed) return undefined
+  const { keys, bytes, stoppedBy, leftOut, growthBytesPerSecond } = expiryBacklog
+  const nameOf = (member: string) => factsOf(membership.state, member)?.name ?? member
+  return {
+    keys,
+    bytes,
+    waitsFor: stoppedBy.map(({ member, reason }) => ({ name: nameOf(member), reason })),
+    leftOut: leftOut.map(({ member, reason }) => ({ name: nameOf(member), reason })),
+    growthBytesPerHour: Math.round(growthBytesPerSecond * 3_600),
+  }
+}
+
 interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
@@ -262,6 +275,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       stillSeconds: trends.hintsStillSeconds,
     },
     reapingStillSeconds: trends.gcStillSeconds,
+    expiry: expiryOf(running),
     comparedSeconds: Math.round(running.antiEntropy.syncTimes.oldestAgeSeconds()),
     inTheClear: ports.network.inTheClear?.() ?? [],
     certificateEndsMs: ports.certificate?.endsMs,

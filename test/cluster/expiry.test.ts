@@ -206,20 +206,36 @@ test.serial(
         const { replicas } = await json(`explain/${key}`)
         return replicas.every(({ versions }: { versions: unknown[] }) => versions.length === 0)
       })
+    const { stdout } = await rotunda(['status', '--url', nodes[0]!.url])
+    t.regex(
+      `${stdout}`,
+      /expired values are removed without n3 \(away\), but their keys wait for it: n\d holds \d+ keys/,
+    )
     nodes.push(await start('n3'))
     for (const key of keys) await untilStored(key, 0)
     t.is((await ask('GET', 'kv/away/k0?r=all')).status, 404)
   },
 )
 
-test.serial('removal waits while two members are away, and the lag shows it', async (t) => {
+test.serial('removal waits while two members are away, and the doctor says what waits', async (t) => {
   for (let index = 0; index < 24; index++) await ask('PUT', `kv/two/k${index}?ttl=3600&w=all`, 'v')
   for (const node of nodes.splice(1)) await node.stop()
   aheadMs += 2 * HOUR_MS
   await until('it tells a lag', async () => (await sumOf('expiry_lag_seconds')) > 1)
+  await until('it has counted', async () => (await sumOf('expiry_stopped_by')) === 2)
+  const before = await sumOf('expiry_waiting_bytes')
+  for (let index = 0; index < 24; index++)
+    await ask('PUT', `kv/two/more${index}?ttl=0.001&w=one`, 'x'.repeat(10_000))
+  await until('it has grown', async () => (await sumOf('expiry_waiting_bytes')) > before + 10_000)
+  t.true((await sumOf('expiry_growth_bytes_per_second')) > 0)
+  const { stdout } = await rotunda(['doctor', '--url', nodes[0]!.url])
+  t.regex(
+    `${stdout}`,
+    /expired values wait for n\d \(away\) and n\d \(away\): n1 holds about [\d.]+ KB in \d+ keys/,
+  )
   nodes.push(await start('n2'), await start('n3'))
   for (let index = 0; index < 24; index++) await untilStored(`two/k${index}`, 0)
-  t.is((await ask('GET', 'kv/two/k0')).status, 404)
+  await until('nothing waits', async () => (await sumOf('expiry_waiting_keys')) === 0)
 })
 
 test.serial('expired siblings make room for a put, and live ones stay', async (t) => {

@@ -14,6 +14,7 @@ import {
   links,
   refusedNodes,
 } from '../../src/diagnostics/configuration.js'
+import { expiry } from '../../src/diagnostics/expiry.js'
 import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../src/diagnostics/reachability.js'
 import { diskLines } from '../../src/diagnostics/rebalance.js'
 import {
@@ -154,6 +155,26 @@ test('a rebalance names the disks that hold it up', (t) => {
   t.regex(lines({ stalledSeconds: 12 }), /^the disk of n1 has not finished a write for 12 s/)
   t.regex(lines({ freeBytes: 0 }), /^the disk of n1 is full/)
   t.regex(lines({ state: 'fenced' }), /^the disk of n1 takes no writes/)
+})
+
+test('expired values that wait are told once, with their growth and the time until the fullest disk is full', (t) => {
+  const none = { keys: 0, bytes: 0, waitsFor: [], leftOut: [], growthBytesPerHour: 0 }
+  const n4 = { name: 'n4', reason: 'away' } as const
+  const waiting = { ...none, keys: 500, bytes: GB, waitsFor: [n4], growthBytesPerHour: GB }
+  const small = { ...STORAGE, freeBytes: 9.1 * GB }
+  const found = expiry(
+    survey(well('n1', { expiry: waiting }), well('n2', { expiry: waiting, storage: small })),
+  )
+  t.deepEqual(problems(found), [
+    'expired values wait for n4 (away): n2 holds about 1.00 GB in 500 keys, growing by 1.00 GB an hour; the disk of n2 is full in about 9 h',
+  ])
+  t.is(found[0]?.urgency, 'soon')
+  const partial = { ...none, leftOut: [n4], growthBytesPerHour: 100 * MB }
+  const [without] = expiry(survey(well('n1', { expiry: partial }, { tombstones: 7 })))
+  t.regex(without!.problem, /^expired values are removed without n4 .* 7 keys .* full in about 42 days$/)
+  t.is(without?.urgency, 'later')
+  const overdue = (keys: number) => expiry(survey(well('n1', { expiry: { ...none, keys } }))).length
+  t.deepEqual([overdue(999), overdue(1_000)], [0, 1])
 })
 
 test('the most urgent comes first, whatever was looked at first', (t) => {

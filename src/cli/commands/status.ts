@@ -4,6 +4,7 @@ import type { Invocation } from '../../config.js'
 import { isCoreName } from '../../core-names.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks } from '../../diagnostics/configuration.js'
+import { expiry } from '../../diagnostics/expiry.js'
 import { lostData } from '../../diagnostics/losses.js'
 import { joinNames, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
@@ -88,13 +89,13 @@ async function measureMove(
   return arrivals.arrived
 }
 
-/** What only the members themselves know: disks that hold up a change, lost data and wrong clocks. */
+/** What only the members themselves know: disks that hold up a change, lost data, wrong clocks and expired values that wait. */
 async function warningLines(url: URL, { condition, move, members }: ClusterJson): Promise<string[]> {
   if (condition == null) return []
   const look = await surveyCluster(url, CLOCK_MS)
   if (typeof look === 'string') return []
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
-  const problems = [...lostData(look), ...clocks(look)].map(({ problem }) => problem)
+  const problems = [...lostData(look), ...clocks(look), ...expiry(look)].map(({ problem }) => problem)
   return [...(isChanging ? diskLines(look) : []), ...problems]
 }
 

@@ -236,7 +236,7 @@ export class Replica {
     if (fault === undefined)
       for (const { rowKey, before, row } of commits) {
         this.#trees.committed(rowKey, before, row)
-        this.tombstones.committed(rowKey, row)
+        this.tombstones.committed(rowKey, row, before)
       }
     else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.invalidate(rowKey)
     if (fault === undefined || fault.indeterminate)

@@ -7,6 +7,7 @@ import type {
   ClientsJson,
   ClusterJson,
   ConditionJson,
+  ExpiryJson,
   KeyRequestsJson,
   LossJson,
   MemberJson,
@@ -51,6 +52,26 @@ const HINTS = object({
   limitBytes: COUNT,
   stillSeconds: described(COUNT, 'Since one was replayed, or none was held, or a member came or went.'),
 })
+
+const EXPIRY_BLOCKER = object({
+  name: TEXT,
+  reason: { enum: ['away', 'silent', 'rebuilding', 'restarted', 'unavailable', 'clock'] },
+})
+
+const EXPIRY = {
+  ...object<keyof ExpiryJson>({
+    keys: described(COUNT, 'Keys whose values expired more than four minutes ago and are still on the disk.'),
+    bytes: described(COUNT, 'Their estimated size.'),
+    waitsFor: listOf(EXPIRY_BLOCKER, 'The members that they wait for.'),
+    leftOut: listOf(
+      EXPIRY_BLOCKER,
+      'The members without which values are removed. Their keys wait for them.',
+    ),
+    growthBytesPerHour: described(COUNT, 'Of those values, keys without a value and hints together.'),
+  }),
+  type: ['object', 'null'],
+  description: 'What expiry leaves on its disk. null: it has met no value with an expiry since it started.',
+}
 
 const RESOURCES = {
   ...object({
@@ -111,6 +132,7 @@ const CONDITION = new NamedSchema(
       COUNT,
       'Since tombstone GC removed a tombstone, or there was none, or a member came or went.',
     ),
+    expiry: EXPIRY,
     comparedSeconds: described(
       COUNT,
       'For so long some partition has not been found alike with another owner.',
