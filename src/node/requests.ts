@@ -7,7 +7,7 @@
 import type { RequestKind } from '../cluster-json.js'
 import type { ErrorCode, Failure } from '../errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
-import type { BucketRange, KeyRange } from '../wire/messages.js'
+import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 
 export type { Failure, QuorumChoice }
@@ -33,11 +33,10 @@ export interface Found {
 export interface WriteRequest {
   readonly bucket: Uint8Array
   readonly key: Uint8Array
-  readonly tombstone: boolean
+  /** With `returnObject` the outcome of a touch has an object only if a version was live. */
+  readonly kind: WriteKind
   /** Clock bytes of the verified context; undefined = blind. A delete without one removes what a quorum read sees now. */
   readonly context: Uint8Array | undefined
-  /** A put without a context replaces what a quorum read sees now. */
-  readonly replaces?: boolean | undefined
   /** Empty for a delete. */
   readonly value: Uint8Array
   /** From the kernel's encodeAttributes. */
@@ -46,11 +45,6 @@ export interface WriteRequest {
   readonly wallMs: number
   /** Expiry in wall milliseconds; 0: never. Default: from the bucket's time to live. */
   readonly expiryMs?: number | undefined
-  /**
-   * A touch extends the expiry of live versions to `expiryMs`. With `returnObject` the outcome has an object only if
-   * one was live.
-   */
-  readonly touches?: boolean | undefined
   /** The client's own operation id (1–64 bytes), or undefined. */
   readonly operation: Uint8Array | undefined
   readonly w?: QuorumChoice | undefined

@@ -77,7 +77,8 @@ export type DurableBy = 'self' | 'another' | 'nobody'
  * With `hintFor`, the object is stored as a hint for these owners and not in the local row. An empty object means that
  * the local row is to be replayed.
  */
-export type Effect =
+/** `Outcome`: what the state machine answers with. */
+export type Effect<Outcome = unknown> =
   | { readonly kind: 'send'; readonly conversation: number; readonly to: string; readonly message: Message }
   | { readonly kind: 'read'; readonly conversation: number; readonly rowKey: Uint8Array }
   | {
@@ -129,10 +130,13 @@ export type Effect =
   /** All owners have this object on their disks. */
   | { readonly kind: 'fully-replicated'; readonly conversation: number; readonly object: Uint8Array }
   /** The client's answer. The conversation may go on (repair of stragglers) until `close`. */
-  | { readonly kind: 'done'; readonly conversation: number; readonly outcome: unknown }
+  | { readonly kind: 'done'; readonly conversation: number; readonly outcome: Outcome }
   | { readonly kind: 'close'; readonly conversation: number }
 
-export interface StateMachine {
+/** An effect that the node performs, as opposed to the end of a conversation. */
+export type IoEffect = Exclude<Effect, { kind: 'done' | 'close' }>
+
+export interface StateMachine<Outcome = unknown> {
   readonly id: number
   readonly rowKey: Uint8Array
   /** When `expire` is due, on the node's monotonic clock. */
@@ -141,10 +145,10 @@ export interface StateMachine {
   readonly lateMs?: number
   /** Size of the value that it holds; absent if negligible. */
   readonly heldBytes?: number
-  start(nowMs: number, out: Effect[]): void
-  step(input: Input, nowMs: number, out: Effect[]): void
+  start(nowMs: number, out: Effect<Outcome>[]): void
+  step(input: Input, nowMs: number, out: Effect<Outcome>[]): void
   /** Called at the deadline. It must answer, if it has not, and close. */
-  expire(nowMs: number, out: Effect[]): void
+  expire(nowMs: number, out: Effect<Outcome>[]): void
 }
 
 export type { Failure }

@@ -55,7 +55,7 @@ export const REPLACE_WITH_CONTEXT =
 const NO_BYTES = new Uint8Array(0)
 
 /** What a client has said about a write, parsed and checked. */
-interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs' | 'replaces'> {
+interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs'> {
   readonly value?: Uint8Array | undefined
   readonly attributes?: Uint8Array | undefined
   readonly context?: TokenContent | undefined
@@ -68,7 +68,7 @@ interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'de
 /** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
 export function writeRequest(
   { clock }: ServerState,
-  kind: 'put' | 'delete' | 'touch',
+  kind: WriteRequest['kind'],
   given: WriteArguments,
 ): WriteRequest {
   const wallMs = clock.wallMs()
@@ -76,14 +76,12 @@ export function writeRequest(
   return {
     bucket: given.bucket,
     key: given.key,
-    tombstone: kind === 'delete',
+    kind,
     context: given.context?.payload,
-    replaces: given.replaces ?? false,
     value: given.value ?? NO_BYTES,
     attributes: given.attributes ?? NO_BYTES,
     wallMs,
     expiryMs: expiryOf(wallMs, given.ttlMs, given.expiresAtMs),
-    touches: kind === 'touch',
     operation: given.operation,
     w: given.w,
     sloppy: undefined,

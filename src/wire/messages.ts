@@ -43,71 +43,112 @@ export type * from './scans.js'
 export type * from './tombstone-gc.js'
 export type * from './watch.js'
 
-/** Their numbers on the wire: append, never renumber. */
-const MESSAGE_NUMBERS = {
-  replicaWrite: 1,
-  replicaWritten: 2,
-  replicaRead: 3,
-  replicaRow: 4,
-  forwardRead: 5,
-  forwardReadDone: 6,
-  forwardWrite: 7,
-  forwardWriteDone: 8,
-  rangeRead: 9,
-  rangeRows: 10,
-  listKeys: 11,
-  keyPage: 12,
-  ping: 13,
-  pong: 14,
-  forwardOffer: 15,
-  forwardAccept: 16,
-  hintedWrite: 17,
-  gossipDigest: 20,
-  gossipState: 21,
-  joinRequest: 22,
-  joinAnswer: 23,
-  joinPrepare: 24,
-  joinPrepared: 25,
-  joinAbort: 26,
-  gossipSummary: 27,
-  gossipNews: 28,
-  birth: 29,
-  tokensDigest: 30,
-  tokensKnown: 31,
-  treeRoots: 40,
-  treeRootsFound: 41,
-  treeNodes: 42,
-  treeNodesFound: 43,
-  segmentKeys: 44,
-  segmentKeysFound: 45,
-  segmentRows: 46,
-  segmentRowsFound: 47,
-  gcAsk: 48,
-  gcAnswer: 49,
-  gcAgree: 50,
-  gcDrop: 51,
-  gcDropped: 52,
-  gcFlush: 53,
-  gcFlushed: 54,
-  proxyRequest: 56,
-  proxyAnswer: 57,
-  proxyAck: 58,
-  expiryAsk: 60,
-  tokensProposed: 75,
-  listBuckets: 80,
-  bucketPage: 81,
-  watchSubscribe: 90,
-  watchCancel: 91,
-  watchDropped: 92,
-  watchChanges: 93,
-  watchReplay: 94,
-  watchReplayed: 95,
-  watchScan: 96,
-  watchRows: 97,
-  removalAsk: 100,
-  lossesKnown: 110,
-} as const
-export type MessageType = keyof typeof MESSAGE_NUMBERS
+/** Every message, with its codec and its number on the wire. Append, never renumber. */
+const CODECS: readonly Codec[] = [
+  family(encodeRequest, decodeRequest, {
+    replicaWrite: 1,
+    replicaWritten: 2,
+    replicaRead: 3,
+    replicaRow: 4,
+    forwardRead: 5,
+    forwardReadDone: 6,
+    forwardWrite: 7,
+    forwardWriteDone: 8,
+    ping: 13,
+    pong: 14,
+    forwardOffer: 15,
+    forwardAccept: 16,
+    hintedWrite: 17,
+  }),
+  family(encodeScan, decodeScan, {
+    rangeRead: 9,
+    rangeRows: 10,
+    listKeys: 11,
+    keyPage: 12,
+    listBuckets: 80,
+    bucketPage: 81,
+  }),
+  family(encodeMembership, decodeMembership, {
+    gossipDigest: 20,
+    gossipState: 21,
+    joinRequest: 22,
+    joinAnswer: 23,
+    joinPrepare: 24,
+    joinPrepared: 25,
+    joinAbort: 26,
+    gossipSummary: 27,
+    gossipNews: 28,
+    birth: 29,
+    tokensDigest: 30,
+    tokensKnown: 31,
+    tokensProposed: 75,
+    lossesKnown: 110,
+  }),
+  family(encodeEntropy, decodeEntropy, {
+    treeRoots: 40,
+    treeRootsFound: 41,
+    treeNodes: 42,
+    treeNodesFound: 43,
+    segmentKeys: 44,
+    segmentKeysFound: 45,
+    segmentRows: 46,
+    segmentRowsFound: 47,
+  }),
+  family(encodeGc, decodeGc, {
+    gcAsk: 48,
+    gcAnswer: 49,
+    gcAgree: 50,
+    gcDrop: 51,
+    gcDropped: 52,
+    gcFlush: 53,
+    gcFlushed: 54,
+    expiryAsk: 60,
+    removalAsk: 100,
+  }),
+  family(encodeProxy, decodeProxy, {
+    proxyRequest: 56,
+    proxyAnswer: 57,
+    proxyAck: 58,
+  }),
+  family(encodeWatch, decodeWatch, {
+    watchSubscribe: 90,
+    watchCancel: 91,
+    watchDropped: 92,
+    watchChanges: 93,
+    watchReplay: 94,
+    watchReplayed: 95,
+    watchScan: 96,
+    watchRows: 97,
+  }),
+].flat()
+
+interface Codec {
+  readonly type: MessageType
+  readonly number: number
+  encode(writer: ByteWriter, message: Message): void
+  decode(type: MessageType, id: number, body: ByteReader): Message
+}
+
+/** The compiler demands a number for each message of the family. */
+function family<Family extends Message>(
+  encode: (writer: ByteWriter, message: Family) => void,
+  decode: (type: Family['type'], id: number, body: ByteReader) => Family,
+  numbers: Readonly<Record<NoInfer<Family>['type'], number>>,
+): Codec[] {
+  return Object.entries<number>(numbers).map(([type, number]) => ({
+    type: type as MessageType,
+    number,
+    encode,
+    decode,
+  }))
+}
+
+const BY_TYPE = new Map(CODECS.map((codec) => [codec.type, codec]))
+/** Sparse. */
+const BY_NUMBER: (Codec | undefined)[] = []
+for (const codec of CODECS) BY_NUMBER[codec.number] = codec
+
+export type MessageType = Message['type']
 
 export interface ReplicaWrite {
   readonly type: 'replicaWrite'
@@ -166,6 +207,14 @@ export interface ForwardReadDone {
         readonly fastest: string
       }
 }
+/**
+ * - `put` adds a version in place of those that its context covers.
+ * - `replace` is a put whose context is what its coordinator reads (forwarded from wire version 4 on).
+ * - `delete` adds a tombstone. Without a context it covers what its coordinator reads.
+ * - `touch` raises the expiry of live versions, and adds none (forwarded from wire version 9 on).
+ */
+export type WriteKind = 'put' | 'replace' | 'delete' | 'touch'
+
 export interface ForwardWrite {
   readonly type: 'forwardWrite'
   readonly id: number
@@ -173,18 +222,15 @@ export interface ForwardWrite {
   readonly rowKey: Uint8Array
   /** 0 = the default quorum; 255 = all (from wire version 2 on). */
   readonly w: number
-  readonly tombstone: boolean
+  readonly kind: WriteKind
+  /** It has no context. */
   readonly blind: boolean
-  /** A put without a context that replaces what its coordinator reads (from wire version 4 on). */
-  readonly replaces: boolean
   readonly returnObject: boolean
   /** Only owners count. */
   readonly strict: boolean
   readonly wallMs: number
   /** When the value expires, in wall milliseconds; absent or 0: never (from wire version 9 on). */
   readonly expiryMs?: number
-  /** A touch: it raises expiry times to `expiryMs` and writes no version (from wire version 9 on). */
-  readonly touches?: boolean
   readonly context: Uint8Array
   readonly attributes: Uint8Array
   readonly operation: Uint8Array
@@ -231,7 +277,7 @@ export interface HintedWrite {
   readonly rowKey: Uint8Array
   readonly object: Uint8Array
 }
-export type Message =
+type RequestMessage =
   | ReplicaWrite
   | ReplicaWritten
   | ReplicaRead
@@ -245,6 +291,9 @@ export type Message =
   | ForwardOffer
   | ForwardAccept
   | HintedWrite
+
+export type Message =
+  | RequestMessage
   | GcMessage
   | ProxyMessage
   | ScanMessage
@@ -254,15 +303,16 @@ export type Message =
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {
-  writer.u8(MESSAGE_NUMBERS[message.type])
+  const { number, encode } = BY_TYPE.get(message.type)!
+  writer.u8(number)
   writer.u32(message.id)
   const lengthAt = writer.length
   writer.u32(0)
-  encodeBody(writer, message)
+  encode(writer, message)
   writer.patchU32(lengthAt, writer.length - lengthAt - 4)
 }
 
-function encodeBody(writer: ByteWriter, message: Message): void {
+function encodeRequest(writer: ByteWriter, message: RequestMessage): void {
   switch (message.type) {
     case 'replicaWrite':
       return encodeReplicaWrite(writer, message)
@@ -286,13 +336,6 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       return encodeForwardWrite(writer, message)
     case 'forwardWriteDone':
       return encodeForwardWriteDone(writer, message)
-    case 'rangeRead':
-    case 'rangeRows':
-    case 'listKeys':
-    case 'keyPage':
-    case 'listBuckets':
-    case 'bucketPage':
-      return encodeScan(writer, message)
     case 'ping':
     case 'pong':
     case 'forwardOffer':
@@ -300,53 +343,13 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       return
     case 'hintedWrite':
       return encodeHintedWrite(writer, message)
-    case 'gossipDigest':
-    case 'tokensDigest':
-    case 'tokensProposed':
-    case 'tokensKnown':
-    case 'lossesKnown':
-    case 'gossipState':
-    case 'joinRequest':
-    case 'joinAnswer':
-    case 'joinPrepare':
-    case 'joinPrepared':
-    case 'joinAbort':
-    case 'gossipSummary':
-    case 'gossipNews':
-    case 'birth':
-      return encodeMembership(writer, message)
-    case 'gcAsk':
-    case 'expiryAsk':
-    case 'removalAsk':
-    case 'gcAnswer':
-    case 'gcAgree':
-    case 'gcDrop':
-    case 'gcDropped':
-    case 'gcFlush':
-    case 'gcFlushed':
-      return encodeGc(writer, message)
-    case 'proxyRequest':
-    case 'proxyAnswer':
-    case 'proxyAck':
-      return encodeProxy(writer, message)
-    case 'watchSubscribe':
-    case 'watchCancel':
-    case 'watchDropped':
-    case 'watchChanges':
-    case 'watchReplay':
-    case 'watchReplayed':
-    case 'watchScan':
-    case 'watchRows':
-      return encodeWatch(writer, message)
     default:
-      return encodeEntropy(writer, message)
+      message satisfies never
   }
 }
 
 const NOTHING = Buffer.alloc(0)
-/** Message types by number; sparse. */
-const NAMES: (MessageType | undefined)[] = []
-for (const name of Object.keys(MESSAGE_NUMBERS) as MessageType[]) NAMES[MESSAGE_NUMBERS[name]] = name
+
 /**
  * Decodes a frame and gives each message to `take`. Byte fields are views of the frame. Throws WireError at the first
  * malformed message, and nothing else.
@@ -357,19 +360,15 @@ export function decodeBatch(frame: Uint8Array, take: (message: Message) => void)
     const number = reader.u8()
     const id = reader.u32()
     const end = reader.enter(reader.u32())
-    const message = decodeBody(typeOf(number), id, reader)
+    const codec = BY_NUMBER[number]
+    if (codec === undefined) throw new WireError(`message type ${number} is unknown`)
+    const message = codec.decode(codec.type, id, reader)
     reader.leave(end)
     take(message)
   }
 }
 
-function typeOf(number: number): MessageType {
-  const type = NAMES[number]
-  if (type === undefined) throw new WireError(`message type ${number} is unknown`)
-  return type
-}
-
-function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
+function decodeRequest(type: RequestMessage['type'], id: number, body: ByteReader): RequestMessage {
   switch (type) {
     case 'replicaWrite':
       return {
@@ -402,13 +401,6 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
       return decodeForwardWrite(id, body)
     case 'forwardWriteDone':
       return decodeForwardWriteDone(id, body)
-    case 'rangeRead':
-    case 'rangeRows':
-    case 'listKeys':
-    case 'keyPage':
-    case 'listBuckets':
-    case 'bucketPage':
-      return decodeScan(type, id, body)
     case 'ping':
     case 'pong':
     case 'forwardOffer':
@@ -416,46 +408,6 @@ function decodeBody(type: MessageType, id: number, body: ByteReader): Message {
       return { type, id }
     case 'hintedWrite':
       return decodeHintedWrite(id, body)
-    case 'gossipDigest':
-    case 'tokensDigest':
-    case 'tokensProposed':
-    case 'tokensKnown':
-    case 'lossesKnown':
-    case 'gossipState':
-    case 'joinRequest':
-    case 'joinAnswer':
-    case 'joinPrepare':
-    case 'joinPrepared':
-    case 'joinAbort':
-    case 'gossipSummary':
-    case 'gossipNews':
-    case 'birth':
-      return decodeMembership(type, id, body)
-    case 'gcAsk':
-    case 'expiryAsk':
-    case 'removalAsk':
-    case 'gcAnswer':
-    case 'gcAgree':
-    case 'gcDrop':
-    case 'gcDropped':
-    case 'gcFlush':
-    case 'gcFlushed':
-      return decodeGc(type, id, body)
-    case 'proxyRequest':
-    case 'proxyAnswer':
-    case 'proxyAck':
-      return decodeProxy(type, id, body)
-    case 'watchSubscribe':
-    case 'watchCancel':
-    case 'watchDropped':
-    case 'watchChanges':
-    case 'watchReplay':
-    case 'watchReplayed':
-    case 'watchScan':
-    case 'watchRows':
-      return decodeWatch(type, id, body)
-    default:
-      return decodeEntropy(type, id, body)
   }
 }
 
@@ -548,18 +500,24 @@ function decodeForwardReadDone(id: number, body: ByteReader): ForwardReadDone {
   }
 }
 
+const KIND_FLAGS: Readonly<Record<WriteKind, number>> = { put: 0, delete: 1, replace: 16, touch: 64 }
+
+function kindIn(flags: number, blind: boolean): WriteKind {
+  if ((flags & KIND_FLAGS.touch) !== 0) return 'touch'
+  if ((flags & KIND_FLAGS.delete) !== 0) return 'delete'
+  return blind && (flags & KIND_FLAGS.replace) !== 0 ? 'replace' : 'put'
+}
+
 function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
   const { expiryMs = 0 } = message
   writer.u32(message.leftMs)
   writer.u8(message.w)
   writer.u8(
-    (message.tombstone ? 1 : 0) |
+    KIND_FLAGS[message.kind] |
       (message.blind ? 2 : 0) |
       (message.returnObject ? 4 : 0) |
       (message.strict ? 8 : 0) |
-      (message.replaces ? 16 : 0) |
-      (expiryMs > 0 ? 32 : 0) |
-      (message.touches ? 64 : 0),
+      (expiryMs > 0 ? 32 : 0),
   )
   if (expiryMs > 0) writer.u53(expiryMs)
   writer.u53(message.wallMs)
@@ -577,18 +535,18 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const flags = body.u8()
   if (flags > 127) throw new WireError('an unknown flag is set')
   const expiryMs = (flags & 32) === 0 ? 0 : readExpiryMs(body)
-  const touches = (flags & 64) !== 0
-  if (touches && expiryMs === 0) throw new WireError('a touch names an end')
+  const blind = (flags & 2) !== 0
+  const kind = kindIn(flags, blind)
+  if (kind === 'touch' && expiryMs === 0) throw new WireError('a touch names an end')
   const write: ForwardWrite = {
     type: 'forwardWrite',
     id,
     leftMs,
     w,
-    tombstone: (flags & 1) !== 0,
-    blind: (flags & 2) !== 0,
+    kind,
+    blind,
     returnObject: (flags & 4) !== 0,
     strict: (flags & 8) !== 0,
-    replaces: (flags & 16) !== 0,
     wallMs: body.u53(),
     rowKey: readRowKey(body, body.u16()),
     operation: bounded(body.raw(body.u8()), limits.operationBytes),
@@ -596,7 +554,7 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
     attributes: bounded(body.bytes(), limits.attributesBytes),
     value: bounded(readRest(body), limits.valueBytesCeiling),
   }
-  return expiryMs === 0 ? write : { ...write, expiryMs, touches }
+  return expiryMs === 0 ? write : { ...write, expiryMs }
 }
 
 function encodeForwardWriteDone(writer: ByteWriter, { outcome }: ForwardWriteDone): void {

@@ -347,9 +347,9 @@ export class MemoryDatabase implements Database {
     const rowKey = makeRowKey(request.bucket, request.key)
     const row = this.#row(request.bucket, request.key)
     const before = rowObject(row)
-    const looks = request.tombstone || request.replaces === true
+    const looks = request.kind === 'delete' || request.kind === 'replace'
     const context = request.context ?? (looks && before.length > 0 ? objectClock(before) : NO_ROW)
-    if (request.tombstone && (before.length === 0 || liveCovered(before, context) === 0))
+    if (request.kind === 'delete' && (before.length === 0 || liveCovered(before, context) === 0))
       return this.#nothingToDelete(request, before, context)
     const write = this.#kernelWrite(request)
     const out = Buffer.alloc(applyWriteBound(row, context, write))
@@ -366,7 +366,7 @@ export class MemoryDatabase implements Database {
   #kernelWrite(request: WriteRequest): Write {
     const own = Buffer.from(`memory-${++this.#operations}`)
     return {
-      tombstone: request.tombstone,
+      tombstone: request.kind === 'delete',
       incomplete: false,
       wallMs: request.wallMs,
       operation: request.operation ?? own,

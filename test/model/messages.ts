@@ -84,10 +84,9 @@ export const message = fc.oneof(
   of('forwardWrite', {
     leftMs: u32,
     w: fc.nat(255),
-    tombstone: fc.boolean(),
+    kind: fc.constantFrom('put', 'delete'),
     blind: fc.boolean(),
     returnObject: fc.boolean(),
-    replaces: fc.boolean(),
     strict: fc.boolean(),
     wallMs: fc.maxSafeNat(),
     rowKey,
@@ -96,7 +95,14 @@ export const message = fc.oneof(
     attributes: bytes(50),
     value: bytes(200),
   }).chain((write) =>
-    fc.option(record({ expiryMs: endMs, touches: fc.boolean() })).map((end) => ({ ...write, ...end })),
+    fc
+      .oneof(
+        fc.constant({}),
+        fc.constant({ kind: 'replace', blind: true }),
+        record({ expiryMs: endMs }),
+        record({ expiryMs: endMs, kind: fc.constant('touch') }),
+      )
+      .map((more) => ({ ...write, ...more })),
   ),
   of('forwardWriteDone', { outcome: fc.oneof(failure, written) }),
   of('rangeRead', { ring, maxRows: u32, maxBytes: u32, from: bytes(50) }),

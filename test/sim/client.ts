@@ -189,9 +189,8 @@ export class Client {
     const tombstone = entry.kind === 'delete'
     const fields = {
       key: entry.key,
-      tombstone,
+      kind: entry.kind === 'put' && entry.replacesAll ? ('replace' as const) : entry.kind,
       context: context?.bytes,
-      replaces: entry.kind === 'put' && entry.replacesAll,
       value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, attempt, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,

@@ -52,7 +52,7 @@ export class FinalDeletes {
     }
     const fields = {
       key,
-      tombstone: true,
+      kind: 'delete' as const,
       context: object.clockBytes,
       value: new Uint8Array(0),
       attributes: new Uint8Array(0),

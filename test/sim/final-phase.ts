@@ -153,7 +153,7 @@ export class FinalPhase {
     const begunAtMs = world.timeline.nowMs
     const fields = {
       key,
-      tombstone: false,
+      kind: 'put' as const,
       context: undefined,
       value: valueBytesOf(entry.id, 1, 24),
       attributes: new Uint8Array(0),

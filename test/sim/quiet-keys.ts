@@ -100,9 +100,8 @@ export class QuietKeys implements WriteHistory {
     const fields = {
       bucket: Buffer.from(QUIET),
       key: Buffer.from(key),
-      tombstone,
       context: undefined,
-      replaces: !tombstone && prng.chance(0.5),
+      kind: tombstone ? ('delete' as const) : prng.chance(0.5) ? ('replace' as const) : ('put' as const),
       value: value ?? NOTHING,
       attributes: NOTHING,
       operation: undefined,

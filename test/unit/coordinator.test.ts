@@ -103,7 +103,7 @@ test('read: no peer connected, or the deadline passes', (t) => {
   const slow = reading(2, PLACEMENT, 2)
   begin(slow)
   step(slow, row(undefined))
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   slow.expire(100, out)
   t.like(outcome(out), { code: 'TIMEOUT' })
   t.true(closes(out))
@@ -165,7 +165,7 @@ test('write: unmet as soon as too few are left, indeterminate when the deadline 
   const slow = writing(2)
   begin(slow)
   step(slow, applied(NOTHING, objectOf('x', { value: 'v' }), 'x'))
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   slow.expire(100, out)
   t.like(outcome(out), { code: 'TIMEOUT' })
 })

@@ -9,7 +9,6 @@ const FORWARD = {
   rowKey: KEY,
   w: 0,
   blind: true,
-  replaces: false,
   returnObject: false,
   strict: false,
   context: NOTHING,

@@ -17,7 +17,7 @@ function begun(placement: Partial<Placement> = {}) {
     placement: whole,
     deadlineMs: 1_000,
   })
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   machine.start(0, out)
   const step = (input: Input) => machine.step(input, 1, out)
   const written = (from: string, status: ReplicaStatus = ReplicaStatus.ok) =>

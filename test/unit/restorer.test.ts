@@ -36,7 +36,7 @@ function world() {
     conversations: {
       nextId: () => 1,
       begin: (machine: RestoreRowMachine, _: number, done: (outcome: RowRestored) => void) => {
-        const out: Effect[] = []
+        const out: Effect<never>[] = []
         machine.start(0, out)
         const merged = out.find((effect) => effect.kind === 'merge')
         state.written.push(merged!.object)

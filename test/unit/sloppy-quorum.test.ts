@@ -12,7 +12,7 @@ const PLACEMENT = { ring: { high: 1, low: 2 }, owners: ['a', 'b', 'c'], beyond: 
 const OBJECT = objectOf('x', { value: 'v' })
 
 function run(machine: StateMachine, ...inputs: Input[]): Effect[] {
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   for (const input of inputs) machine.step(input, 0, out)
   return out
 }
@@ -173,7 +173,7 @@ test('write: an owner that dies after the answer is not forgotten', (t) => {
 
 test('write: with every owner away a node that is none mints into what it keeps for them, and counts once', (t) => {
   const machine = writing(1, { self: 'e' })
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   machine.start(0, out)
   t.like(out[0], { kind: 'write', hintFor: ['a', 'b', 'c'] })
   t.deepEqual(sent(run(machine, applied)), ['a:replicaWrite', 'b:replicaWrite', 'c:replicaWrite'])
@@ -251,7 +251,7 @@ test('deliver: whatever goes wrong leaves the hint where it is', (t) => {
   }
   const unreadable = run(delivering(), { kind: 'hint', found: 'unknown', object: NOTHING, number: 0 })
   t.is(outcome(unreadable), 'unreadable')
-  const late: Effect[] = []
+  const late: Effect<never>[] = []
   const slow = delivering()
   run(slow, held)
   slow.expire(100, late)

@@ -8,8 +8,7 @@ export const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
 export const FIELDS: CoordinatedWrite = {
   rowKey: KEY,
   context: undefined,
-  replaces: false,
-  touches: false,
+  kind: 'put',
   w: 2,
   sloppy: true,
   returnObject: false,

@@ -52,7 +52,7 @@ class Node {
         nextId: () => 7,
         begin: (machine, _nowMs, done) => {
           this.machines.push(machine)
-          this.#ends.push(done)
+          this.#ends.push(done as (outcome: unknown) => void)
         },
       },
       trees: this.trees,
@@ -125,7 +125,7 @@ function recovered(
   answers: Readonly<Record<string, ReplicaStatus>>,
 ): unknown {
   const machine = new RecoverRowMachine(7, 'me', ROW_KEY, PLACEMENT, 5_000, asked)
-  const out: Effect[] = []
+  const out: Effect<never>[] = []
   machine.start(0, out)
   machine.step({ kind: 'row', object: undefined } as never, 0, out)
   const to = out.flatMap((effect) => (effect.kind === 'send' ? [effect.to] : []))

@@ -155,8 +155,8 @@ export class Restorer {
       deadlineMs,
     })
     conversations.begin(machine, clock.monotonicMs(), (outcome) => {
-      if ((outcome as RowRestored) === 'written') done('written')
-      else if ((outcome as RowRestored) !== 'moved' || clock.monotonicMs() >= deadlineMs) done('failed')
+      if (outcome === 'written') done('written')
+      else if (outcome !== 'moved' || clock.monotonicMs() >= deadlineMs) done('failed')
       else scheduler.after(RETRY_MS, () => this.#row(row, request, done))
     })
   }

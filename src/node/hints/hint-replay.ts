@@ -99,7 +99,7 @@ export class HintReplay implements Service {
     const machine = new HintReplayMachine(id, hint.rowKey, target, placement, nowMs + REPLAY_TIMEOUT_MS)
     conversations.begin(machine, nowMs, (outcome) => {
       if (outcome === 'replayed') replica.hints.count.replayed++
-      this.#ended(target, hint, outcome as ReplayOutcome)
+      this.#ended(target, hint, typeof outcome === 'string' ? outcome : 'failed')
     })
   }
 

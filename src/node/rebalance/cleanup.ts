@@ -141,7 +141,7 @@ export class Cleanup {
     const machine = new RowTransferMachine(id, self, row, ring.placementOf(rowKey), nowMs + ROW_MS)
     throttle.countCleanedUp(row, ring.holdersOf(rowKey).length)
     conversations.begin(machine, nowMs, (outcome) => {
-      if ((outcome as RowTransferOutcome) !== 'held') {
+      if (outcome !== 'held') {
         this.#failed = true
         this.#closeRow()
         return

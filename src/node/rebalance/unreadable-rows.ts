@@ -104,7 +104,7 @@ export class UnreadableRows {
       const [id, untilMs] = [conversations.nextId(), nowMs + ROW_MS]
       const machine = new RecoverRowMachine(id, membership.self, key, placement, untilMs, 'everybody')
       conversations.begin(machine, nowMs, (outcome) => {
-        if ((outcome as Recovered) === 'nowhere') check.nowhere++
+        if (outcome === 'nowhere') check.nowhere++
         else isCertain = false
         if (--left === 0) done(isCertain)
       })

@@ -9,7 +9,7 @@ import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
-import type { Effect, Input } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
 import { BY_TREES, decodeProgress, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
@@ -41,7 +41,7 @@ interface RebuilderDeps {
   readonly trees: Trees
   /** True if this node can build hash trees and may compare them. */
   mayCompare(): boolean
-  perform(effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>): void
+  perform(effect: IoEffect): void
   completed(): void
 }
 
@@ -200,7 +200,7 @@ export class Rebuilder implements Service {
       )
       conversations.begin(machine, nowMs, (outcome) => {
         this.#recovering--
-        if (outcome === 'later') return
+        if (outcome === 'later' || typeof outcome !== 'string') return
         if (outcome === 'recovered') this.rowsRecovered++
         else this.#invalidateTree(rowKey)
         this.#suspects.delete(name)

@@ -5,15 +5,18 @@
 
 import { empty } from '../../fifo.js'
 import { limits } from '../../limits.js'
-import type { Effect, Input, StateMachine } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import { HeldRows } from '../held-rows.js'
 
-export type Perform = (effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>) => void
+export type Perform = (effect: IoEffect) => void
+
+/** The outcome of a conversation whose state machine has thrown. */
+const BUG = { status: 'error', code: 'INTERNAL' } as const
 
 interface Entry {
   readonly machine: StateMachine
-  readonly done: (outcome: unknown) => void
+  done(outcome: unknown): void
   /** The callback has run. The conversation stays open for stragglers. */
   answered: boolean
   /** Size of the value that it holds for the stragglers. */
@@ -80,11 +83,16 @@ export class Conversations {
     return this.#entries.get(id)?.answered !== false || this.#heldRows[kind].take(id, bytes, readAgain)
   }
 
-  begin(machine: StateMachine, nowMs: number, done: (outcome: unknown) => void): void {
+  begin<Outcome>(
+    machine: StateMachine<Outcome>,
+    nowMs: number,
+    done: (outcome: Outcome | typeof BUG) => void,
+  ): void {
     this.#begun(machine.rowKey)
-    this.#entries.set(machine.id, { machine, done, answered: false, answeredBytes: 0 })
+    const entry: Entry = { machine, done, answered: false, answeredBytes: 0 }
+    this.#entries.set(machine.id, entry)
     try {
-      machine.start(nowMs, this.#effects)
+      entry.machine.start(nowMs, this.#effects)
     } catch (error) {
       this.#failed(machine.id, error)
     }
@@ -160,8 +168,7 @@ export class Conversations {
 
   #failed(id: number, error: unknown): void {
     this.#bug(error)
-    const outcome = { status: 'error', code: 'INTERNAL' }
-    this.#effects.push({ kind: 'done', conversation: id, outcome }, { kind: 'close', conversation: id })
+    this.#effects.push({ kind: 'done', conversation: id, outcome: BUG }, { kind: 'close', conversation: id })
   }
 
   #run(): void {

@@ -10,16 +10,18 @@ import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
+  type ForwardAnswer,
   type ForwardBody,
+  type ForwardedWrite,
   ForwardMachine,
   remoteFailure,
-  type Unreached,
 } from '../../protocol/coordinator/forward.js'
 import { quorum, quorumOf, resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import {
   contextToReplace,
   DeleteMachine,
+  type FirstRead,
   MakeRoomMachine,
   ReplaceMachine,
   TouchMachine,
@@ -173,11 +175,13 @@ export class Coordinator {
   }
 
   write(request: WriteRequest, done: WriteDone): void {
-    const { tombstone, wallMs, touches = false, operation = NOTHING } = request
+    const { wallMs, operation = NOTHING } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
     const newest = set?.newest === true
-    const isPut = !tombstone && !touches
+    const isPut = request.kind === 'put' || request.kind === 'replace'
+    const mayReplace = request.context === undefined && (newest || request.kind === 'replace')
+    const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     if (expiryMs > 0 && !this.#deps.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const answer: WriteDone =
@@ -185,7 +189,8 @@ export class Coordinator {
     this.#write(
       {
         rowKey: makeRowKey(request.bucket, request.key),
-        tombstone,
+        kind,
+        tombstone: kind === 'delete',
         incomplete: false,
         wallMs,
         expiryMs,
@@ -195,8 +200,6 @@ export class Coordinator {
         value: request.value,
         prunable: undefined,
         context: request.context,
-        replaces: (request.replaces === true || (newest && isPut)) && request.context === undefined,
-        touches,
         w: request.w ?? clampQuorum(set?.w, membership.ring.n) ?? 'quorum',
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
@@ -255,7 +258,8 @@ export class Coordinator {
     // Same field order as in `write`, so that V8 gives both one shape.
     const write: CoordinatedWrite = {
       rowKey: message.rowKey,
-      tombstone: message.tombstone,
+      kind: message.kind,
+      tombstone: message.kind === 'delete',
       incomplete: false,
       wallMs: message.wallMs,
       expiryMs: message.expiryMs ?? 0,
@@ -265,8 +269,6 @@ export class Coordinator {
       value: message.value,
       prunable: undefined,
       context: message.blind ? undefined : message.context,
-      replaces: message.replaces && message.blind,
-      touches: message.touches === true,
       w: choiceOf(w) ?? 'quorum',
       sloppy: !message.strict,
       returnObject: message.returnObject,
@@ -326,7 +328,7 @@ export class Coordinator {
       rowKey,
     } as const
     const fallback = sloppy ? () => this.#coordinateRead(order, r, placement, done) : undefined
-    this.#forward(body, placement, '', deadlineMs, done as (outcome: unknown) => void, fallback)
+    this.#forward(body, placement, '', deadlineMs, done, fallback)
   }
 
   #coordinateRead(order: CoordinatedRead, needed: number, placement: Placement, done: ReadDone): void {
@@ -348,9 +350,9 @@ export class Coordinator {
       skipped,
       lateAfterMs: sparing.lateAfterMs,
     })
-    const answered = (outcome: unknown) => {
+    const answered = (outcome: Found | Failure) => {
       if (skipped.length > 0) sparing.took(clock.monotonicMs() - nowMs)
-      done(outcome as Found | Failure)
+      done(outcome)
     }
     conversations.begin(machine, nowMs, answered)
   }
@@ -364,7 +366,7 @@ export class Coordinator {
       this.placement(rowKey),
       deadlineMs,
     )
-    conversations.begin(machine, clock.monotonicMs(), done as (outcome: unknown) => void)
+    conversations.begin(machine, clock.monotonicMs(), (outcome) => done('status' in outcome ? [] : outcome))
   }
 
   placement(rowKey: Uint8Array): Placement {
@@ -454,13 +456,14 @@ export class Coordinator {
   #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
     // An owner may have gone back to an older build before gossip has told so.
     if (write.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
-    if (write.replaces && !this.#understandReplacing(placement.owners)) return this.#replaceRead(write, done)
+    if (write.kind === 'replace' && !this.#understandReplacing(placement.owners))
+      return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)
     const fallback = write.sloppy || isMine ? () => this.#coordinate(write, w, placement, done) : undefined
     const { preferred, deadlineMs } = write
     const context = write.context && this.#contextFor(placement.owners, write.context)
     const body = forwardBody(write, context, this.#forwardedChoice(write.w, placement))
-    this.#forward(body, placement, preferred, deadlineMs, done as (o: unknown) => void, fallback)
+    this.#forward(body, placement, preferred, deadlineMs, done, fallback)
   }
 
   #forwardedChoice(choice: QuorumChoice | undefined, placement: Placement): number {
@@ -493,7 +496,7 @@ export class Coordinator {
     this.read({ rowKey, r: 'quorum', sloppy, deadlineMs, forwarded }, (found) => {
       if (found.status === 'error') return done(found)
       const context = contextToReplace(found.object, write.operation)
-      this.#write({ ...write, context, replaces: false, preferred: found.fastest }, done)
+      this.#write({ ...write, context, kind: 'put', preferred: found.fastest }, done)
     })
   }
 
@@ -529,12 +532,10 @@ export class Coordinator {
     write.prunable = this.#deps.node.prunable.at(write.wallMs)
     const id = conversations.nextId()
     const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
-    const readsFirst = write.tombstone || write.replaces || write.touches || attempt > 0
-    const machine = readsFirst ? this.#readThenWrite(write, plan) : new WriteMachine(write, plan)
+    const machine = this.#machineFor(write, plan, attempt)
     const answer = this.#flushOnAnswer(done)
     conversations.begin(machine, clock.monotonicMs(), (outcome) => {
-      if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS)
-        return answer(outcome as Written | Failure)
+      if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS) return answer(outcome)
       const now = this.placement(write.rowKey)
       this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
     })
@@ -552,19 +553,31 @@ export class Coordinator {
     }
   }
 
-  /** A delete, a touch, or a put that replaces what is there or what has expired. */
-  #readThenWrite(write: CoordinatedWrite, plan: WritePlan): StateMachine {
-    const { rowKey, context, touches } = write
-    const { needed, placement } = plan
+  /** All but a plain put read first. After a refusal for expired siblings it does too, to drop them. */
+  #machineFor(write: CoordinatedWrite, plan: WritePlan, attempt: number): StateMachine<Written | Failure> {
+    switch (write.kind) {
+      case 'put':
+        if (attempt === 0) return new WriteMachine(write, plan)
+        return new MakeRoomMachine(write, plan, this.#firstRead(write, plan, false))
+      case 'replace':
+        return new ReplaceMachine(write, plan, this.#firstRead(write, plan, true))
+      case 'delete':
+        return new DeleteMachine(write, plan, this.#firstRead(write, plan, write.context === undefined))
+      case 'touch':
+        return new TouchMachine(write, plan, this.#firstRead(write, plan, true))
+    }
+  }
+
+  /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
+  #firstRead(
+    { rowKey }: CoordinatedWrite,
+    { needed, placement }: WritePlan,
+    findsContext: boolean,
+  ): FirstRead {
     const majority = quorum(placement.owners.length)
-    const makesRoom = !(touches || write.tombstone || write.replaces)
-    const r = context === undefined && !makesRoom ? majority : Math.min(needed, majority)
-    const readChoice: QuorumChoice = r === majority ? 'quorum' : r
+    const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
-    const read = { r, readChoice, newest }
-    if (makesRoom) return new MakeRoomMachine(write, plan, read)
-    if (touches) return new TouchMachine(write, plan, read)
-    return write.tombstone ? new DeleteMachine(write, plan, read) : new ReplaceMachine(write, plan, read)
+    return { r, readChoice: r === majority ? 'quorum' : r, newest }
   }
 
   get #durableBy(): DurableBy {
@@ -584,12 +597,12 @@ export class Coordinator {
     return { ...write, operation, operationIsClients: true }
   }
 
-  #forward(
-    body: ForwardBody,
+  #forward<Body extends ForwardBody>(
+    body: Body,
     placement: Placement,
     preferred: string,
     deadlineMs: number,
-    done: (outcome: unknown) => void,
+    done: (outcome: ForwardAnswer<Body>) => void,
     fallback: (() => void) | undefined,
   ): void {
     const { conversations, peers, clock } = this.#deps
@@ -607,9 +620,8 @@ export class Coordinator {
     }))
     const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
     conversations.begin(machine, nowMs, (outcome) => {
-      const { status, failure } = outcome as Unreached
-      if (status !== 'unreached') done(outcome)
-      else if (fallback === undefined) done(failure)
+      if (outcome.status !== 'unreached') done(outcome)
+      else if (fallback === undefined) done(outcome.failure)
       else {
         this.#deps.counts.coordinatedAsFallback++
         fallback()
@@ -654,13 +666,12 @@ export function choiceOf(forwarded: number): QuorumChoice | undefined {
   return forwarded === ALL ? 'all' : forwarded
 }
 
-function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardBody {
-  const { rowKey, tombstone, wallMs, expiryMs = 0, operation, attributes, value } = write
-  const { replaces, touches, returnObject } = write
+function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardedWrite {
+  const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, returnObject } = write
   const blind = context === undefined
   return {
     type: 'forwardWrite',
-    tombstone,
+    kind,
     wallMs,
     expiryMs,
     operation,
@@ -669,8 +680,6 @@ function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w
     rowKey,
     w,
     blind,
-    replaces,
-    touches,
     returnObject,
     strict: !write.sloppy,
     context: context ?? NOTHING,

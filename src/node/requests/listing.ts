@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.js'
 import { type ListEffect, ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
-import type { Effect, Input } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ListBuckets, Message } from '../../wire/messages.js'
 import { WIRE_OF_BUCKET_NAMES, WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
@@ -25,7 +25,7 @@ export interface ListingDeps {
   readonly coordinator: Coordinator
   readonly conversations: Pick<Conversations, 'nextId'>
   wireInUse(): number
-  perform(effect: Exclude<Effect, { kind: 'done' } | { kind: 'close' }>): void
+  perform(effect: IoEffect): void
 }
 
 type Done = (outcome: Listed | Failure) => void
@@ -122,7 +122,7 @@ export class Listing implements Service {
   #perform(id: number, effect: ListEffect): void {
     const page = this.#pages.get(id)
     if (page === undefined) return
-    if (effect.kind === 'done') this.#ended(page, effect.outcome as Listed | Failure)
+    if (effect.kind === 'done') this.#ended(page, effect.outcome)
     else if (effect.kind === 'close') this.#pages.delete(id)
     else if (effect.kind === 'read-key') this.#readKey(page.machine, id, effect.key, effect.bucket)
     else this.#deps.perform(effect)

@@ -14,7 +14,7 @@ import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import type { Effect, Input } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -85,8 +85,6 @@ function committed(fault: (KeyEffect & { kind: 'committed' })['fault'], buffered
   if (fault === undefined) return buffered ? BUFFERED : DURABLE
   return { kind: 'committed', fault: fault === 'refused' ? 'unavailable' : fault }
 }
-
-type IoEffect = Exclude<Effect, { kind: 'done' } | { kind: 'close' }>
 
 export class RequestPath {
   readonly admission: Admission

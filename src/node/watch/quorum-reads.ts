@@ -168,7 +168,7 @@ export class QuorumReads implements Service {
         this.#deadlineMs,
       )
       conversations.begin(machine, clock.monotonicMs(), (answers) => {
-        const held = (answers as readonly ReplicaAnswer[]).map((answer) => answer.object)
+        const held = 'status' in answers ? [] : answers.map((answer) => answer.object)
         done({ object: held.filter(isValid).reduce(joined, object), isQuorum })
       })
     })

@@ -21,7 +21,9 @@ export interface RestoreRowTask {
   readonly deadlineMs: number
 }
 
-export class RestoreRowMachine implements StateMachine {
+type Effects = Effect<RowRestored>[]
+
+export class RestoreRowMachine implements StateMachine<RowRestored> {
   readonly id: number
   readonly rowKey: Uint8Array
   readonly deadlineMs: number
@@ -39,7 +41,7 @@ export class RestoreRowMachine implements StateMachine {
     if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, 'quorum')
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     const { id, self, rowKey, object, placement, deadlineMs } = this.#task
     const { ring, owners, holders = owners } = placement
     const leftMs = Math.max(0, Math.ceil(deadlineMs - nowMs))
@@ -50,7 +52,7 @@ export class RestoreRowMachine implements StateMachine {
     }
   }
 
-  step(input: Input, _nowMs: number, out: Effect[]): void {
+  step(input: Input, _nowMs: number, out: Effects): void {
     if (this.#closed) return
     switch (input.kind) {
       case 'answer':
@@ -75,11 +77,11 @@ export class RestoreRowMachine implements StateMachine {
     if (this.#tally.allAnswered) this.#conclude(out)
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     this.#conclude(out)
   }
 
-  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effect[]): void {
+  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effects): void {
     if (status !== ReplicaStatus.stale) {
       this.#count(from, status === ReplicaStatus.ok)
       return
@@ -93,11 +95,11 @@ export class RestoreRowMachine implements StateMachine {
     else this.#tally.fail(node)
   }
 
-  #conclude(out: Effect[]): void {
+  #conclude(out: Effects): void {
     this.#finish(this.#tally.enough ? 'written' : 'failed', out)
   }
 
-  #finish(outcome: RowRestored, out: Effect[]): void {
+  #finish(outcome: RowRestored, out: Effects): void {
     if (this.#closed) return
     this.#closed = true
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })

@@ -19,7 +19,9 @@ export interface ReplicaAnswer {
 
 const NOTHING = new Uint8Array(0)
 
-export class ExplainMachine implements StateMachine {
+type Effects = Effect<readonly ReplicaAnswer[]>[]
+
+export class ExplainMachine implements StateMachine<readonly ReplicaAnswer[]> {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string
@@ -40,7 +42,7 @@ export class ExplainMachine implements StateMachine {
     this.#asked = [...owners, ...beyond.slice(0, owners.length)]
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     this.#startedMs = nowMs
     const leftMs = Math.max(0, Math.ceil(this.deadlineMs - nowMs))
     const message = {
@@ -57,7 +59,7 @@ export class ExplainMachine implements StateMachine {
     }
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     switch (input.kind) {
       case 'row': {
         const answer = input.object !== undefined ? 'ok' : input.known ? 'missing' : 'unknown'
@@ -93,7 +95,7 @@ export class ExplainMachine implements StateMachine {
     if (this.#answers.size === this.#asked.length) this.#finish(out)
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     for (const nodeId of this.#asked) {
       this.#note({ ...SILENT, nodeId, answer: 'timeout', reason: 'it did not answer before the deadline' })
     }
@@ -124,7 +126,7 @@ export class ExplainMachine implements StateMachine {
     return nowMs - this.#startedMs
   }
 
-  #finish(out: Effect[]): void {
+  #finish(out: Effects): void {
     const all = this.#asked.map((node) => this.#answers.get(node)!)
     const outcome = all.filter(({ hint, object }) => !hint || object !== undefined)
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })

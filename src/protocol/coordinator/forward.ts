@@ -21,7 +21,11 @@ import type { Effect, Input, StateMachine } from '../effects.js'
 import type { Found } from './read.js'
 import type { Written } from './write.js'
 
-export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | Omit<ForwardWrite, 'id' | 'leftMs'>
+export type ForwardedWrite = Omit<ForwardWrite, 'id' | 'leftMs'>
+export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | ForwardedWrite
+
+/** An owner's answer to a forwarded read or write. */
+export type ForwardAnswer<Body> = (Body extends ForwardedWrite ? Written : Found) | Failure
 
 /** No owner started the request. */
 export interface Unreached {
@@ -38,11 +42,15 @@ export interface ForwardTarget {
   readonly lateAfterMs: number
 }
 
-export class ForwardMachine implements StateMachine {
+type Effects<Body> = Effect<ForwardAnswer<Body> | Unreached>[]
+
+export class ForwardMachine<Body extends ForwardBody>
+  implements StateMachine<ForwardAnswer<Body> | Unreached>
+{
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
-  readonly #body: ForwardBody
+  readonly #body: Body
   readonly #n: number
   #targets: readonly ForwardTarget[]
   /** Owners whose answer is accepted: one for a write; for a read, all that were asked and have not failed. */
@@ -52,13 +60,7 @@ export class ForwardMachine implements StateMachine {
   #sent = false
   #closed = false
 
-  constructor(
-    id: number,
-    body: ForwardBody,
-    targets: readonly ForwardTarget[],
-    n: number,
-    deadlineMs: number,
-  ) {
+  constructor(id: number, body: Body, targets: readonly ForwardTarget[], n: number, deadlineMs: number) {
     this.id = id
     this.deadlineMs = deadlineMs
     this.rowKey = body.rowKey
@@ -71,11 +73,11 @@ export class ForwardMachine implements StateMachine {
     return this.#mayHedge ? this.#lateMs : Number.POSITIVE_INFINITY
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects<Body>): void {
     this.#next(nowMs, out)
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects<Body>): void {
     if (this.#closed) return
     switch (input.kind) {
       case 'answer':
@@ -110,7 +112,7 @@ export class ForwardMachine implements StateMachine {
     return this.#sent && this.#body.type === 'forwardWrite'
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects<Body>): void {
     const notSent: Failure = {
       status: 'error',
       code: 'TIMEOUT',
@@ -120,12 +122,12 @@ export class ForwardMachine implements StateMachine {
   }
 
   /** Gives up on an owner and tries the next, unless another is being asked already. */
-  #tryNext(failed: string, nowMs: number, out: Effect[]): void {
+  #tryNext(failed: string, nowMs: number, out: Effects<Body>): void {
     this.#asked.delete(failed)
     if (this.#asked.size === 0) this.#next(nowMs, out)
   }
 
-  #next(nowMs: number, out: Effect[]): void {
+  #next(nowMs: number, out: Effects<Body>): void {
     const [target, ...others] = this.#targets
     this.#targets = others
     if (target === undefined) {
@@ -145,29 +147,29 @@ export class ForwardMachine implements StateMachine {
     return { ...this.#body, id: this.id, leftMs: Math.max(0, Math.ceil(this.deadlineMs - nowMs)) }
   }
 
-  #send(to: string, message: Message, out: Effect[]): void {
+  #send(to: string, message: Message, out: Effects<Body>): void {
     out.push({ kind: 'send', conversation: this.id, to, message })
   }
 
-  #answer(from: string, message: Message, nowMs: number, out: Effect[]): void {
+  #answer(from: string, message: Message, nowMs: number, out: Effects<Body>): void {
     if (message.type === 'forwardAccept' && !this.#sent) {
       this.#sent = true
       this.#send(from, this.#request(nowMs), out)
     } else if (message.type === 'forwardReadDone' || message.type === 'forwardWriteDone') {
       const outcome = message.outcome
       if (outcome.status === 'error') this.#failed(from, outcome, nowMs, out)
-      else this.#finish(out, found(message))
+      else this.#finish(out, found(message) as ForwardAnswer<Body>)
     }
   }
 
-  #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effect[]): void {
+  #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effects<Body>): void {
     if (!failure.begun && (this.#asked.size > 1 || this.#targets.length > 0)) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
       this.#finish(out, { status: 'unreached', failure: localFailure(failure) })
     else this.#finish(out, localFailure(failure))
   }
 
-  #finish(out: Effect[], outcome: Found | Written | Failure | Unreached): void {
+  #finish(out: Effects<Body>, outcome: ForwardAnswer<Body> | Unreached): void {
     this.#closed = true
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }

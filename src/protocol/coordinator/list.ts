@@ -21,7 +21,7 @@ export interface Listed {
 
 /** Adds one effect: a quorum read of a key. Its outcome comes back through `keyRead`. */
 export type ListEffect =
-  | Effect
+  | Effect<Listed | Failure>
   | {
       readonly kind: 'read-key'
       readonly conversation: number

@@ -19,7 +19,7 @@ import {
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import type { QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
-import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask } from './write.js'
+import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask, type Written } from './write.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -32,7 +32,9 @@ export interface FirstRead {
   readonly newest?: boolean
 }
 
-export abstract class ReadThenWriteMachine implements StateMachine {
+type Effects = Effect<Written | Failure>[]
+
+export abstract class ReadThenWriteMachine implements StateMachine<Written | Failure> {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -65,7 +67,7 @@ export abstract class ReadThenWriteMachine implements StateMachine {
     return (this.#writing ?? this.#reading)?.heldBytes ?? 0
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     const { r: needed, readChoice: choice } = this.firstRead
     const { id, self } = this.#plan
     const { rowKey, sloppy, deadlineMs } = this.write
@@ -79,32 +81,32 @@ export abstract class ReadThenWriteMachine implements StateMachine {
       placement: this.#placement,
       deadlineMs,
     })
-    this.#reading.start(nowMs, out)
+    this.#relay(nowMs, out, (own) => this.#reading?.start(nowMs, own))
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     if (input.kind === 'placement') this.#placement = input.placement
     if (this.#readOpen) this.#relay(nowMs, out, (own) => this.#reading?.step(input, nowMs, own))
     this.#writing?.step(input, nowMs, out)
   }
 
-  expire(nowMs: number, out: Effect[]): void {
+  expire(nowMs: number, out: Effects): void {
     if (this.#writing === undefined) this.#relay(nowMs, out, (own) => this.#reading?.expire(nowMs, own))
     else this.#writing.expire(nowMs, out)
   }
 
   /** Passes on the read's effects, except `done`, which starts the write, and `close`, which ends only the read. */
-  #relay(nowMs: number, out: Effect[], run: (own: Effect[]) => void): void {
-    const own: Effect[] = []
+  #relay(nowMs: number, out: Effects, run: (own: Effect<Found | Failure>[]) => void): void {
+    const own: Effect<Found | Failure>[] = []
     run(own)
     for (const effect of own) {
       if (effect.kind === 'close') this.#readOpen = false
-      else if (effect.kind === 'done') this.#decide(effect.outcome as Found | Failure, nowMs, out)
+      else if (effect.kind === 'done') this.#decide(effect.outcome, nowMs, out)
       else out.push(effect)
     }
   }
 
-  #decide(outcome: Found | Failure, nowMs: number, out: Effect[]): void {
+  #decide(outcome: Found | Failure, nowMs: number, out: Effects): void {
     if (outcome.status === 'error') {
       out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
       return

@@ -70,7 +70,9 @@ const UNLIKE_ANY = new Uint8Array(16).fill(0xff)
 const NOTHING = new Uint8Array(0)
 const NO_NODES: readonly never[] = []
 
-export class ReadMachine implements StateMachine {
+type Effects = Effect<Found | Failure>[]
+
+export class ReadMachine implements StateMachine<Found | Failure> {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string
@@ -113,12 +115,12 @@ export class ReadMachine implements StateMachine {
     return this.#merged?.length ?? 0
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     this.#lateMs = nowMs + OWN_ROW_LATE_MS
     out.push({ kind: 'read', conversation: this.id, rowKey: this.rowKey })
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     switch (input.kind) {
       case 'row':
         this.#local(input, nowMs, out)
@@ -158,12 +160,12 @@ export class ReadMachine implements StateMachine {
     return this.#agreed && got + open - this.#skipped.length >= needed
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     if (!this.#replied) this.#reply(out, timedOut(this.#tally, this.#placement.owners.length))
     this.#close(out)
   }
 
-  #local(row: Input & { kind: 'row' }, nowMs: number, out: Effect[]): void {
+  #local(row: Input & { kind: 'row' }, nowMs: number, out: Effects): void {
     this.#lateMs = Number.POSITIVE_INFINITY
     if (row.object === undefined) this.#digest = row.known ? ABSENT : UNLIKE_ANY
     else this.#digest = digestOf(row.object)
@@ -178,26 +180,26 @@ export class ReadMachine implements StateMachine {
   }
 
   /** Asks the other owners, except the skipped ones. */
-  #askOthers(nowMs: number, out: Effect[]): void {
+  #askOthers(nowMs: number, out: Effects): void {
     if (this.#skipped.length > 0) this.#lateMs = nowMs + this.#lateAfterMs
     for (const owner of this.#placement.owners)
       if (owner !== this.#self && !this.#skipped.includes(owner)) this.#askOwner(owner, nowMs, out)
   }
 
-  #askSkipped(nowMs: number, out: Effect[]): void {
+  #askSkipped(nowMs: number, out: Effects): void {
     const skipped = this.#skipped
     this.#skipped = NO_NODES
     this.#lateMs = Number.POSITIVE_INFINITY
     for (const owner of skipped) this.#askOwner(owner, nowMs, out)
   }
 
-  #askOwner(owner: string, nowMs: number, out: Effect[]): void {
+  #askOwner(owner: string, nowMs: number, out: Effects): void {
     if (this.#tally.isOpen(owner)) this.#ask(owner, this.#digest, nowMs, out)
     else this.#askFallback(owner, nowMs, out)
   }
 
   /** An empty digest asks for the whole object, whatever its size. */
-  #ask(owner: string, digest: Uint8Array, nowMs: number, out: Effect[]): void {
+  #ask(owner: string, digest: Uint8Array, nowMs: number, out: Effects): void {
     const message = {
       type: 'replicaRead',
       id: this.id,
@@ -210,7 +212,7 @@ export class ReadMachine implements StateMachine {
   }
 
   /** Gives up on an owner or fallback, and asks the next fallback. */
-  #unavailable(node: string, nowMs: number, out: Effect[]): void {
+  #unavailable(node: string, nowMs: number, out: Effects): void {
     const owner = this.#tally.fallbackTarget(node) ?? node
     this.#pending.forget(node)
     if (owner === node) this.#tally.fail(node)
@@ -218,13 +220,13 @@ export class ReadMachine implements StateMachine {
     if (this.#asked && this.#placement.owners.includes(owner)) this.#askFallback(owner, nowMs, out)
   }
 
-  #askFallback(owner: string, nowMs: number, out: Effect[]): void {
+  #askFallback(owner: string, nowMs: number, out: Effects): void {
     if (this.#tally.hasCounted(owner) || this.#tally.hasFallback(owner)) return
     const node = this.#tally.nextFallback(owner, this.#placement, this.#self)
     if (node !== undefined) this.#ask(node, this.#digest, nowMs, out)
   }
 
-  #answer(from: string, row: ReplicaRow, nowMs: number, out: Effect[]): void {
+  #answer(from: string, row: ReplicaRow, nowMs: number, out: Effects): void {
     const isFallback = this.#tally.fallbackTarget(from) !== undefined
     if (!this.#tally.isOpen(from) && this.#hasAnswered(from)) return
     if (row.status === ReplicaStatus.metadata) {
@@ -262,7 +264,7 @@ export class ReadMachine implements StateMachine {
    * A replica that sent metadata counts once all its versions are merged here, from any source. If need be it is asked
    * for them.
    */
-  #resolvePending(nowMs: number, out: Effect[]): void {
+  #resolvePending(nowMs: number, out: Effects): void {
     for (const { from, counts, standing } of this.#pending.takeResolved(this.#merged)) {
       if (standing === 'malformed') this.#unavailable(from, nowMs, out)
       else this.#take(from, standing === 'alike' ? this.#merged : undefined, counts)
@@ -299,7 +301,7 @@ export class ReadMachine implements StateMachine {
   }
 
   /** Only the new owners count from now on. Asks those that have not answered. */
-  #updatePlacement(placement: Placement, nowMs: number, out: Effect[]): void {
+  #updatePlacement(placement: Placement, nowMs: number, out: Effects): void {
     this.#placement = placement
     this.#skipped = NO_NODES
     this.#pending.clear()
@@ -314,7 +316,7 @@ export class ReadMachine implements StateMachine {
     }
   }
 
-  #conclude(out: Effect[]): void {
+  #conclude(out: Effects): void {
     if (!this.#replied && this.#answers.length > 0) {
       if (this.#tally.enough) this.#reply(out, { status: 'ok', object: this.#merged, fastest: this.#self })
       else if (this.#tally.hopeless) this.#reply(out, unmetRead(this.#tally, this.#placement.owners.length))
@@ -328,7 +330,7 @@ export class ReadMachine implements StateMachine {
     return allAnswered || (this.#skipped.length > 0 && open === this.#skipped.length)
   }
 
-  #reply(out: Effect[], outcome: Found | Failure): void {
+  #reply(out: Effects, outcome: Found | Failure): void {
     this.#replied = true
     out.push({ kind: 'done', conversation: this.id, outcome })
   }
@@ -337,12 +339,12 @@ export class ReadMachine implements StateMachine {
    * Read repair: sends the merged object to each owner that differed. The owner merges it, so no unseen version is
    * overwritten.
    */
-  #close(out: Effect[]): void {
+  #close(out: Effects): void {
     if (!this.#agreed && this.#merged !== undefined) this.#repair(this.#merged, out)
     out.push({ kind: 'close', conversation: this.id })
   }
 
-  #repair(merged: Uint8Array, out: Effect[]): void {
+  #repair(merged: Uint8Array, out: Effects): void {
     for (const { from, object } of this.#answers) {
       if (!this.#placement.owners.includes(from)) continue
       if (object === merged || (object !== undefined && Buffer.compare(object, merged) === 0)) continue

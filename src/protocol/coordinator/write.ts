@@ -33,6 +33,7 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
   type ReplicaWritten,
+  type WriteKind,
 } from '../../wire/messages.js'
 import type {
   DurableBy,
@@ -72,10 +73,7 @@ export interface CoordinatedWrite extends WriteFields {
   readonly rowKey: Uint8Array
   /** Undefined for a blind write. */
   readonly context: Uint8Array | undefined
-  /** The context is taken from a quorum read. */
-  readonly replaces: boolean
-  /** Extends the expiry to `expiryMs` and writes no version. */
-  readonly touches: boolean
+  readonly kind: WriteKind
   /** Resolved again if the owners change during the write. */
   readonly w: QuorumChoice
   /** Fallbacks count towards W. */
@@ -106,7 +104,9 @@ export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLI
 const NO_ACTOR = new Uint8Array(14)
 const NOTHING = new Uint8Array(0)
 
-export class WriteMachine implements StateMachine {
+type Effects = Effect<Written | Failure>[]
+
+export class WriteMachine implements StateMachine<Written | Failure> {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string
@@ -155,7 +155,7 @@ export class WriteMachine implements StateMachine {
     return this.#object?.length ?? 0
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     if (nowMs >= this.deadlineMs) {
       this.#refuse(timedOut(this.#tally, this.#placement.owners.length), out)
       return
@@ -173,7 +173,7 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     if (this.#closed) return
     switch (input.kind) {
       case 'applied':
@@ -201,7 +201,7 @@ export class WriteMachine implements StateMachine {
     this.#conclude(nowMs, out)
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     if (!this.#answered) this.#reply(timedOut(this.#tally, this.#placement.owners.length), out)
     this.#close(out)
   }
@@ -210,7 +210,7 @@ export class WriteMachine implements StateMachine {
     return this.#placement.holders ?? this.#placement.owners
   }
 
-  #updatePlacement(placement: Placement, out: Effect[]): void {
+  #updatePlacement(placement: Placement, out: Effects): void {
     this.#placement = placement
     this.#tally.place(placement.owners, quorumOf(this.#choice, placement.owners.length))
     if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
@@ -222,7 +222,7 @@ export class WriteMachine implements StateMachine {
   }
 
   /** An owner counts only with its own row. */
-  #moveToOwnRow(out: Effect[]): void {
+  #moveToOwnRow(out: Effects): void {
     if (!this.#isOwner || this.#ownRow || this.#object === undefined) return
     this.#ownRow = true
     this.#pendingCommits++
@@ -230,7 +230,7 @@ export class WriteMachine implements StateMachine {
     out.push({ kind: 'merge', conversation: this.id, rowKey: this.rowKey, object: this.#object })
   }
 
-  #applied(applied: Input & { kind: 'applied' }, nowMs: number, out: Effect[]): void {
+  #applied(applied: Input & { kind: 'applied' }, nowMs: number, out: Effects): void {
     if (applied.code < 0 && applied.code !== CODES.ALREADY) {
       this.#refuse(this.#isFullOfExpired(applied) ? FULL_OF_EXPIRED : refusal(applied.code), out)
       return
@@ -248,7 +248,7 @@ export class WriteMachine implements StateMachine {
   }
 
   /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */
-  #replicate(nowMs: number, out: Effect[]): void {
+  #replicate(nowMs: number, out: Effects): void {
     const message = this.#replica(nowMs, false)
     const isOpen = (owner: string) => owner !== this.#self && this.#tally.isOpen(owner)
     const asked = this.#durable.isOpen ? this.#durable.ask(this.#placement.owners.filter(isOpen)) : undefined
@@ -261,7 +261,7 @@ export class WriteMachine implements StateMachine {
   }
 
   /** Asks the next owner for the durable copy after one has failed, even if it has the write in memory already. */
-  #askAgain(nowMs: number, out: Effect[]): void {
+  #askAgain(nowMs: number, out: Effects): void {
     if (this.#object === undefined || !this.#durable.isOpen) return
     const able = this.#placement.owners.filter(
       (owner) => owner !== this.#self && !this.#tally.hasFailed(owner),
@@ -308,7 +308,7 @@ export class WriteMachine implements StateMachine {
   }
 
   /** Gives up on an owner or fallback, and asks the next fallback. */
-  #unavailable(node: string, nowMs: number, out: Effect[]): void {
+  #unavailable(node: string, nowMs: number, out: Effects): void {
     this.#durable.fail(node)
     const owner = this.#tally.fallbackTarget(node) ?? node
     if (owner === node) this.#tally.fail(node)
@@ -316,7 +316,7 @@ export class WriteMachine implements StateMachine {
     if (this.#object !== undefined && this.#holders.includes(owner)) this.#askFallback(owner, nowMs, out)
   }
 
-  #askFallback(owner: string, nowMs: number, out: Effect[]): void {
+  #askFallback(owner: string, nowMs: number, out: Effects): void {
     if (this.#tally.hasCounted(owner) || this.#tally.hasFallback(owner)) return
     const to = this.#tally.nextFallback(owner, this.#placement, this.#self)
     if (to !== undefined) {
@@ -327,7 +327,7 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  #committed(input: Input & { kind: 'committed' }, nowMs: number, out: Effect[]): void {
+  #committed(input: Input & { kind: 'committed' }, nowMs: number, out: Effects): void {
     const { fault, buffered } = input
     if (this.#pendingCommits > 0) this.#pendingCommits--
     if (this.#object === undefined) this.#refuse(notBegun(fault ?? 'unavailable'), out)
@@ -342,7 +342,7 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  #answer(from: string, written: ReplicaWritten, nowMs: number, out: Effect[]): void {
+  #answer(from: string, written: ReplicaWritten, nowMs: number, out: Effects): void {
     switch (written.status) {
       case ReplicaStatus.ok:
         // In a strict quorum the durable copy must be an owner's.
@@ -374,7 +374,7 @@ export class WriteMachine implements StateMachine {
     else this.#tally.countFallback(node)
   }
 
-  #conclude(nowMs: number, out: Effect[]): void {
+  #conclude(nowMs: number, out: Effects): void {
     if (this.#closed) return
     if (!this.#answered && this.#object !== undefined) {
       this.#askAgain(nowMs, out)
@@ -388,7 +388,7 @@ export class WriteMachine implements StateMachine {
     }
   }
 
-  #reportFullyReplicated(out: Effect[]): void {
+  #reportFullyReplicated(out: Effects): void {
     const object = this.#object
     if (object === undefined || !isExtended(object)) return
     if (this.#holders.every((owner) => this.#tally.hasCounted(owner)))
@@ -440,17 +440,17 @@ export class WriteMachine implements StateMachine {
   }
 
   /** Fails a write that has not started. */
-  #refuse(outcome: Failure, out: Effect[]): void {
+  #refuse(outcome: Failure, out: Effects): void {
     this.#reply(outcome, out)
     this.#close(out)
   }
 
-  #reply(outcome: Written | Failure, out: Effect[]): void {
+  #reply(outcome: Written | Failure, out: Effects): void {
     this.#answered = true
     out.push({ kind: 'done', conversation: this.id, outcome })
   }
 
-  #close(out: Effect[]): void {
+  #close(out: Effects): void {
     this.#closed = true
     out.push({ kind: 'close', conversation: this.id })
   }

@@ -16,7 +16,9 @@ import type { Effect, Input, Placement, StateMachine } from '../effects.js'
  */
 export type ReplayOutcome = 'replayed' | 'gone' | 'unreadable' | 'failed'
 
-export class HintReplayMachine implements StateMachine {
+type Effects = Effect<ReplayOutcome>[]
+
+export class HintReplayMachine implements StateMachine<ReplayOutcome> {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -35,11 +37,11 @@ export class HintReplayMachine implements StateMachine {
     this.deadlineMs = deadlineMs
   }
 
-  start(_nowMs: number, out: Effect[]): void {
+  start(_nowMs: number, out: Effects): void {
     out.push({ kind: 'read-hint', conversation: this.id, rowKey: this.rowKey, target: this.#target })
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     switch (input.kind) {
       case 'hint':
         this.#read(input, nowMs, out)
@@ -65,11 +67,11 @@ export class HintReplayMachine implements StateMachine {
     }
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     this.#finish('failed', out)
   }
 
-  #read({ found, object, number }: Input & { kind: 'hint' }, nowMs: number, out: Effect[]): void {
+  #read({ found, object, number }: Input & { kind: 'hint' }, nowMs: number, out: Effects): void {
     switch (found) {
       case 'held':
         this.#kept = { object, number }
@@ -87,7 +89,7 @@ export class HintReplayMachine implements StateMachine {
     }
   }
 
-  #send(nowMs: number, out: Effect[]): void {
+  #send(nowMs: number, out: Effects): void {
     const message = {
       type: 'replicaWrite',
       id: this.id,
@@ -105,7 +107,7 @@ export class HintReplayMachine implements StateMachine {
     }
   }
 
-  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effect[]): void {
+  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effects): void {
     if (this.#kept === undefined || this.#releasing !== undefined) return
     if (status === ReplicaStatus.ok) {
       this.#missing.delete(from)
@@ -114,14 +116,14 @@ export class HintReplayMachine implements StateMachine {
     else this.#finish('failed', out)
   }
 
-  #release(after: 'replayed' | 'gone', out: Effect[]): void {
+  #release(after: 'replayed' | 'gone', out: Effects): void {
     this.#releasing = after
     const { id, rowKey } = this
     const number = this.#kept?.number ?? 0
     out.push({ kind: 'release', conversation: id, rowKey, target: this.#target, number })
   }
 
-  #finish(outcome: ReplayOutcome, out: Effect[]): void {
+  #finish(outcome: ReplayOutcome, out: Effects): void {
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }
 }

@@ -16,7 +16,9 @@ export type Asked = 'majority' | 'everybody'
 /** `recovered`: the row is complete again. `nowhere`: no node that answered has it. `later`: too few answered. */
 export type Recovered = 'recovered' | 'nowhere' | 'later'
 
-export class RecoverRowMachine implements StateMachine {
+type Effects = Effect<Recovered>[]
+
+export class RecoverRowMachine implements StateMachine<Recovered> {
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string
@@ -49,11 +51,11 @@ export class RecoverRowMachine implements StateMachine {
     return (this.#asked === 'everybody' ? holders : owners).filter((owner) => owner !== this.#self)
   }
 
-  start(_nowMs: number, out: Effect[]): void {
+  start(_nowMs: number, out: Effects): void {
     out.push({ kind: 'read', conversation: this.id, rowKey: this.rowKey })
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     switch (input.kind) {
       case 'row':
         this.#merged = input.object
@@ -75,11 +77,11 @@ export class RecoverRowMachine implements StateMachine {
     if (this.#open <= 0) this.#finish(out)
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     this.#finish(out)
   }
 
-  #ask(nowMs: number, out: Effect[]): void {
+  #ask(nowMs: number, out: Effects): void {
     const leftMs = Math.max(0, Math.ceil(this.deadlineMs - nowMs))
     const message = {
       type: 'replicaRead',
@@ -106,7 +108,7 @@ export class RecoverRowMachine implements StateMachine {
     if (length > 0) this.#merged = bytes.subarray(0, length)
   }
 
-  #finish(out: Effect[]): void {
+  #finish(out: Effects): void {
     const others = this.#others.length
     const enough = this.#asked === 'everybody' ? others : quorum(others)
     const complete = others === 0 || this.#heard >= enough

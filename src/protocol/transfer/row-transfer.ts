@@ -8,7 +8,9 @@ import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 /** `owned`: this node is an owner again. */
 export type RowTransferOutcome = 'held' | 'owned' | 'failed'
 
-export class RowTransferMachine implements StateMachine {
+type Effects = Effect<RowTransferOutcome>[]
+
+export class RowTransferMachine implements StateMachine<RowTransferOutcome> {
   readonly id: number
   readonly deadlineMs: number
   readonly rowKey: Uint8Array
@@ -33,7 +35,7 @@ export class RowTransferMachine implements StateMachine {
     this.deadlineMs = deadlineMs
   }
 
-  start(nowMs: number, out: Effect[]): void {
+  start(nowMs: number, out: Effects): void {
     const { ring, owners, holders = owners } = this.#placement
     if (holders.includes(this.#self)) return this.#finish('owned', out)
     const message = {
@@ -50,7 +52,7 @@ export class RowTransferMachine implements StateMachine {
     for (const to of holders) out.push({ kind: 'send', conversation: this.id, to, message })
   }
 
-  step(input: Input, nowMs: number, out: Effect[]): void {
+  step(input: Input, nowMs: number, out: Effects): void {
     switch (input.kind) {
       case 'answer':
         if (input.message.type === 'replicaWritten' && this.#missing.has(input.from))
@@ -69,11 +71,11 @@ export class RowTransferMachine implements StateMachine {
     }
   }
 
-  expire(_nowMs: number, out: Effect[]): void {
+  expire(_nowMs: number, out: Effects): void {
     this.#finish('failed', out)
   }
 
-  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effect[]): void {
+  #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effects): void {
     if (status === ReplicaStatus.ok) {
       this.#missing.delete(from)
       if (this.#missing.size === 0) this.#finish('held', out)
@@ -81,7 +83,7 @@ export class RowTransferMachine implements StateMachine {
     else this.#finish('failed', out)
   }
 
-  #finish(outcome: RowTransferOutcome, out: Effect[]): void {
+  #finish(outcome: RowTransferOutcome, out: Effects): void {
     this.#missing.clear()
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }

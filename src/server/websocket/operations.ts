@@ -305,13 +305,12 @@ function write(call: OpContext, kind: 'put' | 'delete'): void {
   const w = quorumField(fields, 'w')
   const context = contextOf(server, bucket, key, textField(fields, 'context'))
   if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
-  const request = writeRequest(server, kind, {
+  const request = writeRequest(server, replaces ? 'replace' : kind, {
     bucket,
     key,
     value,
     attributes,
     context,
-    replaces,
     ttlMs: ttlField(fields),
     expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),

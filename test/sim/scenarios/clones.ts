@@ -114,7 +114,7 @@ export class CloneScenario {
     const [key = 'k1'] = this.#deps.ledger.keys.keys()
     const request = {
       ...{ bucket: Buffer.from(BUCKET), key: Buffer.from(key), value: Buffer.from('staging') },
-      ...{ tombstone: false, context: undefined, attributes: new Uint8Array(0), operation: undefined },
+      ...{ kind: 'put' as const, context: undefined, attributes: new Uint8Array(0), operation: undefined },
       ...{ sloppy: true, preferred: '', returnObject: false },
       ...{ wallMs: clock.wallMs(), deadlineMs: clock.monotonicMs() + 5_000 },
     }

@@ -163,7 +163,7 @@ export class ExpiryScenario {
       // Two puts at the same moment, through any two nodes.
       if (isNew && prng.chance(0.3)) this.#put({ ...turn, host: prng.pick(world.hosts), next: () => {} })
       if (isNew || prng.chance(session.bucket === CACHE ? 0.3 : 0.05)) this.#put(turn)
-      else if (prng.chance(0.02)) this.#write(turn, { tombstone: true }, this.#removing(turn))
+      else if (prng.chance(0.02)) this.#write(turn, { kind: 'delete' }, this.#removing(turn))
       else if (prng.chance(0.45)) this.#touch(turn)
       else this.#get(turn)
     })
@@ -202,7 +202,7 @@ export class ExpiryScenario {
     const expiryMs = host.clock.wallMs() + this.#prng.pick(TTLS_MS)
     const judge = this.#check.reading(session, !sloppy)
     session.touchEnds.add(expiryMs)
-    this.#write(turn, { touches: true, expiryMs, returnObject: true }, ({ object }, wallMs, clockMs) => {
+    this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs, clockMs) => {
       for (const [value, endMs] of judge(object, wallMs)) {
         counters.count('touches acknowledged')
         if (endMs < expiryMs) violations.add('expiry', `a touch has not raised the end of ${value.name}`)
@@ -236,7 +236,7 @@ export class ExpiryScenario {
     acknowledged: (written: Written, wallMs: number, clockMs: number) => void,
   ): void {
     const { timeline } = this.#deps.world
-    const kind = fields.touches ? 'touch' : fields.tombstone ? 'delete' : 'put'
+    const { kind = 'put' } = fields
     const what = `${sloppy ? 'sloppy ' : ''}${kind} of ${session.key} at ${host.name}`
     let [wallMs, clockMs] = [0, 0]
     this.#caller.ask<Written>(
@@ -264,7 +264,7 @@ export class ExpiryScenario {
 }
 
 const BLIND = {
-  tombstone: false,
+  kind: 'put' as const,
   context: undefined,
   value: NOTHING,
   attributes: NOTHING,

@@ -295,13 +295,12 @@ function writeValue(exchange: Exchange): void {
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, server.valueBytes, (value) => {
-    const write = writeRequest(server, 'put', {
+    const write = writeRequest(server, replaces ? 'replace' : 'put', {
       bucket,
       key,
       value,
       attributes,
       context,
-      replaces,
       operation,
       ttlMs: ttl,
       expiresAtMs: expiresAt,
