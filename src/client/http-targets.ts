@@ -2,8 +2,9 @@
  * The HTTP transport: one stateless `fetch` for each request. It is for runtimes that cannot keep a WebSocket, such as
  * workers and edge functions.
  */
-import type { ErrorCode } from '../errors.js'
+import { ERRORS, type ErrorCode } from '../errors.js'
 import { encoder } from '../msgpack.js'
+import { operationNamed } from '../operations.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import { md5Top32 } from './md5.js'
@@ -71,19 +72,20 @@ function bytesOf(name: unknown): Uint8Array {
 
 /** Uses base64url, which can express every key and which proxies do not rewrite. */
 function pathOf({ op, bucket, key, prefix }: Fields): string {
-  if (op === 'ping') return '/health/live'
-  if (op === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
+  const path = operationNamed(op)?.path
+  if (path === undefined) return '/health/live'
+  if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
   if (key !== undefined) return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
   // With a cursor, also an empty one, a clear does one step.
-  return op === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : `/v1/kv64/${name}${query}`
+  return path === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : `/v1/kv64/${name}${query}`
 }
 
 function urlOf(address: string, fields: Fields): string {
   const url = new URL(address.replace(/\/$/, '') + pathOf(fields))
-  for (const name of ['r', 'w', 'timeout', 'limit', 'cursor', 'replace', 'ttl', 'expiresAt', 'initial'])
-    if (fields[name] !== undefined) url.searchParams.set(name, String(fields[name]))
+  for (const name of operationNamed(fields.op)?.parameters ?? [])
+    if (name !== 'prefix' && fields[name] !== undefined) url.searchParams.set(name, String(fields[name]))
   return url.href
 }
 
@@ -106,13 +108,6 @@ function headersOf(
   for (const [name, value] of Object.entries(meta as Record<string, string>))
     headers.set(META + name, headerOf(value))
   return headers
-}
-
-const METHODS: Readonly<Record<string, string>> = {
-  clear: 'POST',
-  put: 'PUT',
-  touch: 'PATCH',
-  delete: 'DELETE',
 }
 
 const decoder = new TextDecoder()
@@ -228,9 +223,9 @@ async function errorOf(response: Response, op: unknown, context: string | undefi
   // Gateways have errors of the same shape. Browsers hide the header from pages of other origins.
   const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
   if (!isMarked || typeof error?.code !== 'string') return foreignReply(response)
-  if (status === NOT_FOUND && (op === 'get' || op === 'touch') && error.message === NO_SUCH_KEY)
+  if (status === NOT_FOUND && operationNamed(op)?.path === 'value' && error.message === NO_SUCH_KEY)
     return { status: 'missing', context }
-  const mayBe = status >= 500 && !['OVERLOADED', 'NOT_READY'].includes(error.code)
+  const mayBe = Object.hasOwn(ERRORS, error.code) ? ERRORS[error.code].mayBeWritten : status >= 500
   return { status: 'error', ...error, written: mayBe ? 'maybe' : 'no' }
 }
 
@@ -356,7 +351,7 @@ class HttpTarget implements Target {
   async #request(fields: Fields, signal: AbortSignal): Promise<Response> {
     const token = await this.#token?.()
     const request: RequestInit = {
-      method: METHODS[fields.op as string] ?? 'GET',
+      method: operationNamed(fields.op)?.method ?? 'GET',
       headers: headersOf(fields, token),
       signal,
     }

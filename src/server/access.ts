@@ -19,7 +19,6 @@ import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
 import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
-import { detachString } from './http/request.js'
 import { quoted } from './http/url.js'
 
 /**
@@ -245,7 +244,7 @@ export class Access {
 
   #remember(authorization: string, hash: string): void {
     if (this.#verified.size >= limits.tokenCacheEntries) this.#verified.clear()
-    this.#verified.set(detachString(authorization), hash)
+    this.#verified.set(authorization, hash)
   }
 }
 
@@ -408,7 +407,7 @@ export class Hosts {
     const allowed = host !== undefined && (isIP(host) !== 0 || this.#names.has(host))
     const kind = !allowed ? 'refused' : isLocalHost(host) ? 'loopback' : 'public'
     if (this.#cache.size >= limits.hostCacheEntries) this.#cache.clear()
-    this.#cache.set(detachString(authority), kind)
+    this.#cache.set(authority, kind)
     return kind
   }
 }

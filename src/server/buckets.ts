@@ -13,7 +13,8 @@ import { badParameter } from './http/url.js'
 import type { ServerState } from './state.js'
 import { openToken, writeRequest } from './values.js'
 
-type Start<Outcome> = (done: (outcome: Outcome | Failure) => void) => void
+/** A call of the database that has not begun yet. */
+export type Start<Outcome> = (done: (outcome: Outcome | Failure) => void) => void
 
 /** A batch takes at most this share of the free request slots. */
 const SHARE_OF_CAPACITY = 1 / 4

@@ -3,25 +3,26 @@
  * /metrics converts them at each scrape.
  */
 
-const OPERATIONS = [
-  'get',
-  'put',
-  'delete',
-  'touch',
-  'list',
-  'clear',
-  'watch',
-  'explain',
-  'bucket',
-  'cluster',
-  'backup',
-  'restore',
-  'metrics',
-  'health',
-  'other',
-] as const
+import { OPERATION_NAMES, OPERATIONS } from '../operations.js'
 
-export type Operation = (typeof OPERATIONS)[number]
+const LABELS = [
+  ...OPERATION_NAMES.map((name) => OPERATIONS[name].label),
+  ...(['explain', 'cluster', 'backup', 'restore', 'metrics', 'health', 'other'] as const),
+]
+
+export type Operation = (typeof LABELS)[number]
+
+const KEY_ACCESS = new Map<unknown, 'read' | 'write'>(
+  OPERATION_NAMES.filter((name) => name !== 'watch' && name !== 'buckets').map((name) => [
+    OPERATIONS[name].label,
+    OPERATIONS[name].writes ? 'write' : 'read',
+  ]),
+)
+
+/** Whether requests with this label read keys or write them. Undefined for all others. */
+export function keyAccessOf(label: unknown): 'read' | 'write' | undefined {
+  return KEY_ACCESS.get(label)
+}
 
 /** Upper bounds of the histogram's buckets, in seconds. */
 export const BUCKETS_SECONDS = [
@@ -45,14 +46,14 @@ export interface StatusCount {
 }
 
 export class RequestMetrics {
-  readonly #buckets = new Float64Array(OPERATIONS.length * WIDTH)
-  readonly #sums = new Float64Array(OPERATIONS.length)
-  readonly #statuses = new Float64Array(OPERATIONS.length * STATUSES)
+  readonly #buckets = new Float64Array(LABELS.length * WIDTH)
+  readonly #sums = new Float64Array(LABELS.length)
+  readonly #statuses = new Float64Array(LABELS.length * STATUSES)
   /** Requests that the HTTP parser refused or that took too long to arrive. */
   malformed = 0
 
   record(operation: Operation, status: number, elapsedMs: number): void {
-    const index = OPERATIONS.indexOf(operation)
+    const index = LABELS.indexOf(operation)
     const seconds = elapsedMs / 1000
     let bucket = 0
     while (bucket < BUCKETS_SECONDS.length && seconds > BUCKETS_SECONDS[bucket]!) bucket++
@@ -63,7 +64,7 @@ export class RequestMetrics {
 
   /** For the operations that occurred. */
   histograms(): OperationHistogram[] {
-    return OPERATIONS.map((operation, index) => ({
+    return LABELS.map((operation, index) => ({
       operation,
       counts: [...this.#buckets.subarray(index * WIDTH, (index + 1) * WIDTH)],
       sumSeconds: this.#sums[index]!,
@@ -73,7 +74,7 @@ export class RequestMetrics {
   /** For the combinations that occurred. */
   statuses(): StatusCount[] {
     const counts: StatusCount[] = []
-    for (const [index, operation] of OPERATIONS.entries()) {
+    for (const [index, operation] of LABELS.entries()) {
       for (let status = 0; status < STATUSES; status++) {
         const requests = this.#statuses[index * STATUSES + status]!
         if (requests > 0) counts.push({ operation, status, requests })

@@ -13,7 +13,7 @@ import type { Random } from '../ports/random.js'
 import { setTimeout } from '../real-timers.js'
 import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
-import { type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
+import { keyAccessOf, type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 
 const ROOM_RETRY_MS = 20
@@ -177,9 +177,15 @@ export class ServerState {
 
   /** Tells the node what a client got. Only requests for keys count. */
   noteOutcome(operation: Operation, error: ErrorCode | undefined): void {
-    if (operation === 'get' || operation === 'list') this.database.answered('read', error)
-    else if (operation === 'put' || operation === 'delete' || operation === 'touch' || operation === 'clear')
-      this.database.answered('write', error)
+    const access = keyAccessOf(operation)
+    if (access !== undefined) this.database.answered(access, error)
+  }
+
+  /** Takes an in-flight slot, which the caller gives back. False if there is none. */
+  admit(): boolean {
+    if (this.inFlight >= this.bounds.requestsInFlight || !this.database.admits(this.inProgress)) return false
+    this.inFlight++
+    return true
   }
 
   /** Adds the listen address to the allowed hosts. */

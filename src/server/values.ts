@@ -15,7 +15,7 @@ import {
 import { limits } from '../limits.js'
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
-import { WIRE_OF_EXPIRY, WIRE_OF_WATCHES } from '../wire/versions.js'
+import { OPERATIONS, type OperationEntry } from '../operations.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -48,14 +48,10 @@ export function contextOf(
   return opened
 }
 
-/** Both say which versions to replace, and they may disagree. */
-export const REPLACE_WITH_CONTEXT =
-  'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
-
 const NO_BYTES = new Uint8Array(0)
 
 /** What a client has said about a write, parsed and checked. */
-interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs'> {
+export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w' | 'deadlineMs'> {
   readonly value?: Uint8Array | undefined
   readonly attributes?: Uint8Array | undefined
   readonly context?: TokenContent | undefined
@@ -200,9 +196,9 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
   return Number.isFinite(lastMs) ? lastMs : undefined
 }
 
-const FEATURES: Readonly<Record<string, number>> = { expiry: WIRE_OF_EXPIRY, watch: WIRE_OF_WATCHES }
+const FEATURES = Object.values<OperationEntry>(OPERATIONS).flatMap(({ feature }) => feature ?? [])
 
 /** The features that every member supports. */
 export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {
-  return Object.keys(FEATURES).filter((name) => versions.wire >= FEATURES[name]!)
+  return [...new Set(FEATURES.filter(({ wire }) => versions.wire >= wire).map(({ name }) => name))]
 }

@@ -46,8 +46,8 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
     speaking('min: 1, max: 1', 'min: 1, max: 1'),
     {
       file: 'src/wire/messages.js',
-      find: 'if (type === undefined)',
-      replace: 'if (type === undefined || (number > 26 && number < 32))',
+      find: 'if (codec === undefined)',
+      replace: 'if (codec === undefined || (number > 26 && number < 32))',
     },
     BEFORE_REPLACING,
     ...BEFORE_FINGERPRINTS,
@@ -58,8 +58,8 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
     speaking('min: 1, max: 2', 'min: 1, max: 1'),
     {
       file: 'src/wire/messages.js',
-      find: 'if (type === undefined)',
-      replace: 'if (type === undefined || number === 30 || number === 31 || number >= 56)',
+      find: 'if (codec === undefined)',
+      replace: 'if (codec === undefined || number === 30 || number === 31 || number >= 56)',
     },
     BEFORE_REPLACING,
     ...BEFORE_FINGERPRINTS,

@@ -64,7 +64,7 @@ test('events come only by name, and only if the usual answer is not wanted more'
   ] as const) {
     t.is(asksForEvents('GET', accepting(accept), true), ofValue, accept)
     t.is(asksForEvents('HEAD', accepting(accept), false), ofListing, accept)
-    t.false(asksForEvents('PUT', accepting(accept)))
+    t.false(asksForEvents('PUT', accepting(accept), true))
   }
 })
 

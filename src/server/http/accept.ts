@@ -77,7 +77,11 @@ function prefers(accept: string, type: string, usual: string | undefined, leastP
 }
 
 /** True if a GET or HEAD prefers events to the stored value, or else to JSON. A wildcard does not ask for events. */
-export function asksForEvents(method: string | undefined, { accept }: HeadFields, isOfValue = true): boolean {
+export function asksForEvents(
+  method: string | undefined,
+  { accept }: HeadFields,
+  isOfValue: boolean,
+): boolean {
   if (accept === undefined || (method !== 'GET' && method !== 'HEAD') || !/event-stream/i.test(accept))
     return false
   return prefers(accept, EVENT_STREAM, isOfValue ? undefined : JSON_TYPE, NAMED)

@@ -26,7 +26,7 @@ export class EventStream {
 
   /** Sends the head. `id` is the one that the client goes on from. The stream ends with an `error` event when the node stops. */
   constructor(exchange: Exchange, source: EventSource, id?: string) {
-    const { server, request, nodeResponse: response } = exchange
+    const { server, request, response } = exchange
     this.#exchange = exchange
     this.#source = source
     // No request can follow on this connection.
@@ -46,7 +46,7 @@ export class EventStream {
 
   write(text: string): void {
     if (!this.#isOpen) return
-    const { server, nodeResponse: response } = this.#exchange
+    const { server, response } = this.#exchange
     if (this.#unsent === 0) this.#stalledSinceMs = server.clock.monotonicMs()
     this.#count(text.length)
     response.write(text, () => {

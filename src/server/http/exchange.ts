@@ -7,17 +7,18 @@
 import type { ServerResponse } from 'node:http'
 import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../errors.js'
 import { limits } from '../../limits.js'
+import type { RequestName } from '../../operations.js'
 import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
 import { isBytes } from '../../realms.js'
 import type { Caller } from '../access.js'
+import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
 import { addCorsHeaders, varyBy } from './cors.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
-import type { FastPathRequest } from './fast-path.js'
 import type { BodySink, HttpRequest } from './request.js'
-import type { ClientSocket, HeaderList, HttpResponse, SocketExchange } from './types.js'
+import type { ClientSocket, HeaderList, SocketExchange } from './types.js'
 import { classify, type Target } from './url.js'
 
 export interface ErrorDetails {
@@ -49,13 +50,10 @@ export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
   return JSON.stringify({ error, ...details.beside })
 }
 
-/** For a body that the fast path has read already. */
-const DISCARD: BodySink = { chunk: () => {}, end: () => {}, gone: () => {} }
-
 export class Exchange implements PipelinedRequest, SocketExchange {
   readonly server: ServerState
-  request: HttpRequest | FastPathRequest
-  response: HttpResponse
+  readonly request: HttpRequest
+  readonly response: ServerResponse
   readonly operation: Operation
   readonly startMs: number
   readonly target: Target
@@ -85,12 +83,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   #work: ((exchange: Exchange) => void) | undefined
   #heldBytes = 0
 
-  constructor(
-    server: ServerState,
-    request: HttpRequest | FastPathRequest,
-    response: HttpResponse,
-    operation: Operation,
-  ) {
+  constructor(server: ServerState, request: HttpRequest, response: ServerResponse, operation: Operation) {
     this.server = server
     this.request = request
     this.response = response
@@ -100,18 +93,6 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     const { method } = request
     this.isRead = method === 'GET' || method === 'HEAD'
     ;(request.socket as ClientSocket).latestExchange = this
-  }
-
-  /** Valid only for requests that Node's server parsed, not on the fast path. */
-  get nodeResponse(): ServerResponse {
-    return this.response as ServerResponse
-  }
-
-  /** Switches to Node's request and response, after the fast path has passed the connection on in mid-request. */
-  continueWith(request: HttpRequest, response: HttpResponse): void {
-    request.sendTo(DISCARD)
-    this.request = request
-    this.response = response
   }
 
   /** Runs `work` in pipeline order. Answers OVERLOADED if too many requests are waiting. */
@@ -130,10 +111,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
    * as in progress yet, or slow senders would crowd out fast ones.
    */
   admit(): void {
-    const { server } = this
-    if (server.inFlight >= server.bounds.requestsInFlight || !server.database.admits(server.inProgress))
-      throw new RotundaError('OVERLOADED')
-    server.inFlight++
+    if (!this.server.admit()) throw new RotundaError('OVERLOADED')
     this.#admitted = true
   }
 
@@ -153,6 +131,15 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.#heldBytes = 0
     if (this.#admitted) server.inFlight--
     this.#admitted = false
+  }
+
+  /** Runs the operation's handler, then passes its result to `then` or answers with the failure. */
+  carryOut<Name extends RequestName>(
+    name: Name,
+    given: Arguments[Name],
+    then: (result: Results[Name]) => void,
+  ): void {
+    this.ask(HANDLERS[name](this.server, this.caller, given), then)
   }
 
   /** Calls the database through `start`, then passes the outcome to `then` or answers with the failure. */
@@ -291,7 +278,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
 
   /** After a failure the connection ends without the last chunk, so that no client takes the 200 for a success. */
   endStream(last: string, failure: ErrorCode | undefined): void {
-    const { server, request, nodeResponse: response } = this
+    const { server, request, response } = this
     this.audited?.ended(request, this.target, failure ?? 'done')
     this.audited = undefined
     this.answered = true
@@ -489,7 +476,7 @@ export function readBody(
   request.sendTo(body)
   if (request.awaitsContinue) {
     request.awaitsContinue = false
-    exchange.nodeResponse.writeContinue()
+    exchange.response.writeContinue()
   }
 }
 
@@ -504,7 +491,7 @@ export function refuseBody({ request }: Exchange): void {
  * of the body within limits, and only then ends.
  */
 function drainThen(exchange: Exchange, request: HttpRequest, content: Uint8Array | string | undefined): void {
-  const { server, nodeResponse: response } = exchange
+  const { server, response } = exchange
   if (request.awaitsContinue) {
     response.end(content)
     return
@@ -567,7 +554,7 @@ export class StreamedBody {
   }
 
   /** Writes the body, respecting backpressure. */
-  pipeTo(response: HttpResponse): void {
+  pipeTo(response: ServerResponse): void {
     const pieces = this.pieces()
     const goOn = (): void => {
       while (!response.destroyed) {

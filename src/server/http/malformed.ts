@@ -101,6 +101,6 @@ export function refuseMalformed(server: ServerState, error: ParserError, socket:
   latest.response.shouldKeepAlive = false
   if (!latest.answered) latest.body?.refuse(new RotundaError(refusal.code, refusal.message))
   // Node has queued this response behind earlier ones.
-  else if (latest.nodeResponse.socket === null) latest.response.once('close', () => socket.destroySoon())
+  else if (latest.response.socket === null) latest.response.once('close', () => socket.destroySoon())
   else socket.destroySoon()
 }

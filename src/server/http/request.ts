@@ -296,7 +296,7 @@ export class Head {
 
 const NOT_PRINTABLE_ASCII = /[^\t\x20-\x7e]/
 /** Matches a byte that is illegal in a header value. */
-export const BREAKS_HEAD = /[^\t\x20-\x7e\x80-\xff]/
+const BREAKS_HEAD = /[^\t\x20-\x7e\x80-\xff]/
 const BEYOND_LATIN1 = /[\u0100-\uffff]/
 
 /** The text as a header value, or undefined if it cannot be one. Text beyond Latin-1 is encoded as UTF-8. */
@@ -311,14 +311,6 @@ export function asText(header: string): string {
   if (!NOT_PRINTABLE_ASCII.test(header) || BEYOND_LATIN1.test(header)) return header
   const bytes = Buffer.from(header, 'latin1')
   return isUtf8(bytes) ? bytes.toString('utf8') : header
-}
-
-/**
- * Copies a header value before it is cached. On the fast path V8 makes it a slice of the whole head, and would keep up
- * to 64 KiB alive with it.
- */
-export function detachString(text: string): string {
-  return Buffer.from(text, 'latin1').toString('latin1')
 }
 
 const DAY_MS = 86_400_000

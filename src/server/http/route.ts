@@ -5,6 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, RotundaError } from '../../errors.js'
+import { OPERATIONS, type OperationEntry, type RequestName } from '../../operations.js'
 import { allowsOrigin, originRefusal, type Permission } from '../access.js'
 import type { Operation } from '../request-metrics.js'
 import { type Exchange, readBody, refuseBody } from './exchange.js'
@@ -15,7 +16,7 @@ import { bucketOf, keyOf, type ParameterTable, Query, type ValuesOf } from './ur
 /** Headers, answers and content are written as in the OpenAPI document. */
 interface RouteDescription {
   /** Every GET route also serves HEAD. */
-  readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
+  readonly method: OperationEntry['method'] | 'HEAD' | 'OPTIONS'
   /** Its label in metrics. */
   readonly operation: Operation
   readonly needs: Permission
@@ -76,6 +77,18 @@ interface RouteDefinition<Known extends ParameterTable, Content> extends RouteDe
   }) => void
 }
 
+/** What the table of operations says about a route. `query` needs a parser for each parameter that it lists. */
+export function ofOperation<
+  Name extends RequestName,
+  Known extends ParameterTable & Record<(typeof OPERATIONS)[Name]['parameters'][number], unknown>,
+>(
+  name: Name,
+  query: Known,
+): Pick<Route, 'method' | 'operation' | 'needs' | 'admits'> & { readonly query: Known } {
+  const { method, label, scope } = OPERATIONS[name]
+  return { method, operation: label, needs: scope, admits: true, query }
+}
+
 const NONE = new Uint8Array(0)
 
 /**
@@ -87,7 +100,7 @@ export function defineRoute<Known extends ParameterTable = Record<never, never>,
 ): Route {
   const { query: parameters = {} as Known, body, takesProof = false, work, ...described } = route
   const query = new Query(parameters)
-  const changes = route.method === 'POST' || route.method === 'PUT' || route.method === 'DELETE'
+  const changes = !['GET', 'HEAD', 'OPTIONS'].includes(route.method)
   const errors: readonly ErrorCode[] = [...(route.errors ?? []), ...(changes ? ['FORBIDDEN' as const] : [])]
   function answer(exchange: Exchange): void {
     const { server, target, startMs } = exchange

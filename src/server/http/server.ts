@@ -1,12 +1,12 @@
 /**
  * The HTTP server: setup, routing, the checks that every request passes (`begin`), and shutdown.
  *
- * Fastify runs the server and routes everything except values. Most requests for values do not even reach Node's
- * parser (fast-path.ts). Fastify's params, body parsers and replies are unused, because they decode paths twice,
+ * Fastify runs the server and routes everything except values, which come straight from Node's server.
+ * Fastify's params, body parsers and replies are unused, because they decode paths twice,
  * refuse content types, and copy. Instead `rewriteUrl` turns each target into the literal path of its route (url.ts),
  * and exchange.ts reads the body and writes the response.
  */
-import { type IncomingMessage, METHODS, type Server, type ServerResponse } from 'node:http'
+import { type IncomingMessage, METHODS, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
 import { NOTHING_AT_PATH, RotundaError } from '../../errors.js'
@@ -22,12 +22,11 @@ import { AuditEntry, isAdministrative } from './audit.js'
 import { answersPreflight } from './cors.js'
 import { eventHeaders } from './event-text.js'
 import { Exchange, Pipeline } from './exchange.js'
-import { FastPathConnection, type FastPathDeps, type FastPathRequest } from './fast-path.js'
 import { refuseMalformed } from './malformed.js'
 import { PAGE_PATH } from './page.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
-import type { ClientSocket, HttpResponse } from './types.js'
+import type { ClientSocket } from './types.js'
 import { bucketOf, classify, type Target, VALUE_PATH, VALUE64_PATH } from './url.js'
 
 const OK = 200
@@ -58,7 +57,7 @@ function begin(exchange: Exchange, served: Served): void {
   }
 }
 
-type RequestHandler = (request: HttpRequest | FastPathRequest, response: HttpResponse) => void
+type RequestHandler = (request: HttpRequest, response: ServerResponse) => void
 
 interface Served extends Guarded {
   readonly operation: Operation
@@ -155,36 +154,12 @@ function bypassFastifyForValues(app: FastifyInstance, server: ServerState): void
     path === VALUE_PATH || path === VALUE64_PATH ? byMethod.get(method) : undefined
   httpServer.off('request', app.routing)
   httpServer.on('request', (request: HttpRequest, response: ServerResponse) => {
-    const socket = request.socket as ClientSocket
-    if (socket.unanswered !== undefined) {
-      socket.unanswered.continueWith(request, response)
-      socket.unanswered = undefined
-      return
-    }
     const target = classify(request.url ?? '')
     request.target = target
     const take = valuesAt(target, request.method ?? '')
     if (take === undefined) app.routing(request, response)
     else take(request, response)
   })
-  if (server.certificate === undefined) installFastPath(httpServer, server, valuesAt)
-}
-
-/** Puts `FastPathConnection` in the place of Node's own connection listener. */
-function installFastPath(
-  httpServer: Server,
-  server: ServerState,
-  handlerFor: FastPathDeps['handlerFor'],
-): void {
-  const [passToNode, ...others] = httpServer.listeners('connection') as ((socket: Socket) => void)[]
-  const deps: FastPathDeps = {
-    server,
-    handlerFor,
-    passToNode: (socket) => passToNode?.call(httpServer, socket),
-  }
-  httpServer.removeAllListeners('connection')
-  httpServer.on('connection', (socket: ClientSocket) => new FastPathConnection(deps, socket))
-  for (const other of others) httpServer.on('connection', other)
 }
 
 /** Events of Node's server that would otherwise be answered without a body, or not at all. */

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { ERRORS, type Failure, RotundaError } from '../../errors.js'
 import { DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import { operationNamed } from '../../operations.js'
 import { digestText } from '../http/representation.js'
 import { asText } from '../http/request.js'
 import type { ServerState } from '../state.js'
@@ -10,14 +11,10 @@ import { attributesOf, expiresAt, versionsOf } from '../values.js'
 /** Undefined fields are left out when it is encoded. */
 export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
 
-export function isWrite(op: unknown): boolean {
-  return op === 'put' || op === 'delete' || op === 'touch' || op === 'clear'
-}
-
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
   const { sentence, mayBeWritten } = ERRORS[code]
-  const written = isWrite(op) ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
+  const written = operationNamed(op)?.writes ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
   return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
 }
 

@@ -3,32 +3,18 @@
  * checks and adds the `id`. Start at `perform`.
  */
 
-import { ERRORS, type ErrorCode, type Failure, RotundaError } from '../../errors.js'
+import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
 import { liveCount } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
-import type { Database, Found, Listed, Written } from '../../node/requests.js'
+import type { Database, Written } from '../../node/requests.js'
+import { OPERATION_NAMES, OPERATIONS, type OperationName, type RequestName } from '../../operations.js'
 import { isBytes } from '../../realms.js'
 import type { Caller, Permission } from '../access.js'
-import {
-  afterCursor,
-  type BucketList,
-  bucketList,
-  type Cleared,
-  clearStep,
-  cursorAt,
-  withCallback,
-} from '../buckets.js'
+import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import { auditedName } from '../http/audit.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
-import {
-  contextOf,
-  expiresAt,
-  featuresOf,
-  latestExpiryMs,
-  REPLACE_WITH_CONTEXT,
-  writeRequest,
-} from '../values.js'
+import { contextOf, expiresAt, featuresOf } from '../values.js'
 import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import {
   attributesField,
@@ -82,94 +68,30 @@ function fieldsOf(...names: string[]): ReadonlySet<string> {
   return new Set(['id', 'op', ...names])
 }
 
+const RUN: Readonly<Record<OperationName, Op['run']>> = {
+  get,
+  put,
+  delete: remove,
+  touch,
+  list,
+  clear,
+  buckets,
+  watch,
+}
+
+/** The operations of the table, and those that only a connection has. */
 export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
-  [
-    'get',
-    {
-      operation: 'get',
-      needs: 'read',
-      fields: fieldsOf('bucket', 'key', 'r', 'timeout', 'values'),
-      run: get,
-    },
-  ],
-  [
-    'put',
-    {
-      operation: 'put',
-      needs: 'write',
-      fields: fieldsOf(
-        ...['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta'],
-        ...['context', 'replace', 'operation', 'w', 'timeout', 'return', 'ttl', 'expiresAt'],
-      ),
-      run: (call) => write(call, 'put'),
-    },
-  ],
-  [
-    'delete',
-    {
-      operation: 'delete',
-      needs: 'write',
-      fields: fieldsOf('bucket', 'key', 'context', 'operation', 'w', 'timeout'),
-      run: (call) => write(call, 'delete'),
-    },
-  ],
-  [
-    'touch',
-    {
-      operation: 'touch',
-      needs: 'write',
-      fields: fieldsOf('bucket', 'key', 'ttl', 'w', 'timeout'),
-      run: touch,
-    },
-  ],
-  [
-    'list',
-    {
-      operation: 'list',
-      needs: 'read',
-      fields: fieldsOf('bucket', 'prefix', 'limit', 'cursor', 'conflicts', 'timeout'),
-      run: list,
-    },
-  ],
-  [
-    'clear',
-    {
-      operation: 'clear',
-      needs: 'write',
-      fields: fieldsOf('bucket', 'prefix', 'cursor', 'w', 'timeout'),
-      run: clear,
-    },
-  ],
-  [
-    'buckets',
-    {
-      operation: 'bucket',
-      needs: 'status',
-      fields: fieldsOf('prefix', 'limit', 'cursor', 'timeout'),
-      run: buckets,
-    },
-  ],
-  [
-    'watch',
-    {
-      operation: 'watch',
-      needs: 'read',
-      fields: fieldsOf('bucket', 'key', 'prefix', 'cursor', 'initial', 'window'),
-      run: watch,
-    },
-  ],
+  ...OPERATION_NAMES.map((name): [string, Op] => {
+    const { label, scope, fields, parameters } = OPERATIONS[name]
+    return [
+      name,
+      { operation: label, needs: scope, fields: fieldsOf(...fields, ...parameters), run: RUN[name] },
+    ]
+  }),
   ['unwatch', { operation: 'other', needs: 'nothing', fields: fieldsOf('watch'), run: unwatch }],
   ['credit', { operation: 'other', needs: 'nothing', fields: fieldsOf('bytes'), run: credit }],
   ['topology', { operation: 'cluster', needs: 'status', fields: fieldsOf(), run: topology }],
-  [
-    'ping',
-    {
-      operation: 'health',
-      needs: 'nothing',
-      fields: fieldsOf(),
-      run: ({ answer }) => answer({ status: 'pong' }),
-    },
-  ],
+  ['ping', { operation: 'health', needs: 'nothing', fields: fieldsOf(), run: ping }],
   ['auth', { operation: 'other', needs: 'nothing', fields: fieldsOf('token'), run: authenticate }],
 ])
 
@@ -219,25 +141,18 @@ export function perform(
     // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
     operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     refuseUnknown(fields, op.fields)
-    if (!server.access.isOpenTo(caller.certificate)) authorize(server, caller, op, fields)
+    if (!server.access.isOpenTo(caller.certificate)) {
+      const isOfBucket = caller.isNamed && op.fields.has('bucket')
+      server.access.authorize(caller, op.needs, isOfBucket ? bucketField(fields) : undefined)
+    }
     op.run({ server, caller, fields, startMs, link, answer: answerOnce })
   } catch (error) {
     answerOnce(thrown(server, fields.op, error))
   }
 }
 
-/** Throws UNAUTHENTICATED or FORBIDDEN. */
-function authorize(
-  { access }: ServerState,
-  caller: Caller,
-  { needs, fields: known }: Op,
-  fields: Fields,
-): void {
-  const isOfBucket = caller.isNamed && known.has('bucket')
-  const bucket = isOfBucket ? bucketField(fields) : undefined
-  access.authorize(caller, needs, bucket)
-  // The answer may include siblings that others wrote.
-  if (known.has('return') && (fields.return ?? false) !== false) access.authorize(caller, 'read', bucket)
+function ping({ answer }: OpContext): void {
+  answer({ status: 'pong' })
 }
 
 /** Sets the token for the connection's later requests. */
@@ -252,28 +167,29 @@ function authenticate({ server, caller, fields, answer }: OpContext): void {
   )
 }
 
-/** Takes an in-flight slot, calls the database, and answers with the result of `then` or with the failure. */
-function ask<Outcome extends { readonly status: 'ok' }>(
-  { server, fields, answer }: OpContext,
-  start: (done: (outcome: Outcome | Failure) => void) => void,
-  then: (outcome: Outcome) => Answer,
+/** Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. */
+function ask<Name extends RequestName>(
+  { server, caller, fields, answer }: OpContext,
+  name: Name,
+  given: Arguments[Name],
+  then: (result: Results[Name]) => Answer,
 ): void {
-  if (server.inFlight >= server.bounds.requestsInFlight || !server.database.admits(server.inProgress)) {
+  const start = HANDLERS[name](server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
+  if (!server.admit()) {
     const retryAfterSeconds = server.database.retryAfterSeconds()
     throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
   }
-  server.inFlight++
   server.inProgress++
   start((outcome) => {
     server.inFlight--
     server.inProgress--
-    let given: Answer
+    let encoded: Answer
     try {
-      given = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
+      encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
     } catch (error) {
-      given = thrown(server, fields.op, error)
+      encoded = thrown(server, fields.op, error)
     }
-    answer(given)
+    answer(encoded)
   })
 }
 
@@ -284,45 +200,51 @@ function get(call: OpContext): void {
   const r = quorumField(fields, 'r')
   const showsValues = flagField(fields, 'values', true)
   const read = { bucket, key, r, sloppy: undefined, deadlineMs: startMs + timeoutField(fields) }
-  ask<Found>(
-    call,
-    (done) => server.database.get(read, done),
-    ({ object, fastest }) => versionsAnswer(server, bucket, key, object, fastest, showsValues),
+  ask(call, 'get', read, ({ object, fastest }) =>
+    versionsAnswer(server, bucket, key, object, fastest, showsValues),
   )
 }
 
-/** A put or a delete. `perform` has refused a delete that has any of the fields of a put. */
-function write(call: OpContext, kind: 'put' | 'delete'): void {
+function put(call: OpContext): void {
   const { server, fields, startMs } = call
-  const value = kind === 'put' ? valueField(fields, server.valueBytes) : undefined
-  const attributes = kind === 'put' ? attributesField(fields) : undefined
+  const value = valueField(fields, server.valueBytes)
+  const attributes = attributesField(fields)
   const returns = fields.return ?? false
   if (returns !== true && returns !== false && returns !== 'body')
     throw new RotundaError('BAD_PARAM', 'The field return takes true or false.')
   const replaces = flagField(fields, 'replace', false)
   const bucket = bucketField(fields)
   const key = keyField(fields)
-  const w = quorumField(fields, 'w')
-  const context = contextOf(server, bucket, key, textField(fields, 'context'))
-  if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
-  const request = writeRequest(server, replaces ? 'replace' : kind, {
+  const given = {
     bucket,
     key,
     value,
     attributes,
-    context,
+    replaces,
+    w: quorumField(fields, 'w'),
+    context: contextOf(server, bucket, key, textField(fields, 'context')),
     ttlMs: ttlField(fields),
     expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),
-    w,
     deadlineMs: startMs + timeoutField(fields),
     returnObject: returns !== false,
-  })
-  ask<Written>(
-    call,
-    (done) => server.database.write(request, done),
-    (written) => writtenAnswer(server, bucket, key, written),
-  )
+  }
+  ask(call, 'put', given, (written) => writtenAnswer(server, bucket, key, written))
+}
+
+function remove(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const bucket = bucketField(fields)
+  const key = keyField(fields)
+  const given = {
+    bucket,
+    key,
+    w: quorumField(fields, 'w'),
+    context: contextOf(server, bucket, key, textField(fields, 'context')),
+    operation: operationField(fields),
+    deadlineMs: startMs + timeoutField(fields),
+  }
+  ask(call, 'delete', given, (written) => writtenAnswer(server, bucket, key, written))
 }
 
 /** Answers like a get if the client asked for the merged object and it has a live version. */
@@ -335,79 +257,53 @@ function writtenAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array,
 }
 
 function touch(call: OpContext): void {
-  const { server, fields, startMs } = call
-  const request = writeRequest(server, 'touch', {
+  const { fields, startMs } = call
+  const given = {
     bucket: bucketField(fields),
     key: keyField(fields),
     w: quorumField(fields, 'w'),
     deadlineMs: startMs + timeoutField(fields),
     ttlMs: touchTtlField(fields),
-  })
-  ask<Written>(
-    call,
-    (done) => server.database.write(request, done),
-    ({ object }) =>
-      object === undefined
-        ? { status: 'missing' }
-        : { status: 'written', expiresAt: expiresAt(latestExpiryMs(object)) },
+  }
+  ask(call, 'touch', given, ({ isLive, expiryMs }) =>
+    isLive ? { status: 'written', expiresAt: expiresAt(expiryMs) } : { status: 'missing' },
   )
 }
 
 function list(call: OpContext): void {
-  const { server, fields, startMs } = call
-  const bucket = bucketField(fields)
-  const prefix = prefixField(fields)
-  const limit = numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault)
-  const cursor = textField(fields, 'cursor')
-  const after = cursor === undefined ? undefined : afterCursor(server, bucket, prefix, cursor)
-  const deadlineMs = startMs + timeoutField(fields)
-  const conflicts = flagField(fields, 'conflicts', false)
-  ask<Listed>(
-    call,
-    (done) => server.database.list({ bucket, prefix, after, limit, conflicts, deadlineMs }, done),
-    ({ keys, next }) => {
-      const more = cursorAt(server, bucket, prefix, next)
-      return { status: 'ok', keys: keys.map(textOrBytes), cursor: more }
-    },
-  )
+  const { fields, startMs } = call
+  const given = {
+    bucket: bucketField(fields),
+    prefix: prefixField(fields),
+    limit: numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault),
+    cursor: textField(fields, 'cursor'),
+    deadlineMs: startMs + timeoutField(fields),
+    conflicts: flagField(fields, 'conflicts', false),
+  }
+  ask(call, 'list', given, ({ keys, cursor }) => ({ status: 'ok', keys: keys.map(textOrBytes), cursor }))
 }
 
 function buckets(call: OpContext): void {
-  const { server, caller, fields, startMs } = call
-  const query = {
+  const { fields, startMs } = call
+  const given = {
     prefix: prefixField(fields),
     cursor: textField(fields, 'cursor'),
     limit: numberField(fields, 'limit', 1, limits.listPageBuckets, limits.listPageBuckets),
     deadlineMs: startMs + timeoutField(fields),
   }
-  ask<BucketList>(
-    call,
-    withCallback(server, 'bucket', () => bucketList(server, caller, query)),
-    (page) => page,
-  )
+  ask(call, 'buckets', given, (page) => page)
 }
 
-/** One step; the client asks for the next one with the cursor. */
 function clear(call: OpContext): void {
-  const { server, caller, fields, startMs } = call
-  const bucket = bucketField(fields)
-  // Counts and cursors tell which keys exist.
-  if (!server.access.isOpenTo(caller.certificate)) server.access.authorize(caller, 'read', bucket)
-  const prefix = prefixField(fields)
-  const cursor = textField(fields, 'cursor')
-  const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
-  const step = {
-    bucket,
-    prefix,
-    after,
+  const { fields, startMs } = call
+  const given = {
+    bucket: bucketField(fields),
+    prefix: prefixField(fields),
+    cursor: textField(fields, 'cursor'),
     w: quorumField(fields, 'w'),
     deadlineMs: startMs + timeoutField(fields),
   }
-  ask<Cleared>(
-    call,
-    withCallback(server, 'clear', () => clearStep(server, step)),
-    ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, bucket, prefix, next) }),
-  )
+  ask(call, 'clear', given, ({ deleted, cursor }) => ({ status: 'ok', deleted, cursor }))
 }
 
 /** Also runs for a refused clear, whose fields may hold anything. */

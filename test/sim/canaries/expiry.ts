@@ -50,8 +50,9 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     [
       {
         file: 'src/node/requests/coordinator.js',
-        find: 'new TouchMachine(write, plan, read)',
-        replace: 'new TouchMachine(write, plan, { ...read, r: 1, readChoice: 1 })',
+        find: 'new TouchMachine(write, plan, this.#firstRead(write, plan, true))',
+        replace:
+          'new TouchMachine(write, plan, { ...this.#firstRead(write, plan, true), r: 1, readChoice: 1 })',
       },
     ],
   ),

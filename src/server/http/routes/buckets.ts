@@ -4,18 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ERRORS } from '../../../errors.js'
 import { limits } from '../../../limits.js'
 import type { BucketSet, BucketView } from '../../../node/administration.js'
-import type { Failure, Listed, QuorumChoice } from '../../../node/requests.js'
+import type { Failure, QuorumChoice } from '../../../node/requests.js'
 import { clearInterval, setInterval } from '../../../real-timers.js'
-import {
-  afterCursor,
-  type BucketList,
-  bucketList,
-  type Cleared,
-  type ClearStep,
-  clearStep,
-  cursorAt,
-  withCallback,
-} from '../../buckets.js'
+import { type ClearStep, clearStep, withCallback } from '../../buckets.js'
+import { authorizeClear } from '../../handlers.js'
 import { TTL_SECONDS, TTL_SYNTAX, ttlMsOf } from '../../values.js'
 import { auditedName } from '../audit.js'
 import { type Exchange, errorJson } from '../exchange.js'
@@ -27,6 +19,7 @@ import {
   inJson,
   jsonBody,
   jsonHeaders,
+  ofOperation,
   optional,
   sendJson,
 } from '../route.js'
@@ -79,11 +72,8 @@ export function prefixIn(raw: string, base64: boolean): Uint8Array {
 }
 
 export const listKeys = defineRoute({
-  method: 'GET',
-  operation: 'list',
-  needs: 'read',
   summary: 'List the live keys of a bucket, in byte order',
-  query: {
+  ...ofOperation('list', {
     prefix: rawText(
       'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 path.',
       TEXT,
@@ -99,29 +89,22 @@ export const listKeys = defineRoute({
       'false',
     ),
     timeout: TIMEOUT,
-  },
-  admits: true,
+  }),
   answers: { 200: { description: 'A page of live keys.', content: inJson(KEYS) } },
   errors: ['QUORUM_UNMET'],
   work({ exchange, bucket, query, sinceMs }) {
-    const { server, target } = exchange
-    const prefix = prefixIn(query.prefix ?? '', target.base64)
-    const after = query.cursor ? afterCursor(server, bucket, prefix, query.cursor) : undefined
-    const conflicts = query.conflicts === 'true'
-    const request = {
+    const { cursor, limit, timeout } = query
+    const prefix = prefixIn(query.prefix ?? '', exchange.target.base64)
+    const given = {
       bucket,
       prefix,
-      after,
-      conflicts,
-      limit: query.limit,
-      deadlineMs: sinceMs + query.timeout,
+      cursor,
+      limit,
+      conflicts: query.conflicts === 'true',
+      deadlineMs: sinceMs + timeout,
     }
-    exchange.ask<Listed>(
-      (done) => server.database.list(request, done),
-      ({ keys, next }) => {
-        const cursor = cursorAt(server, bucket, prefix, next)
-        sendJson(exchange, { keys: keys.map(keyEntry), cursor })
-      },
+    exchange.carryOut('list', given, (page) =>
+      sendJson(exchange, { keys: page.keys.map(keyEntry), cursor: page.cursor }),
     )
   },
 })
@@ -206,27 +189,21 @@ const BUCKETS = new NamedSchema(
 )
 
 export const listBuckets = defineRoute({
-  method: 'GET',
-  operation: 'bucket',
-  needs: 'status',
   summary: 'List the buckets that hold keys',
   description:
     'A token sees the buckets that it may read. A large bucket that was emptied is listed until its tombstones are gone.',
-  query: {
+  ...ofOperation('buckets', {
     prefix: rawText('What the names begin with, percent-encoded.'),
     limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
     cursor: rawText('From the page before. Empty: from the start.'),
     timeout: TIMEOUT,
-  },
-  admits: true,
+  }),
   answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
   errors: ['QUORUM_UNMET'],
   work({ exchange, query: { prefix = '', cursor, limit, timeout }, sinceMs }) {
-    const { server, caller } = exchange
     const query = { prefix: prefixIn(prefix, false), cursor, limit, deadlineMs: sinceMs + timeout }
-    exchange.ask<BucketList>(
-      withCallback(server, 'bucket', () => bucketList(server, caller, query)),
-      (page) => sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
+    exchange.carryOut('buckets', query, (page) =>
+      sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
     )
   },
 })
@@ -330,49 +307,36 @@ const CLEARED = new NamedSchema(
 )
 
 export const clearBucket = defineRoute({
-  method: 'POST',
-  operation: 'clear',
-  needs: 'write',
   isAudited: true,
   summary: 'Delete all keys of a bucket, or those with a prefix',
   description:
     'Needs the scopes write and read. It is not atomic: keys that are written meanwhile may stay or go. It stops when the client disconnects, and may be repeated.',
-  query: {
+  ...ofOperation('clear', {
     prefix: rawText(
       'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
     ),
     cursor: rawText('Do a single step: empty for the first, then the cursor of the answer before.'),
     w: quorum('How many nodes must store each delete.'),
     timeout: { ...TIMEOUT, description: 'How long each step may take, in milliseconds.' },
-  },
-  admits: true,
+  }),
   answers: { 200: { description: 'How many keys were deleted.', content: inJson(CLEARED) } },
   errors: ['QUORUM_UNMET', 'STORAGE_FULL'],
   work({ exchange, bucket, query: { cursor, w, timeout, ...query }, sinceMs }) {
-    const { server, target, audited } = exchange
+    const { server, caller, target, audited } = exchange
     const prefix = prefixIn(query.prefix ?? '', target.base64)
     if (audited !== undefined) {
       audited.what = { prefix: auditedName(prefix) }
       audited.isPart = Boolean(cursor)
     }
-    authorizeClear(exchange, bucket)
-    if (cursor === undefined) return new FullClear(exchange, { bucket, prefix, w }, timeout).start()
-    const after = cursor === '' ? undefined : afterCursor(server, bucket, prefix, cursor)
-    exchange.ask<Cleared>(
-      withCallback(server, 'clear', () =>
-        clearStep(server, { bucket, prefix, after, w, deadlineMs: sinceMs + timeout }),
-      ),
-      ({ deleted, next }) => sendJson(exchange, { deleted, cursor: cursorAt(server, bucket, prefix, next) }),
+    if (cursor === undefined) {
+      authorizeClear(server, caller, bucket)
+      return new FullClear(exchange, { bucket, prefix, w }, timeout).start()
+    }
+    exchange.carryOut('clear', { bucket, prefix, cursor, w, deadlineMs: sinceMs + timeout }, (step) =>
+      sendJson(exchange, { deleted: step.deleted, cursor: step.cursor }),
     )
   },
 })
-
-/** Counts and cursors tell which keys exist, so a clear is a read too. */
-function authorizeClear({ server, caller }: Exchange, bucket: Uint8Array): void {
-  if (caller === undefined) return
-  server.access.authorize(caller, 'write', bucket)
-  server.access.authorize(caller, 'read', bucket)
-}
 
 type Range = Pick<ClearStep, 'bucket' | 'prefix' | 'w'>
 
@@ -405,7 +369,7 @@ class FullClear {
     let failures = 0
     while (!server.closing && !request.socket.destroyed) {
       // Revoking the token stops its clear.
-      authorizeClear(this.#exchange, this.#range.bucket)
+      authorizeClear(server, this.#exchange.caller, this.#range.bucket)
       const deadlineMs = server.clock.monotonicMs() + this.#stepMs
       const step = await clearStep(server, { ...this.#range, after, deadlineMs })
       if (step.status === 'ok') {

@@ -18,7 +18,7 @@ import type {
 } from '../../../cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
-import { BUCKETS_SECONDS, type Labels, type MetricFamily, type Operation } from '../../request-metrics.js'
+import { BUCKETS_SECONDS, keyAccessOf, type Labels, type MetricFamily } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
 import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
@@ -167,8 +167,6 @@ const CONDITION = new NamedSchema(
 // A summary of requests for keys since the start. Two samples give rates and percentiles, far more cheaply than
 // /metrics.
 
-const READS: ReadonlySet<Operation> = new Set(['get', 'list'])
-const WRITES: ReadonlySet<Operation> = new Set(['put', 'delete', 'touch'])
 const FAILED = 500
 const TOTALS = /_(http|websocket)_requests_total$/
 const DURATIONS = /_(http|websocket)_request_duration_seconds$/
@@ -189,13 +187,14 @@ export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRe
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
   for (const transport of [measurements, socketMetrics]) {
     for (const { operation, status, requests } of transport.statuses()) {
-      if (READS.has(operation)) reads += requests
-      else if (WRITES.has(operation)) writes += requests
-      else continue
+      const access = keyAccessOf(operation)
+      if (access === undefined) continue
+      if (access === 'read') reads += requests
+      else writes += requests
       if (status >= FAILED) failures += requests
     }
     for (const { operation, counts: ofOperation } of transport.histograms())
-      if (READS.has(operation) || WRITES.has(operation))
+      if (keyAccessOf(operation) !== undefined)
         for (const [index, count] of ofOperation.entries()) counts[index]! += count
   }
   return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
@@ -208,8 +207,8 @@ export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJso
       .filter((family) => name.test(family.name))
       .flatMap(({ values }) => values)
       .reduce((total, { labels, value }) => total + (counts(labels) ? value : 0), 0)
-  const isRead = ({ operation }: Labels) => READS.has(operation as Operation)
-  const isWrite = ({ operation }: Labels) => WRITES.has(operation as Operation)
+  const isRead = ({ operation }: Labels) => keyAccessOf(operation) === 'read'
+  const isWrite = ({ operation }: Labels) => keyAccessOf(operation) === 'write'
   const isOfKey = (labels: Labels) => isRead(labels) || isWrite(labels)
   const upTo = [...BUCKETS_SECONDS, '+Inf'].map((le) =>
     sum(DURATIONS, (labels) => isOfKey(labels) && labels.le === le),

@@ -1,5 +1,6 @@
 /** The table of all paths and their routes. See ../route.ts for how to declare one. */
 
+import { type OperationEntry, operationNamed, type RequestName } from '../../../operations.js'
 import { openapiDocument } from '../openapi.js'
 import { PAGE_ROUTES } from '../page.js'
 import { defineRoute, type Route, sendJson } from '../route.js'
@@ -67,19 +68,32 @@ const showOpenapi = defineRoute({
   },
 })
 
-const getOrWatch = withWatch(getValue, true)
-const listOrWatch = withWatch(listKeys, false)
+const OF_OPERATIONS: Readonly<Record<RequestName, Route>> = {
+  get: withWatch(getValue, true),
+  put: putValue,
+  delete: deleteValue,
+  touch: touchValue,
+  list: withWatch(listKeys, false),
+  clear: clearBucket,
+  buckets: listBuckets,
+}
+
+function operationsAt(path: OperationEntry['path']): readonly Route[] {
+  return Object.entries(OF_OPERATIONS).flatMap(([name, route]) =>
+    operationNamed(name)?.path === path ? [route] : [],
+  )
+}
 
 const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
-  [VALUE_PATH]: [getOrWatch, putValue, deleteValue, touchValue],
-  [VALUE64_PATH]: [getOrWatch, putValue, deleteValue, touchValue],
-  [BUCKET_PATH]: [listOrWatch],
-  [BUCKET64_PATH]: [listOrWatch],
+  [VALUE_PATH]: operationsAt('value'),
+  [VALUE64_PATH]: operationsAt('value'),
+  [BUCKET_PATH]: operationsAt('keys'),
+  [BUCKET64_PATH]: operationsAt('keys'),
   [EXPLAIN_PATH]: [explainKey],
-  '/v1/buckets': [listBuckets],
+  '/v1/buckets': operationsAt('buckets'),
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
-  [CLEAR_PATH]: [clearBucket],
-  [CLEAR64_PATH]: [clearBucket],
+  [CLEAR_PATH]: operationsAt('clear'),
+  [CLEAR64_PATH]: operationsAt('clear'),
   '/v1/cluster': [showOrFollowCluster],
   '/v1/cluster/ring': [showRing],
   '/v1/cluster/plan': [showPlan],

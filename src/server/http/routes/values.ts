@@ -3,8 +3,8 @@
 import { RotundaError } from '../../../errors.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
 import { limits } from '../../../limits.js'
-import type { Found, GetRequest, Written } from '../../../node/requests.js'
-import { contextOf, latestExpiryMs, REPLACE_WITH_CONTEXT, TTL_SYNTAX, writeRequest } from '../../values.js'
+import type { GetRequest, Written } from '../../../node/requests.js'
+import { contextOf, TTL_SYNTAX } from '../../values.js'
 import { canBuffer, type Exchange, readBody, refuseBody } from '../exchange.js'
 import {
   answerVersions,
@@ -17,8 +17,8 @@ import {
   VALUE_RESPONSES,
   withExpires,
 } from '../representation.js'
-import { detachString, isMeta, META_PREFIX } from '../request.js'
-import type { Route } from '../route.js'
+import { isMeta, META_PREFIX } from '../request.js'
+import { ofOperation, type Route } from '../route.js'
 import { TEXT } from '../schema.js'
 import {
   badParameter,
@@ -120,7 +120,7 @@ function plainAttributesOf(contentType: string): Uint8Array {
   if (known !== undefined) return known
   const encoded = bounded({ contentType, contentEncoding: '', meta: [] })
   if (plainAttributes.size >= limits.contentTypes) plainAttributes.clear()
-  plainAttributes.set(detachString(contentType), encoded)
+  plainAttributes.set(contentType, encoded)
   return encoded
 }
 
@@ -163,7 +163,7 @@ const ACCEPT = {
   schema: TEXT,
 }
 
-const GET_QUERY = new Query({
+const GET = ofOperation('get', {
   r: R,
   timeout: TIMEOUT,
   versions: word(
@@ -172,11 +172,10 @@ const GET_QUERY = new Query({
     'false',
   ),
 })
+const GET_QUERY = new Query(GET.query)
 
 export const getValue: Route = {
-  method: 'GET',
-  operation: 'get',
-  needs: 'read',
+  ...GET,
   summary: 'Read a key',
   query: GET_QUERY,
   headers: {
@@ -186,7 +185,6 @@ export const getValue: Route = {
     },
     Accept: ACCEPT,
   },
-  admits: true,
   answers: { ...VALUE_RESPONSES, 304: NOT_MODIFIED_RESPONSE },
   errors: ['NOT_FOUND', 'QUORUM_UNMET'],
   besideErrors: { 404: NOT_FOUND_RESPONSE },
@@ -195,7 +193,7 @@ export const getValue: Route = {
 
 function readValue(exchange: Exchange): void {
   exchange.admit()
-  const { server, request, target } = exchange
+  const { request, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
   const { r, timeout, versions } = GET_QUERY.read(target)
@@ -208,9 +206,8 @@ function readValue(exchange: Exchange): void {
     noneMatch: request.fields['if-none-match'],
   }
   const read: GetRequest = { bucket, key, r, sloppy: undefined, deadlineMs }
-  exchange.ask<Found>(
-    (done) => server.database.get(read, done),
-    ({ object, fastest }) => answerVersions(exchange, { bucket, key, object, fastest }, options),
+  exchange.carryOut('get', read, ({ object, fastest }) =>
+    answerVersions(exchange, { bucket, key, object, fastest }, options),
   )
 }
 
@@ -237,7 +234,7 @@ function answerBody(exchange: Exchange, reading: ReadResult, written: Written): 
   answerVersions(exchange, reading, options)
 }
 
-const PUT_QUERY = new Query({
+const PUT = ofOperation('put', {
   w: W,
   timeout: TIMEOUT,
   return: word('body: answer with the merged result as GET shows it.', ['body']),
@@ -249,6 +246,7 @@ const PUT_QUERY = new Query({
   ttl: TTL,
   expiresAt: EXPIRES_AT,
 })
+const PUT_QUERY = new Query(PUT.query)
 
 const WRITTEN = {
   description:
@@ -257,9 +255,7 @@ const WRITTEN = {
 }
 
 export const putValue: Route = {
-  method: 'PUT',
-  operation: 'put',
-  needs: 'write',
+  ...PUT,
   summary: 'Write a key',
   description:
     'Conditional headers are a 400: what a write replaces is said by its context. The body may be chunked.',
@@ -269,7 +265,6 @@ export const putValue: Route = {
     description: 'The value, with its content type.',
     content: { '*/*': { schema: { description: 'Any bytes.' } } },
   },
-  admits: true,
   answers: {
     ...VALUE_RESPONSES,
     204: { ...WRITTEN, headers: { ...WRITTEN.headers, 'Rotunda-Expires': EXPIRES } },
@@ -286,16 +281,14 @@ function writeValue(exchange: Exchange): void {
   const key = keyOf(target)
   const { w, timeout, return: returned, replace, ttl, expiresAt } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
-  // The response may include siblings that others wrote.
-  if (returnObject && exchange.caller !== undefined) server.access.authorize(exchange.caller, 'read', bucket)
   const replaces = replace === 'true'
   refuseWriteConditions(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
-  if (replaces && context !== undefined) throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
   const operation = operationOf(exchange)
   const attributes = attributesFrom(exchange)
   readBody(exchange, server.valueBytes, (value) => {
-    const write = writeRequest(server, replaces ? 'replace' : 'put', {
+    const given = {
+      replaces,
       bucket,
       key,
       value,
@@ -307,28 +300,23 @@ function writeValue(exchange: Exchange): void {
       w,
       deadlineMs: server.clock.monotonicMs() + timeout,
       returnObject,
+    }
+    exchange.carryOut('put', given, (written) => {
+      if (!returnObject) answerWritten(exchange, bucket, key, written)
+      else answerBody(exchange, { bucket, key, object: written.object, fastest: written.fastest }, written)
     })
-    exchange.ask<Written>(
-      (done) => server.database.write(write, done),
-      (written) => {
-        if (!returnObject) answerWritten(exchange, bucket, key, written)
-        else answerBody(exchange, { bucket, key, object: written.object, fastest: written.fastest }, written)
-      },
-    )
   })
 }
 
-const TOUCH_QUERY = new Query({ ttl: TOUCH_TTL, w: W, timeout: TIMEOUT })
+const TOUCH = ofOperation('touch', { ttl: TOUCH_TTL, w: W, timeout: TIMEOUT })
+const TOUCH_QUERY = new Query(TOUCH.query)
 
 export const touchValue: Route = {
-  method: 'PATCH',
-  operation: 'touch',
-  needs: 'write',
+  ...TOUCH,
   summary: 'Touch a key: let it live longer',
   description:
     'Raises the end of every live version that has one. It makes no sibling, brings nothing back and shortens no life.',
   query: TOUCH_QUERY,
-  admits: true,
   answers: {
     204: { description: 'Done, on as many nodes as W asks.', headers: { 'Rotunda-Expires': EXPIRES } },
   },
@@ -338,7 +326,7 @@ export const touchValue: Route = {
 
 function touch(exchange: Exchange): void {
   exchange.admit()
-  const { server, target } = exchange
+  const { target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
   const { ttl, w, timeout } = TOUCH_QUERY.read(target)
@@ -346,28 +334,22 @@ function touch(exchange: Exchange): void {
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const deadlineMs = exchange.startMs + timeout
-  const request = writeRequest(server, 'touch', { bucket, key, ttlMs: ttl, w, deadlineMs })
-  exchange.ask<Written>(
-    (done) => server.database.write(request, done),
-    ({ object }) => {
-      if (object === undefined) exchange.fail('NOT_FOUND')
-      else exchange.send(NO_CONTENT, withExpires([], latestExpiryMs(object)))
-    },
-  )
+  exchange.carryOut('touch', { bucket, key, ttlMs: ttl, w, deadlineMs }, ({ isLive, expiryMs }) => {
+    if (isLive) exchange.send(NO_CONTENT, withExpires([], expiryMs))
+    else exchange.fail('NOT_FOUND')
+  })
 }
 
-const DELETE_QUERY = new Query({ w: W, timeout: TIMEOUT })
+const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT })
+const DELETE_QUERY = new Query(DELETE.query)
 
 export const deleteValue: Route = {
-  method: 'DELETE',
-  operation: 'delete',
-  needs: 'write',
+  ...DELETE,
   summary: 'Delete a key',
   description:
     'With a context it removes what that has seen; without one, what a quorum shows now. Where nothing is live it writes nothing.',
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
-  admits: true,
   answers: { 204: WRITTEN },
   errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL'],
   answer: removeValue,
@@ -385,9 +367,7 @@ function removeValue(exchange: Exchange): void {
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  const write = writeRequest(server, 'delete', { bucket, key, context, operation, w, deadlineMs })
-  exchange.ask<Written>(
-    (done) => server.database.write(write, done),
-    (written) => answerWritten(exchange, bucket, key, written),
+  exchange.carryOut('delete', { bucket, key, context, operation, w, deadlineMs }, (written) =>
+    answerWritten(exchange, bucket, key, written),
   )
 }

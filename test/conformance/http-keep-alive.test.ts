@@ -1,9 +1,5 @@
-/** Clients cannot tell the fast path (src/server/http/fast-path.ts) from Node's HTTP server. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { IncomingMessage } from 'node:http'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-import test, { type ExecutionContext } from 'ava'
+/** HTTP connections that are kept alive: slow readers, bodies in pieces, and requests behind long answers. */
+import test from 'ava'
 import { type RawConnection, TestServer } from '../model/test-server.js'
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\n'
@@ -33,28 +29,6 @@ async function ask(connection: RawConnection, bytes: string): Promise<string> {
   })
   return answer()
 }
-
-test('the answers are those of Node’s server, byte for byte', async (t) => {
-  const server = await TestServer.during(t)
-  // This header takes a request off the fast path and has no other effect.
-  const byNode = 'Proxy-Connection: keep-alive\r\n'
-  const [whole, nodes] = [await server.connect(), await server.connect()]
-  const timeless = (answer: string): string =>
-    answer.replace(/^(Date|Rotunda-Context|Rotunda-Request-Id): .*$/gm, '$1')
-  for (const request of [
-    put('k', 'a value'),
-    get('/v1/kv/b/k'),
-    get('/v1/kv/b/none'),
-    get('/v1/kv/b/k?r=9'),
-    get('/v1/kv/b/k').replace('GET', 'DELETE'),
-    put('k', 'ä', 'Rotunda-Meta-Name: é\r\nContent-Type: text/plain\r\n'),
-    get('/v1/kv/b/k?versions=true'),
-    get('/v1/kv/b/k'),
-  ]) {
-    const [one, other] = [await ask(whole, request), await ask(nodes, request.replace(HEAD, HEAD + byNode))]
-    t.is(timeless(one), timeless(other), request)
-  }
-})
 
 test('a connection may ask for anything after a value, and for values after that', async (t) => {
   const server = await TestServer.during(t)
@@ -191,17 +165,6 @@ test('a request behind a long answer is carried out, though its client has close
   t.is((await server.get('/v1/kv/b/second')).text, 'v')
 })
 
-/** Counts the requests that Node's parser reads for this server. */
-function readByNode(t: ExecutionContext, server: TestServer): () => number {
-  let requests = 0
-  const count = (message: unknown): void => {
-    if ((message as { request: IncomingMessage }).request.socket.localPort === server.port) requests++
-  }
-  subscribe('http.server.request.start', count)
-  t.teardown(() => unsubscribe('http.server.request.start', count))
-  return () => requests
-}
-
 /** Sends the pieces `ms` apart. */
 async function askInPieces(connection: RawConnection, pieces: string[], ms: number): Promise<string> {
   for (const piece of pieces.slice(0, -1)) {
@@ -211,33 +174,7 @@ async function askInPieces(connection: RawConnection, pieces: string[], ms: numb
   return ask(connection, pieces.at(-1)!)
 }
 
-test('a body that follows its head in a piece of its own needs no server of Node’s', async (t) => {
-  const server = await TestServer.during(t)
-  const byNode = readByNode(t, server)
-  const putAndGet = async (): Promise<number> => {
-    const before = byNode()
-    const connection = await server.connect()
-    for (const value of ['v', 'w'.repeat(9_000)]) {
-      const request = put(value.slice(0, 1), value)
-      const bodyAt = request.indexOf('\r\n\r\n') + 4
-      t.regex(
-        await askInPieces(connection, [request.slice(0, bodyAt), request.slice(bodyAt)], 10),
-        /^HTTP\/1\.1 204 /,
-      )
-      t.true((await ask(connection, get(`/v1/kv/b/${value.slice(0, 1)}`))).endsWith(`\r\n\r\n${value}`))
-    }
-    const passedOn = byNode() - before
-    await ask(connection, get('/health/live'))
-    t.is(byNode(), before + passedOn + 1)
-    return passedOn
-  }
-  // A busy host may delay the body for longer than the fast path waits.
-  let passedOn = await putAndGet()
-  for (let tries = 1; passedOn > 0 && tries < 20; tries++) passedOn = await putAndGet()
-  t.is(passedOn, 0)
-})
-
-test('a body that comes in any other way is taken all the same', async (t) => {
+test('a body is taken in whatever pieces it comes', async (t) => {
   const server = await TestServer.during(t)
   const [head, body] = [put('k', 'value').slice(0, -5), 'value']
   const ways: [string[], number][] = [
@@ -288,22 +225,4 @@ test('a body whose turn has not come stays with its client', async (t) => {
   await sleep(500)
   t.true(connection.socket.writableLength > 20 * 1024 * 1024, `${connection.socket.writableLength} wait`)
   connection.destroy()
-})
-
-test.serial('a long head does not stay in memory with the little of it that is remembered', async (t) => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  const server = await TestServer.during(t, { allowedHosts: [] })
-  const connection = await server.connect()
-  await ask(connection, put('k', 'v'))
-  collect()
-  const before = process.memoryUsage().heapUsed
-  for (let number = 0; number < 200; number++) {
-    const more = `X-Long: ${'x'.repeat(50_000)}\r\nContent-Type: application/type-${number}\r\n`
-    await ask(connection, put('k', 'v', more).replace('localhost', `127.0.0.${number}:7400`))
-  }
-  connection.received = ''
-  collect()
-  const grown = process.memoryUsage().heapUsed - before
-  t.true(grown < 4 * 1024 * 1024, `${grown} bytes`)
 })

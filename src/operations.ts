@@ -1,0 +1,123 @@
+/**
+ * The operations of clients. Both transports of the server, the client, the metrics and the OpenAPI document are made
+ * from this table, and the compiler names what a new entry still lacks (docs/architecture.md).
+ */
+
+export interface OperationEntry {
+  readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
+  /** What its URL names: one value, the keys of a bucket, the clearing of a bucket, or all buckets. */
+  readonly path: 'value' | 'keys' | 'clear' | 'buckets'
+  readonly scope: 'status' | 'read' | 'write'
+  /** A failure then says whether something may have been written. */
+  readonly writes: boolean
+  /** Its label in metrics. */
+  readonly label: string
+  /** The wire version that all members must speak, and the name under which clients are told that they do. */
+  readonly feature?: { readonly name: string; readonly wire: number }
+  /** Query parameters over HTTP, and fields of the same names over WebSocket. */
+  readonly parameters: readonly string[]
+  /** Further WebSocket fields. HTTP has them in the path, the headers or the body. */
+  readonly fields: readonly string[]
+}
+
+export const OPERATIONS = {
+  get: {
+    method: 'GET',
+    path: 'value',
+    scope: 'read',
+    writes: false,
+    label: 'get',
+    parameters: ['r', 'timeout'],
+    fields: ['bucket', 'key', 'values'],
+  },
+  put: {
+    method: 'PUT',
+    path: 'value',
+    scope: 'write',
+    writes: true,
+    label: 'put',
+    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt'],
+    fields: [
+      'bucket',
+      'key',
+      'value',
+      'contentType',
+      'contentEncoding',
+      'meta',
+      'context',
+      'operation',
+      'return',
+    ],
+  },
+  delete: {
+    method: 'DELETE',
+    path: 'value',
+    scope: 'write',
+    writes: true,
+    label: 'delete',
+    parameters: ['w', 'timeout'],
+    fields: ['bucket', 'key', 'context', 'operation'],
+  },
+  touch: {
+    method: 'PATCH',
+    path: 'value',
+    scope: 'write',
+    writes: true,
+    label: 'touch',
+    feature: { name: 'expiry', wire: 9 },
+    parameters: ['ttl', 'w', 'timeout'],
+    fields: ['bucket', 'key'],
+  },
+  list: {
+    method: 'GET',
+    path: 'keys',
+    scope: 'read',
+    writes: false,
+    label: 'list',
+    parameters: ['prefix', 'limit', 'cursor', 'conflicts', 'timeout'],
+    fields: ['bucket'],
+  },
+  clear: {
+    method: 'POST',
+    path: 'clear',
+    scope: 'write',
+    writes: true,
+    label: 'clear',
+    parameters: ['prefix', 'cursor', 'w', 'timeout'],
+    fields: ['bucket'],
+  },
+  buckets: {
+    method: 'GET',
+    path: 'buckets',
+    scope: 'status',
+    writes: false,
+    label: 'bucket',
+    parameters: ['prefix', 'limit', 'cursor', 'timeout'],
+    fields: [],
+  },
+  /** Its answer is a stream. Over HTTP it shares the routes of `get` and `list`. */
+  watch: {
+    method: 'GET',
+    path: 'keys',
+    scope: 'read',
+    writes: false,
+    label: 'watch',
+    feature: { name: 'watch', wire: 10 },
+    parameters: ['prefix', 'cursor', 'initial'],
+    fields: ['bucket', 'key', 'window'],
+  },
+} as const satisfies Readonly<Record<string, OperationEntry>>
+
+export type OperationName = keyof typeof OPERATIONS
+
+/** The operations that have one answer. */
+export type RequestName = Exclude<OperationName, 'watch'>
+
+export const OPERATION_NAMES = Object.keys(OPERATIONS) as readonly OperationName[]
+
+/** Undefined for anything that is not in the table, such as a ping. */
+export function operationNamed(name: unknown): OperationEntry | undefined {
+  return typeof name === 'string' && Object.hasOwn(OPERATIONS, name)
+    ? OPERATIONS[name as OperationName]
+    : undefined
+}

@@ -1,0 +1,139 @@
+/**
+ * One handler for each operation of src/operations.ts. HTTP and WebSocket parse a request into its arguments, and
+ * encode its result. What lies between is here.
+ */
+import { type Failure, RotundaError } from '../errors.js'
+import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
+import type { RequestName } from '../operations.js'
+import type { Caller } from './access.js'
+import {
+  afterCursor,
+  type BucketList,
+  type BucketQuery,
+  bucketList,
+  type ClearStep,
+  clearStep,
+  cursorAt,
+  type Start,
+  withCallback,
+} from './buckets.js'
+import type { ServerState } from './state.js'
+import { latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
+
+/** A range of keys, and the cursor of the answer before. An empty cursor is the start. */
+interface Paged {
+  readonly bucket: Uint8Array
+  readonly prefix: Uint8Array
+  readonly cursor: string | undefined
+  readonly deadlineMs: number
+}
+
+interface Page {
+  readonly status: 'ok'
+  /** Null after the last page. */
+  readonly cursor: string | null
+}
+
+export interface Arguments {
+  get: GetRequest
+  put: WriteArguments & { readonly replaces: boolean }
+  delete: WriteArguments
+  touch: WriteArguments
+  list: Paged & { readonly limit: number; readonly conflicts: boolean }
+  clear: Paged & Pick<ClearStep, 'w'>
+  buckets: BucketQuery
+}
+
+export interface Results {
+  get: Found
+  put: Written
+  delete: Written
+  /** `expiryMs`: when the last live version expires; undefined if one never does. */
+  touch: { readonly status: 'ok'; readonly isLive: boolean; readonly expiryMs: number | undefined }
+  list: Page & Pick<Listed, 'keys'>
+  clear: Page & { readonly deleted: number }
+  buckets: BucketList
+}
+
+/**
+ * Checks the arguments, and returns the call of the database. `caller` has the operation's scope, and is undefined if
+ * access is open. Throws RotundaError.
+ */
+type Handler<Name extends RequestName> = (
+  server: ServerState,
+  caller: Caller | undefined,
+  given: Arguments[Name],
+) => Start<Results[Name]>
+
+export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
+  get: (server, _, request) => (done) => server.database.get(request, done),
+
+  put(server, caller, given) {
+    // The answer may include siblings that others wrote.
+    if (given.returnObject && caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+    if (given.replaces && given.context !== undefined)
+      throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
+    const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
+    return (done) => server.database.write(request, done)
+  },
+
+  delete(server, _, given) {
+    const request = writeRequest(server, 'delete', given)
+    return (done) => server.database.write(request, done)
+  },
+
+  touch(server, _, given) {
+    const request = writeRequest(server, 'touch', given)
+    return mapped<Written, Results['touch']>(
+      (done) => server.database.write(request, done),
+      ({ object }) => ({
+        status: 'ok',
+        isLive: object !== undefined,
+        expiryMs: object && latestExpiryMs(object),
+      }),
+    )
+  },
+
+  list(server, _, { bucket, prefix, cursor, limit, conflicts, deadlineMs }) {
+    const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
+    return mapped<Listed, Results['list']>(
+      (done) => server.database.list({ bucket, prefix, after, limit, conflicts, deadlineMs }, done),
+      ({ keys, next }) => ({ status: 'ok', keys, cursor: cursorAt(server, bucket, prefix, next) }),
+    )
+  },
+
+  /** One step. The client asks for the next one with the cursor. */
+  clear(server, caller, { bucket, prefix, cursor, w, deadlineMs }) {
+    authorizeClear(server, caller, bucket)
+    const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
+    return mapped(
+      withCallback(server, 'clear', () => clearStep(server, { bucket, prefix, after, w, deadlineMs })),
+      ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, bucket, prefix, next) }),
+    )
+  },
+
+  buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
+}
+
+/** Both say which versions to replace, and they may disagree. */
+const REPLACE_WITH_CONTEXT =
+  'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
+
+/** Counts and cursors tell which keys exist, so a clear is a read too. */
+export function authorizeClear(
+  { access }: ServerState,
+  caller: Caller | undefined,
+  bucket: Uint8Array,
+): void {
+  if (caller === undefined) return
+  access.authorize(caller, 'write', bucket)
+  access.authorize(caller, 'read', bucket)
+}
+
+function mapped<Outcome extends { readonly status: 'ok' }, Result>(
+  start: Start<Outcome>,
+  resultOf: (outcome: Outcome) => Result,
+): Start<Result> {
+  return (done) =>
+    start((outcome: Outcome | Failure) => done(outcome.status === 'error' ? outcome : resultOf(outcome)))
+}
