@@ -24,6 +24,7 @@ export class Fabric {
   readonly timeline: Timeline
   readonly prng: Prng
   readonly sizes: FabricSizes
+  #calmProfile: LinkProfile | undefined
   readonly #links = new Map<string, Link>()
   readonly #listeners = new Map<string, SimNetwork>()
   readonly #connections = new Set<Connection>()
@@ -41,7 +42,7 @@ export class Fabric {
     const name = `${from}>${to}`
     let link = this.#links.get(name)
     if (link === undefined) {
-      link = new Link(this.prng.split(name), this.sizes.linkProfile)
+      link = new Link(this.prng.split(name), this.#calmProfile ?? this.sizes.linkProfile)
       this.#links.set(name, link)
     }
     return link
@@ -104,11 +105,11 @@ export class Fabric {
     }
   }
 
-  /** Frames are no longer lost, repeated or reordered from now on. */
+  /** Frames are no longer lost, repeated or reordered from now on, also on links that are first used later. */
   calm(): void {
     const { minMs, meanMs } = this.sizes.linkProfile
-    for (const link of this.#links.values())
-      link.linkProfile = { minMs, meanMs, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
+    this.#calmProfile = { minMs, meanMs, dropChance: 0, repeatChance: 0, overtakeChance: 0 }
+    for (const link of this.#links.values()) link.linkProfile = this.#calmProfile
   }
 
   /** These two very processes have a sound connection, or one of them is just being told of it. */

@@ -145,6 +145,14 @@ export class Topic {
     return this.#keys.remembers(nameOfRow(rowKey))
   }
 
+  /**
+   * A watcher goes on from a cursor. It has missed what was shown here, and no log may have that yet: a timer or a read
+   * can be ahead of the replicas' notices. So those must not be taken for repeats.
+   */
+  resumed(): void {
+    this.#keys.showAgain()
+  }
+
   /** True if some key waits for a tick. */
   get isBusy(): boolean {
     return this.#keys.size > 0 && !this.#keys.hasShown(Number.MAX_SAFE_INTEGER)

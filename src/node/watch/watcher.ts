@@ -296,6 +296,7 @@ export class PrefixWatcher extends Watcher {
     super(host, topic, request, wake)
     this.#liveAfter = topic.positions()
     if (request.cursor === undefined) return
+    topic.resumed()
     this.#progress = decodeProgress(request.cursor, [...topic.feeds.keys()])
     if (this.#progress?.settings !== topic.settings) this.restart('cursor')
   }

@@ -177,6 +177,12 @@ export class ChangedKeys {
     for (const { name, round } of this.#keys.values()) if (round === CLOSED) this.#keys.delete(name)
   }
 
+  /** Notices from now on lead to a state, even to one that was shown already. */
+  showAgain(): void {
+    this.forgetShown()
+    for (const key of this.#keys.values()) key.shown = undefined
+  }
+
   clear(): void {
     this.#keys.clear()
   }

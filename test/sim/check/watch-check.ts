@@ -166,9 +166,10 @@ export class Holdings {
               held.filter((value) => endOf(value) > this.#latestWallMs),
             )
           : this.#isShownRight(shown ?? [], held)
-      return isRight
-        ? []
-        : [`${key} as ${shown ? inWords(shown) : 'never shown'}, and it is ${inWords(held)}`]
+      if (isRight) return []
+      const live = held.filter((value) => endOf(value) > this.#earliestWallMs)
+      const expired = live.length < held.length ? `, after the expiry of ${held.length - live.length}` : ''
+      return [`${key} as ${shown ? inWords(shown) : 'never shown'}, and it is ${inWords(live)}${expired}`]
     })
   }
 

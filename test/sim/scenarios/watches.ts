@@ -151,9 +151,9 @@ export class WatchScenario {
       const unsettled = [...holdings.values()].flatMap((held) => held.unsettled)
       if (unsettled.length > 0) {
         differedMs += LOOK_MS
-        if (differedMs > AGREE_MS)
-          violations.add('A4', `without a read the owners of ${unsettled} still differ`)
-        continue
+        if (differedMs <= AGREE_MS) continue
+        violations.add('A4', `without a read the owners of ${unsettled} still differ`)
+        break
       }
       // They wake only now, or the repairs of replicas would tell them what their cursors had skipped.
       for (const { place, origin } of sleepers) this.#add(PROMPT, place, origin)
@@ -161,7 +161,10 @@ export class WatchScenario {
       const faults = this.#watchers.flatMap((watcher) => faultsOf(watcher, holdings))
       if (faults.length === 0) return true
       agreedMs += LOOK_MS
-      if (agreedMs > CATCH_UP_MS) for (const fault of faults) violations.add('watch', fault)
+      if (agreedMs <= CATCH_UP_MS) continue
+      for (const fault of faults) violations.add('watch', fault)
+      // With disasters on every disk these are no violations, and the wait must end all the same.
+      break
     }
     return false
   }
