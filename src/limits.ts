@@ -437,15 +437,19 @@ export const limits = {
   restoredRowsInSlice: 128,
   /** Watches that one node serves. One of a key that nobody else watches takes a few kilobytes. */
   watches: 100_000,
+  /** The memory of these watches without their changes. Long keys and many members reach it before their number. */
+  watchBytes: 512 * MiB,
+  /** The memory of all subscriptions to this node's changes. */
+  watchSubscriptionBytes: 256 * MiB,
   /** The keys of a member's recent commits, for watches that were away: some 250,000 short ones. */
   changeLogBytes: 8 * MiB,
   /** The part of it that a clean stop saves, in one record. */
   savedChangeLogBytes: MiB,
-  /** Keys and bytes that wait for one slow reader before its watch restarts, and bytes for all readers. */
-  watchQueueKeys: 16_384,
+  /** Keys and bytes that wait for one slow client before its watch falls back on the change logs, and bytes for all. */
+  watchQueueKeys: 65_536,
   watchQueueBytes: 16 * MiB,
   watchBytesWaiting: 256 * MiB,
-  /** Changed keys of one watched range that wait for a quorum. Beyond this, listing the range again is cheaper. */
+  /** Changed keys of one watched range that wait for a quorum. Beyond this, its watches fall back on the change logs. */
   watchOpenKeys: 32_768,
   /** Notices queued for a congested member before its subscriptions are dropped. It replays them later. */
   watchNoticeBytesWaiting: 8 * MiB,
@@ -453,6 +457,10 @@ export const limits = {
   watchPageKeys: 512,
   watchPageBytes: MiB,
   watchPagesAtOnce: 16,
+  /** Pages that a node keeps for some seconds, for other watches that scan the same prefix. */
+  watchKeptPageBytes: 32 * MiB,
+  /** Earlier change logs that a member remembers by their id: one for each start. */
+  watchLogsRemembered: 32,
   /** Timers for values that are about to expire, on a replica and for one watched range. */
   watchExpiries: 65_536,
   /** Bytes of changes that a connection has not sent yet. Above this they wait in their watches, and replace each other. */

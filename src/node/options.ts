@@ -93,11 +93,11 @@ export interface NodeOptions {
   readonly tokens?: boolean
   /** Keeps records of its own restarts and of lost partitions, for the doctor. Default: false. */
   readonly keepsIncidents?: boolean
-  /** Reads the change log that a clean stop has saved, so that watches need no restart. Default: false. */
+  /** Keeps what it can of the change log across restarts, so that watches need no restart. Default: false. */
   readonly resumesChangeLog?: boolean
   /** Memory for the keys of recent commits. Default `limits.changeLogBytes`. */
   readonly changeLogBytes?: number
-  /** Keys that may wait for the reader of a watch. Default `limits.watchQueueKeys`. */
+  /** Keys that may wait for the client of a watch. Default `limits.watchQueueKeys`. */
   readonly watchQueueKeys?: number
   /** The size of a page of a watch. Default `limits.watchPageKeys` and `limits.watchPageBytes`. */
   readonly watchPageKeys?: number
@@ -164,6 +164,7 @@ export type RunningOptions = Pick<
   | 'tokens'
   | 'keepsIncidents'
   | 'changeLogBytes'
+  | 'resumesChangeLog'
   | 'watchQueueKeys'
   | 'watchPageKeys'
   | 'watchPageBytes'

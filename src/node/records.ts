@@ -26,6 +26,8 @@ export const RECORDS = {
   losses: 'losses',
   /** The latest starts in this directory. Earlier builds ignore it. */
   starts: 'starts',
+  /** The change logs through which this member has kept its rows, for watches. Earlier builds ignore it. */
+  logHistory: 'change-logs',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const

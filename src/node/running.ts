@@ -308,7 +308,7 @@ export class RunningNode implements NodeServices {
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
     const { publisher, watchReads, watches } = watchServices(
-      { clock, scheduler, guard, membership, peers, requests, wireWith },
+      { clock, scheduler, guard, membership, peers, requests, wireWith, syncTimes: antiEntropy.syncTimes },
       started,
       options,
     )

@@ -57,6 +57,7 @@ export interface Started {
   readonly history: GcHistory | undefined
   /** The change log that an earlier run has saved. */
   readonly changeLog: Uint8Array | undefined
+  readonly logHistory: Uint8Array | undefined
   /** A separate cluster is intended, even if another one knows this node. */
   readonly isStandalone: boolean
 }
@@ -144,7 +145,7 @@ export class Startup {
       RECORDS.tombstones,
     ]
     if (this.#options.reapHistory) names.push(RECORDS.gcHistory, RECORDS.gcHistoryBuckets)
-    if (this.#options.resumesChangeLog) names.push(RECORDS.changeLog)
+    if (this.#options.resumesChangeLog) names.push(RECORDS.changeLog, RECORDS.logHistory)
     if (this.#remembersStarts) names.push(RECORDS.starts)
     const next = (): void => {
       const name = names[this.#records.size]
@@ -333,6 +334,7 @@ export class Startup {
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         history: this.#history,
         changeLog: this.#readable(RECORDS.changeLog),
+        logHistory: this.#readable(RECORDS.logHistory),
         isStandalone: this.#isStandalone,
       })
     })

@@ -1,10 +1,11 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
 import { type Failure, RotundaError } from '../errors.js'
 import type { Watch, WatchEvent } from '../node/requests.js'
-import { clearInterval, setInterval } from '../real-timers.js'
+import { keptRange } from '../protocol/watch/ranges.js'
 import type { KeyRange } from '../wire/messages.js'
 import type { Caller } from './access.js'
 import type { ServerState } from './state.js'
+import type { Permit, PermitHolder } from './watch-access.js'
 import { type Answer, errorAnswer, textOrBytes, versionsAnswer } from './websocket/answers.js'
 
 export interface WatchQuery extends KeyRange {
@@ -15,54 +16,31 @@ export interface WatchQuery extends KeyRange {
 /** Like any text that is no cursor, it leads to a `restart`. An empty one would count as absent. */
 const START_AGAIN = '0'
 const NO_CURSOR = new Uint8Array(0)
-const CHECK_ACCESS_MS = 500
 
 /** Answers to changes that other watches have still to show. */
 const shared = new WeakMap<WatchEvent, Answer>()
 
-/** The watches of each server whose access is checked by one timer, which runs while there are any. */
-const checked = new WeakMap<ServerState, Set<ServedWatch>>()
-
-function checksOf(server: ServerState): Set<ServedWatch> {
-  const known = checked.get(server)
-  if (known !== undefined) return known
-  const watches = new Set<ServedWatch>()
-  checked.set(server, watches)
-  const timer = setInterval(() => {
-    for (const watch of watches) watch.checkQuietly()
-    if (watches.size > 0) return
-    clearInterval(timer)
-    checked.delete(server)
-  }, CHECK_ACCESS_MS).unref()
-  return watches
-}
-
-export class ServedWatch {
+export class ServedWatch implements PermitHolder {
   readonly #server: ServerState
-  readonly #caller: Caller
+  readonly #permit: Permit
   readonly #range: KeyRange
   readonly #watch: Watch
   readonly #wake: () => void
-  /** No tokens existed. Otherwise the watch ends with its token, even if that was the last one. */
-  readonly #beganOpen: boolean
   #failure: Omit<Failure, 'status'> | undefined
 
   /** The caller must be authorized. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
   constructor(server: ServerState, caller: Caller, query: WatchQuery, wake: () => void) {
-    const { initial, exact } = query
-    // Copies: the watch outlives the request's frame.
-    const range = { bucket: Buffer.from(query.bucket), prefix: Buffer.from(query.prefix), exact }
+    const { initial } = query
+    const range = keptRange(query)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
     const cursor = query.cursor ? (opened ? opened.payload : NO_CURSOR) : undefined
     const watch = server.database.watch({ ...range, initial, cursor }, wake)
     if (watch.status === 'error') throw new RotundaError(watch.code, watch.message, watch.numbers)
     this.#server = server
-    this.#caller = caller
     this.#range = range
     this.#watch = watch
     this.#wake = wake
-    this.#beganOpen = server.access.isOpenTo(caller.certificate)
-    if (!caller.isOwner) checksOf(server).add(this)
+    this.#permit = server.watchAccess.add(this, caller, range.bucket)
   }
 
   /** True if the next answer is the error that ends it. */
@@ -93,8 +71,14 @@ export class ServedWatch {
     }
   }
 
+  refused(error: RotundaError): void {
+    this.#failure = error
+    this.close()
+    this.#wake()
+  }
+
   close(): void {
-    checked.get(this.#server)?.delete(this)
+    this.#server.watchAccess.delete(this, this.#permit)
     this.#watch.close()
   }
 
@@ -128,20 +112,8 @@ export class ServedWatch {
   }
 
   #checkAccess(): void {
-    const { access } = this.#server
-    if (this.#failure !== undefined || (this.#beganOpen && access.isOpenTo(this.#caller.certificate))) return
-    try {
-      access.authorize(this.#caller, 'read', this.#range.bucket)
-    } catch (error) {
-      if (!(error instanceof RotundaError)) throw error
-      this.#failure = error
-      this.close()
-    }
-  }
-
-  /** A quiet watch must end too when its token is revoked. */
-  checkQuietly(): void {
-    this.#checkAccess()
-    if (this.hasFailed) this.#wake()
+    if (this.#failure !== undefined) return
+    this.#failure = this.#server.watchAccess.refusalOf(this.#permit)
+    if (this.hasFailed) this.close()
   }
 }

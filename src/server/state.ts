@@ -15,6 +15,7 @@ import { Access, Hosts } from './access.js'
 import { Connections } from './connections.js'
 import { keyAccessOf, type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
+import { WatchAccess } from './watch-access.js'
 
 const ROOM_RETRY_MS = 20
 
@@ -89,6 +90,7 @@ export class ServerState {
   /** Seals contexts and cursors. */
   readonly tokens: TokenSealer
   readonly access: Access
+  readonly watchAccess: WatchAccess
   readonly measurements = new RequestMetrics()
   /** Counts WebSocket requests; `measurements` counts HTTP. */
   readonly socketMetrics = new RequestMetrics()
@@ -138,6 +140,7 @@ export class ServerState {
     const { database, clock, secrets, requireAuth: required = false } = options
     const { requireClientCertificate: certificateRequired = false } = options
     this.access = new Access({ database, clock, secrets, required, certificateRequired })
+    this.watchAccess = new WatchAccess(this.access)
     this.bounds = { ...limits, ...options.bounds }
     this.connections = new Connections(this.bounds, this.clock, this.log)
     this.valueBytes = options.valueBytes ?? limits.valueBytes

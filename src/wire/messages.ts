@@ -119,6 +119,8 @@ const CODECS: readonly Codec[] = [
     watchReplayed: 95,
     watchScan: 96,
     watchRows: 97,
+    watchGap: 115,
+    watchGapAnswer: 116,
   }),
 ].flat()
 

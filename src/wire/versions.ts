@@ -34,6 +34,7 @@ export interface SupportedVersions {
  * - 11: clones and split clusters are told apart from members. Pairwise.
  *   Expired values are removed from hints too, and while a member is away (message 100). Cluster-wide.
  *   Losses of data by removals are told (message 110). Pairwise.
+ *   Watches go on after a crash (messages 115 and 116), and notices of expiry say what is left of a row. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 11 }, storage: { min: 1, max: 1 } }
 
@@ -79,6 +80,11 @@ export const WIRE_OF_REMOVALS = 11
 
 /** From this wire version on members tell each other of partitions that a removal left without a copy. */
 export const WIRE_OF_LOSSES = 11
+/** From this wire version on a watch can go on over a gap in a member's change log (messages 115 and 116). */
+export const WIRE_OF_LOG_GAPS = 11
+
+/** From this wire version on the notice of an expiry says what is left of the row. */
+export const WIRE_OF_EXPIRY_REMAINDERS = 11
 
 /** From this wire version on a Hello names the sender's session, and what it knows of the receiver. */
 export const WIRE_OF_SESSIONS = 11

@@ -1,6 +1,7 @@
 /**
- * Messages of watches (types 90 to 97, wire version 10), and their codecs. The node that serves a watch sends
- * `watchSubscribe`, `watchCancel`, `watchReplay` and `watchScan`; replicas send the rest.
+ * Messages of watches (types 90 to 97 of wire version 10, and 115 and 116 of version 11), and their codecs. The node
+ * that serves a watch sends `watchSubscribe`, `watchCancel`, `watchReplay`, `watchScan` and `watchGap`; replicas send
+ * the rest.
  */
 import { limits } from '../limits.js'
 import {
@@ -38,11 +39,36 @@ export interface LogPosition {
 /** The order is the wire's: append only. */
 const NOTICE_KINDS = ['object', 'digest', 'expired'] as const
 
-/** A replica's word that a key has changed. `bytes` are its object, the digest of a large one, or empty. */
+/**
+ * A replica's word that a key has changed. `bytes` are its object, or the digest of a large one. Those of an expiry are
+ * empty, or from wire version 11 on a `RowExpiry`.
+ */
 export interface ChangeNotice {
   readonly rowKey: Uint8Array
   readonly kind: (typeof NOTICE_KINDS)[number]
   readonly bytes: Uint8Array
+}
+
+/** The last value of a row has expired. */
+export interface RowExpiry {
+  readonly expiryMs: number
+  /** The object as reads show it from then on. It must never be merged: its clock covers values that it lacks. */
+  readonly remainder: Uint8Array
+}
+
+const TIME_BYTES = 6
+
+export function encodeExpiry({ expiryMs, remainder }: RowExpiry): Uint8Array {
+  const bytes = Buffer.allocUnsafe(TIME_BYTES + remainder.length)
+  bytes.set(remainder, bytes.writeUIntBE(expiryMs, 0, TIME_BYTES))
+  return bytes
+}
+
+/** Undefined if the bytes are too few. The remainder is a view, and is not checked. */
+export function decodeExpiry({ buffer, byteOffset, length }: Uint8Array): RowExpiry | undefined {
+  if (length <= TIME_BYTES) return undefined
+  const bytes = Buffer.from(buffer, byteOffset, length)
+  return { expiryMs: bytes.readUIntBE(0, TIME_BYTES), remainder: bytes.subarray(TIME_BYTES) }
 }
 
 /** `id` names the subscription in all its messages. */
@@ -105,6 +131,27 @@ export interface WatchRows {
   readonly state: Uint8Array
 }
 
+/** Asks every member about a gap in the log of `member` (protocol/watch/gaps.ts). */
+export interface WatchGap {
+  readonly type: 'watchGap'
+  readonly id: number
+  readonly ring: Digest64
+  readonly member: string
+}
+export interface WatchGapAnswer {
+  readonly type: 'watchGapAnswer'
+  readonly id: number
+  readonly status: ReplicaStatus
+  readonly head: LogPosition
+  /**
+   * Of the exchanges that the sender leads and `member` takes part in, each has last begun at most this long ago and
+   * was completed. Undefined if one never was.
+   */
+  readonly comparedAgoMs: number | undefined
+  /** Only from `member`: its history of logs. */
+  readonly logs: readonly LogPosition[]
+}
+
 export type WatchMessage =
   | WatchSubscribe
   | WatchEnd<'watchCancel'>
@@ -114,6 +161,8 @@ export type WatchMessage =
   | WatchReplayed
   | WatchScan
   | WatchRows
+  | WatchGap
+  | WatchGapAnswer
 
 export function encodeWatch(writer: ByteWriter, message: WatchMessage): void {
   switch (message.type) {
@@ -160,6 +209,14 @@ export function encodeWatch(writer: ByteWriter, message: WatchMessage): void {
         writer.bytes(object)
       }
       return writer.raw(message.state)
+    case 'watchGap':
+      writeDigest64(writer, message.ring)
+      return writer.text(message.member)
+    case 'watchGapAnswer':
+      writer.u8(message.status)
+      writePosition(writer, message.head)
+      writer.u32(Math.min(NEVER, Math.ceil(message.comparedAgoMs ?? NEVER)))
+      return writePositions(writer, message.logs)
     default:
       message satisfies never
   }
@@ -210,9 +267,24 @@ export function decodeWatch(type: WatchMessage['type'], id: number, body: ByteRe
         rows: readList(body, () => ({ rowKey: readRowKey(body, body.u16()), object: body.bytes() })),
         state: readRest(body),
       }
+    case 'watchGap':
+      return { type, id, ring: readDigest64(body), member: body.text(64) }
+    case 'watchGapAnswer': {
+      const [status, head, agoMs] = [readStatus(body), readPosition(body), body.u32()]
+      return {
+        type,
+        id,
+        status,
+        head,
+        comparedAgoMs: agoMs === NEVER ? undefined : agoMs,
+        logs: readPositions(body),
+      }
+    }
   }
 }
 
+const NEVER = 2 ** 32 - 1
+const POSITION_BYTES = 16
 /** Every item has a row key, which takes this many bytes at least. */
 const ITEM_BYTES = 7
 
@@ -251,6 +323,15 @@ function writePosition(writer: ByteWriter, { log, seq }: LogPosition): void {
 
 function readPosition(body: ByteReader): LogPosition {
   return { log: readU48(body), seq: readU48(body) }
+}
+
+export function writePositions(writer: ByteWriter, positions: readonly LogPosition[]): void {
+  writer.u32(positions.length)
+  for (const position of positions) writePosition(writer, position)
+}
+
+export function readPositions(body: ByteReader): LogPosition[] {
+  return Array.from({ length: body.count(POSITION_BYTES) }, () => readPosition(body))
 }
 
 function readU48(body: ByteReader): number {

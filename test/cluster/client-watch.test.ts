@@ -38,7 +38,7 @@ function untilAllShow(mirrors: readonly Mirror[], value: number): Promise<void> 
 }
 
 test.serial(
-  'watches outlast a rolling restart without a restart, and leave a frozen or killed node',
+  'watches outlast a rolling restart and a crash without a restart, and leave a frozen or killed node',
   async (t) => {
     const cluster = await TestCluster.start(t, { flags: ['--drain', '0'] })
     const urls = cluster.nodes.map(({ url }) => url)
@@ -82,10 +82,25 @@ test.serial(
         fresh.slice(1).some(({ left }) => left.includes(node.url)),
         signal,
       )
-      if (signal === 'SIGKILL') break
-      node.signal('SIGCONT')
+      if (signal === 'SIGSTOP') node.signal('SIGCONT')
+      else {
+        mirrors.push(await mirror(t, [urls[2]!], 'k', {}))
+        node.launch()
+      }
       await cluster.untilWhole()
     }
+
+    // With the first node frozen, a watch learns of these writes only with the help of the one that crashed.
+    cluster.nodes[0]!.signal('SIGSTOP')
+    await writeAll()
+    await untilAllShow(mirrors, round)
+    cluster.nodes[0]!.signal('SIGCONT')
+    await cluster.untilWhole()
+    for (const { marks } of mirrors)
+      t.deepEqual(
+        marks.filter((mark) => mark === 'restart'),
+        ['restart'],
+      )
   },
 )
 

@@ -140,7 +140,7 @@ test.before(async () => {
   for (const name of ['n2', 'n3']) nodes.push(await start(name, { join: [nodes[0]!.peerAddress] }))
   await untilFormed()
   // A replica that commits after the watch has begun would show the key again.
-  for (const name of 'abcdefghi')
+  for (const name of 'abcdefghip')
     await fetch(`${nodes[0]!.url}/v1/buckets/${name}`, { method: 'PUT', body: '{"w":"all"}' })
 })
 
@@ -263,27 +263,54 @@ test.serial(
   },
 )
 
-test.serial('a closed window holds the newest states, and beyond the bound a restart', async (t) => {
-  const values = bucket('e')
-  const told = await watch(t, { bucket: 'e', window: 1 })
-  const credit = (bytes: number) => told.socket.send({ id: 7, op: 'credit', bytes })
-  await told.until('ready')
-  for (const value of ['1', '2', '3', '4']) await values.set('hot', value)
-  await sleep(200)
-  t.deepEqual(told.story.slice(2), ['hot=1'])
-  credit(257)
-  await told.until('hot=4')
-  t.deepEqual(told.story.slice(2), ['hot=1', 'hot=4'])
-  await values.setMany(numbered(QUEUE_KEYS + 1).map((key) => [key, '1']))
-  await until(
-    'it has restarted',
-    async () => (await metric(nodes[1]!, 'watch_restarts_total{reason="slow"}')) > 0,
-  )
-  t.is(await metric(nodes[1]!, 'watch_queued_bytes'), 0)
-  credit(1e9)
-  await told.until('ready', 2)
-  t.deepEqual([told.story[4], told.story.length], ['restart', 4 + QUEUE_KEYS + 4])
-})
+test.serial(
+  'a closed window holds the newest states, and beyond the bound falls back on the logs',
+  async (t) => {
+    const values = bucket('e')
+    const told = await watch(t, { bucket: 'e', window: 1 })
+    const credit = (bytes: number) => told.socket.send({ id: 7, op: 'credit', bytes })
+    await told.until('ready')
+    for (const value of ['1', '2', '3', '4']) await values.set('hot', value)
+    await sleep(200)
+    t.deepEqual(told.story.slice(2), ['hot=1'])
+    credit(257)
+    await told.until('hot=4')
+    t.deepEqual(told.story.slice(2), ['hot=1', 'hot=4'])
+    await values.setMany(numbered(QUEUE_KEYS + 1).map((key) => [key, '1']))
+    await until(
+      'its backlog is dropped',
+      async () => (await metric(nodes[1]!, 'watch_queued_bytes')) < 10_000,
+    )
+    credit(1e9)
+    for (const key of numbered(QUEUE_KEYS + 1)) await told.until(`${key}=1`)
+    t.deepEqual(
+      told.story.slice(4).sort(),
+      numbered(QUEUE_KEYS + 1).map((key) => `${key}=1`),
+    )
+  },
+)
+
+test.serial(
+  'a slow client reads a key once however often it has changed, and restarts if the logs forget',
+  async (t) => {
+    const told = await watch(t, { bucket: 'p', window: 1 })
+    const keys = numbered(QUEUE_KEYS * 2)
+    const writeAll = async (rounds: number) => {
+      for (let round = 1; round <= rounds; round++)
+        await bucket('p').setMany(keys.map((key) => [key, `${round}`]))
+    }
+    await told.until('ready')
+    await writeAll(4)
+    // Enough for the first change, which has used up the window, and for each key twice.
+    told.socket.send({ id: 7, op: 'credit', bytes: 257 * (2 * keys.length + 1) })
+    await until('it has all keys', () => told.story.filter((one) => one.endsWith('=4')).length >= keys.length)
+    t.true(told.story.length <= 2 + QUEUE_KEYS + keys.length)
+    await writeAll(14)
+    told.socket.send({ id: 7, op: 'credit', bytes: 1e9 })
+    await told.until('ready', 2)
+    t.is(await metric(nodes[1]!, 'watch_restarts_total{reason="slow"}'), 1)
+  },
+)
 
 test.serial('the first listing comes in order, and goes on from a cursor in its middle', async (t) => {
   const keys = numbered(1_300)
@@ -346,7 +373,6 @@ test.serial('a stream that nobody reads holds bounded memory, and delays no othe
   for (const key of numbered(80)) await bucket('i').set(key, 'x'.repeat(400_000))
   await until('the other has seen the last', () => told.all.some(({ found }) => found))
   t.true((await metric(nodes[1]!, 'watch_queued_bytes')) <= 16 * 1024 * 1024)
-  t.is(await metric(nodes[1]!, 'watch_restarts_total{reason="slow"}'), 2)
 })
 
 test.serial('one large value for many stalled streams leaves room for requests', async (t) => {

@@ -267,6 +267,13 @@ export const message = fc.oneof(
     keys: fc.array(record({ seq: u48, rowKey }), { maxLength: 5 }),
   }),
   of('watchScan', { ring, range, after: bytes(50), maxBytes: u32 }),
+  of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
+  of('watchGapAnswer', {
+    status,
+    head: position,
+    comparedAgoMs: fc.option(fc.nat(), { nil: undefined }),
+    logs: fc.array(position, { maxLength: 5 }),
+  }),
   of('watchRows', {
     status,
     incomplete: fc.boolean(),

@@ -136,7 +136,11 @@ test('a cursor keeps its positions, and is refused if it is cut short or names a
   )
   fc.assert(
     fc.property(marks, fc.option(text(5, 0), { nil: undefined }), (entries, scannedTo) => {
-      const progress = { settings: 7, marks: new Map(entries), scannedTo }
+      const progress = {
+        rules: { copies: 3, newest: true, formerMembers: 300 },
+        marks: new Map(entries),
+        scannedTo,
+      }
       const members = [...progress.marks.keys()]
       const bytes = encodeProgress(progress)
       t.deepEqual(decodeProgress(bytes, [...members, 'a new member']), progress)

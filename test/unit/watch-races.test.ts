@@ -1,11 +1,14 @@
 /** Orders of notices and reads that real nodes seldom produce. The test plays the three members and the reads. */
 import test from 'ava'
-import { digestOf, makeRowKey, objectClock } from '../../src/kernel/index.js'
+import { digestOf, makeRowKey, objectClock, visibleObject } from '../../src/kernel/index.js'
 import { limits } from '../../src/limits.js'
 import type { Watch } from '../../src/node/requests.js'
-import type { KeyRead, Page } from '../../src/node/watch/quorum-reads.js'
+import type { KeyRead, Page, Replay } from '../../src/node/watch/quorum-reads.js'
+import { Topic } from '../../src/node/watch/topic.js'
+import { Watcher } from '../../src/node/watch/watcher.js'
 import { Watches, type WatchesDeps } from '../../src/node/watch/watches.js'
-import type { ChangeNotice, LogPosition, Message } from '../../src/wire/messages.js'
+import type { ChangeNotice, Message } from '../../src/wire/messages.js'
+import { encodeExpiry } from '../../src/wire/watch.js'
 import { objectOf, type Put, valuesOf } from '../model/objects.js'
 
 const MEMBERS = ['a', 'b', 'c']
@@ -14,43 +17,62 @@ const rowKey = makeRowKey(bucket, Buffer.from('k'))
 const FIRST = objectOf('a', { value: '1' })
 const SECOND = objectOf('a', { value: '1' }, { value: '2', context: objectClock(FIRST) })
 
-function world() {
+const EXPIRY_MS = 60_000
+const EXPIRING = objectOf('a', { value: '1', expiryMs: EXPIRY_MS })
+const rowOf = (key: string) => makeRowKey(bucket, Buffer.from(key))
+const expiryOf = (object: Uint8Array, expiryMs = EXPIRY_MS) =>
+  ({
+    kind: 'expired',
+    bytes: encodeExpiry({ expiryMs, remainder: visibleObject(object, expiryMs, false) }),
+  }) as const
+
+function world(watchQueueKeys: number = limits.watchQueueKeys) {
   const silent = new Set<string>()
   const subscriptions = new Map<string, { id: number; number: number }>()
   const reads: ((read: KeyRead) => void)[] = []
   const scans: ((page: Page) => void)[] = []
   const replays: string[][] = []
+  const replayed: ((page: Page) => void)[] = []
+  const timers: (() => void)[] = []
+  const asked = { subscriptions: 0 }
   let [ids, nowMs] = [0, 0]
   const ring = {
     members: MEMBERS,
     owners: [MEMBERS],
     table: { copies: 3, gone: [] },
+    holdersOf: () => MEMBERS,
     placementOf: () => ({ owners: MEMBERS }),
   }
   const watches = new Watches({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
-    scheduler: { afterTurn: () => {} },
-    membership: { self: 'a', ring, buckets: new Map() },
+    scheduler: { afterTurn: () => {}, after: (_ms: number, run: () => void) => timers.push(run) },
+    membership: { self: 'a', ring, buckets: new Map(), state: { facts: [] } },
     peers: { isUp: (member: string) => !silent.has(member) },
     conversations: { nextId: () => ++ids },
     reads: {
       key: (_rowKey: unknown, _begins: unknown, done: (read: KeyRead) => void) => reads.push(done),
       scan: (_range: unknown, _after: unknown, begins: () => boolean, done: (page: Page) => void) =>
         begins() && scans.push(done),
-      replay: (_range: unknown, from: Map<string, LogPosition>) => replays.push([...from.keys()]),
+      replay: (_range: unknown, { from }: Replay, begins: () => boolean, done: (page: Page) => void) => {
+        replays.push([...from.keys()])
+        if (begins()) replayed.push(done)
+      },
     },
-    watchQueueKeys: limits.watchQueueKeys,
+    watchQueueKeys,
     hasWatches: () => true,
-    reply: (to: string, { id }: Message) => subscriptions.set(to, { id, number: 0 }),
+    reply: (to: string, { type, id }: Message) => {
+      if (type === 'watchSubscribe') asked.subscriptions++
+      subscriptions.set(to, { id, number: 0 })
+    },
   } as unknown as WatchesDeps)
-  const tell = (member: string, ...notices: Omit<ChangeNotice, 'rowKey'>[]) => {
+  const tell = (member: string, ...notices: (Omit<ChangeNotice, 'rowKey'> & { rowKey?: Uint8Array })[]) => {
     const subscription = subscriptions.get(member)!
     const number = subscription.number++
     const batch = { id: subscription.id, number, upTo: { log: 1, seq: number }, incomplete: false }
     const message = {
       type: 'watchChanges',
       ...batch,
-      notices: notices.map((one) => ({ ...one, rowKey })),
+      notices: notices.map((one) => ({ rowKey, ...one })),
     } as const
     watches.replyHandlers.watchChanges!(member, message)
   }
@@ -63,7 +85,25 @@ function world() {
     nowMs += ms
     watches.tick(nowMs)
   }
-  return { watch, cursor, begin, tell, pass, silent, reads, scans, replays }
+  const write = (key: string, bytes = FIRST) => {
+    for (const member of MEMBERS) tell(member, { rowKey: rowOf(key), kind: 'object', bytes })
+  }
+  return {
+    watches,
+    watch,
+    cursor,
+    begin,
+    tell,
+    write,
+    pass,
+    silent,
+    reads,
+    scans,
+    replays,
+    replayed,
+    timers,
+    asked,
+  }
 }
 
 function taken(watch: Watch): string[] {
@@ -131,4 +171,132 @@ test('watchers that come while a page is read share the next read', (t) => {
   scans[1]!({ status: 'ok', items: [{ rowKey, object: SECOND }] })
   t.is(scans.length, 2)
   t.deepEqual(watchers.map(taken), [['1', 'ready'], ...Array(99).fill(['2', 'ready'])])
+})
+
+/** Like `taken`, with the keys in place of the values. */
+function keysTaken(watch: Watch): string[] {
+  const story: string[] = []
+  for (let event = watch.next(); event !== undefined; event = watch.next())
+    if (event.type !== 'cursor') story.push(event.type === 'change' ? String(event.key) : event.type)
+  return story
+}
+
+function pageOf(keys: string[], next?: string): Page {
+  const items = keys.map((key) => ({ rowKey: rowOf(key), object: FIRST }))
+  return { status: 'ok', items, next: next === undefined ? undefined : Buffer.from(next) }
+}
+
+test('watchers that began together share a scan at their own paces, and keep states that came meanwhile', (t) => {
+  const { begin, scans, write } = world()
+  const [quick, slow] = [begin(true), begin(true)]
+  for (const one of [quick, slow]) taken(one)
+  for (const scan of [0, 1]) scans[scan]!(pageOf(['a'], 'a'))
+  t.deepEqual(keysTaken(quick), ['a'])
+  scans[2]!(pageOf(['b', 'c']))
+  t.deepEqual(keysTaken(quick), ['b', 'c', 'ready'])
+  write('b', SECOND)
+  t.deepEqual(taken(slow), ['1', '2', '1', 'ready'])
+  t.is(scans.length, 3)
+  // A watch that begins now must see what was written before it.
+  t.deepEqual(taken(begin(true)), ['restart'])
+  t.is(scans.length, 4)
+})
+
+test('a slow client finishes its scan without a restart, and then gets what it has missed', (t) => {
+  const { begin, scans, write, replayed } = world(2)
+  const slow = begin(true)
+  taken(slow)
+  scans[0]!(pageOf(['a'], 'a'))
+  t.deepEqual(keysTaken(slow), ['a'])
+  for (const key of 'abcde') write(key, SECOND)
+  scans[1]!(pageOf(['quiet']))
+  t.deepEqual(keysTaken(slow), [])
+  scans[2]!(pageOf(['quiet']))
+  t.deepEqual(keysTaken(slow), ['quiet', 'ready'])
+  const upTo = new Map(MEMBERS.map((member) => [member, { log: 1, seq: 5 }]))
+  replayed[0]!({ ...pageOf([...'abcde']), upTo } as Page)
+  t.deepEqual(keysTaken(slow), [...'abcde'])
+  write('live')
+  t.deepEqual([keysTaken(slow), replayed.length], [['live'], 1])
+})
+
+test('an expiry that a majority tells alike is shown once, without a read', (t) => {
+  const { watch, tell, pass, reads } = world()
+  pass(EXPIRY_MS)
+  tell('a', expiryOf(EXPIRING))
+  t.deepEqual(taken(watch), [])
+  for (const member of ['b', 'c']) tell(member, expiryOf(EXPIRING))
+  pass(500)
+  t.deepEqual([taken(watch), reads.length], [[''], 0])
+})
+
+test('an expiry is read if one replica alone tells it, if replicas differ, or if their clocks are far ahead', (t) => {
+  const other = objectOf('b', { value: '2', expiryMs: EXPIRY_MS })
+  const cases = [
+    { atMs: EXPIRY_MS, objects: [EXPIRING] },
+    { atMs: EXPIRY_MS, objects: [EXPIRING, other] },
+    { atMs: EXPIRY_MS - 2_000, objects: [EXPIRING, EXPIRING] },
+  ]
+  for (const { atMs, objects } of cases) {
+    const { watch, tell, pass, reads } = world()
+    pass(atMs)
+    for (const [at, object] of objects.entries()) tell(MEMBERS[at]!, expiryOf(object))
+    pass(500)
+    t.deepEqual([taken(watch), reads.length], [[], 1])
+  }
+})
+
+test('a watch that resumes between a timer and the notices of an expiry is shown it', (t) => {
+  const { watch, begin, tell, write, pass, reads } = world()
+  pass(EXPIRY_MS - 1_000)
+  write('k', EXPIRING)
+  pass(250)
+  watch.next()
+  const { cursor } = watch.next() as { cursor: Uint8Array }
+  pass(2_000)
+  reads.shift()!({ object: EXPIRING, isQuorum: true })
+  t.deepEqual(taken(watch), [''])
+  const resumed = begin(false, cursor)
+  t.deepEqual(taken(resumed), ['ready'])
+  for (const member of MEMBERS) tell(member, expiryOf(EXPIRING))
+  t.deepEqual(taken(resumed), [''])
+})
+
+test.serial('quiet watches get no ticks', (t) => {
+  const { watch, write, pass } = world()
+  let ticks = 0
+  for (const { prototype } of [Topic, Watcher]) {
+    const { tick } = prototype
+    prototype.tick = function (nowMs) {
+      ticks++
+      tick.call(this, nowMs)
+    }
+    t.teardown(() => void Object.assign(prototype, { tick }))
+  }
+  write('k')
+  for (let count = 0; count < 8; count++) pass(250)
+  t.deepEqual([taken(watch), ticks > 0], [['1'], true])
+  ticks = 0
+  for (let count = 0; count < 100; count++) pass(250)
+  t.is(ticks, 0)
+})
+
+test('many watches subscribe in slices, and those of long keys are refused by their memory', (t) => {
+  const { watches, asked, timers } = world()
+  const begin = (number: number) => {
+    const prefix = Buffer.from(String(number).padEnd(limits.keyBytes, '.'))
+    return watches.begin({ bucket, prefix, exact: true, initial: true, cursor: undefined }, () => {})
+  }
+  const first = begin(0) as Watch
+  while (begin(watches.size).status === 'ok');
+  t.true(watches.size > 30_000 && watches.size < limits.watches)
+  t.like(begin(-1), {
+    code: 'OVERLOADED',
+    message: 'The watches of this node take 512 MiB of memory already.',
+  })
+  const slice = asked.subscriptions
+  timers.shift()!()
+  t.deepEqual([slice < 1_000, asked.subscriptions], [true, 2 * slice])
+  first.close()
+  t.is(begin(-1).status, 'ok')
 })

@@ -79,6 +79,7 @@ interface RunningExchange extends Sender {
   readonly chunk: Chunk
   /** The ticket for leaving `reads`. */
   readonly begun: number
+  readonly begunMs: number
   /** Undefined for a scheduled exchange. */
   readonly requester: Requester | undefined
 }
@@ -259,7 +260,14 @@ export class AntiEntropy implements Service {
     const task = { id, nextId, ...where, rankOf, deadlineMs }
     const exchange = new Exchange(task, trees)
     if (requester === undefined) this.#dueMs.set(peer, nowMs)
-    this.#running.set(id, { exchange, chunk, begun: this.#deps.reads.enter(), requester, rowsWaiting: 0 })
+    this.#running.set(id, {
+      exchange,
+      chunk,
+      begun: this.#deps.reads.enter(),
+      begunMs: nowMs,
+      requester,
+      rowsWaiting: 0,
+    })
     this.#run(exchange, (out) => exchange.start(nowMs, out))
   }
 
@@ -359,7 +367,7 @@ export class AntiEntropy implements Service {
   }
 
   #ended(id: number, outcome: ExchangeOutcome): void {
-    const { chunk, begun, requester } = this.#running.get(id)!
+    const { chunk, begun, begunMs, requester } = this.#running.get(id)!
     const { log, reads } = this.#deps
     const { counts } = this
     this.#running.delete(id)
@@ -371,7 +379,7 @@ export class AntiEntropy implements Service {
     counts.keysPulled += pulled
     counts.keysPushed += pushed
     counts.falseAlarms += falseAlarms
-    if (isWhole(outcome)) this.syncTimes.found(chunk.peer, chunk.chunk)
+    if (isWhole(outcome)) this.syncTimes.completed(chunk.peer, chunk.chunk, begunMs)
     if (result !== 'same') log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome })
     this.#reschedule(chunk, outcome, requester)
   }
@@ -387,6 +395,8 @@ class SyncTimes {
   readonly #clock: Clock
   /** By peer and chunk. */
   readonly #atMs = new Map<string, number[]>()
+  /** Likewise: when the last complete exchange that this node led began. */
+  readonly #begunMs = new Map<string, number[]>()
   #sinceMs: number
   /** The partitions shared with each other owner. */
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
@@ -399,6 +409,7 @@ class SyncTimes {
   /** Resets all ages: comparisons under another ring do not count. */
   begin(shared: ReadonlyMap<string, readonly number[]>): void {
     this.#atMs.clear()
+    this.#begunMs.clear()
     this.#sinceMs = this.#clock.monotonicMs()
     this.#shared = shared
   }
@@ -407,6 +418,29 @@ class SyncTimes {
     const known = this.#atMs.get(peer) ?? []
     known[chunk] = this.#clock.monotonicMs()
     this.#atMs.set(peer, known)
+  }
+
+  /** An exchange that this node led has repaired every difference that existed at `begunMs`. */
+  completed(peer: string, chunk: number, begunMs: number): void {
+    const known = this.#begunMs.get(peer) ?? []
+    known[chunk] = begunMs
+    this.#begunMs.set(peer, known)
+    this.found(peer, chunk)
+  }
+
+  /** See `WatchGapAnswer.comparedAgoMs`. Of two nodes, the one with the lower id leads. */
+  comparedAgoMs(self: string, member: string): number | undefined {
+    const nowMs = this.#clock.monotonicMs()
+    let oldestMs = nowMs
+    for (const [peer, shared] of this.#shared) {
+      if (peer < self || (member !== self && member !== peer)) continue
+      for (let chunk = 0; chunk < chunksOf(shared); chunk++) {
+        const begunMs = this.#begunMs.get(peer)?.[chunk]
+        if (begunMs === undefined) return undefined
+        oldestMs = Math.min(oldestMs, begunMs)
+      }
+    }
+    return nowMs - oldestMs
   }
 
   ageSeconds(peer: string, chunk: number): number {

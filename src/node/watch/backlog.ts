@@ -1,7 +1,8 @@
 /**
- * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The reader
+ * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The client
  * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
  */
+import { limits } from '../../limits.js'
 import type { Change } from './topic.js'
 
 /** The memory of all backlogs of a node. A change counts once, however many of them hold it. */
@@ -12,17 +13,22 @@ export interface BacklogMemory {
 /** What a place in a backlog costs. */
 const PLACE_BYTES = 64
 
-function sizeOf({ key, object }: Change): number {
-  return 2 * key.length + (object?.length ?? 0)
+/** What a change costs beside its bytes. */
+const CHANGE_BYTES = 256
+
+export function sizeOf({ key, object }: Change): number {
+  return CHANGE_BYTES + 2 * key.length + (object?.length ?? 0)
 }
 
 export class Backlog {
   /** Of the waiting changes and the batch. */
   bytes = 0
+  notedBytes = 0
   readonly #memory: BacklogMemory
   #waiting = new Map<string, Change>()
   #batch: (Change | undefined)[] = []
   #taken = 0
+  #noted: Set<string> | undefined
 
   constructor(memory: BacklogMemory) {
     this.#memory = memory
@@ -31,6 +37,29 @@ export class Backlog {
   /** The number of changes that wait for the next batch. */
   get waiting(): number {
     return this.#waiting.size
+  }
+
+  /** The names of the keys that a replay need not read again. It is a new set after `forgetNoted`. */
+  get noted(): ReadonlySet<string> {
+    this.#noted ??= new Set()
+    return this.#noted
+  }
+
+  /** Adds to `noted`, unless that is another set by now or has `maxKeys` names. */
+  note(noted: ReadonlySet<string>, changes: readonly Change[], maxKeys: number): void {
+    if (noted !== this.#noted) return
+    for (const { name } of changes) {
+      if (noted.size >= maxKeys || this.notedBytes >= limits.watchQueueBytes) return
+      this.#noted.add(name)
+      this.notedBytes += PLACE_BYTES + name.length
+      this.#memory.bytes += PLACE_BYTES + name.length
+    }
+  }
+
+  forgetNoted(): void {
+    this.#noted = undefined
+    this.#memory.bytes -= this.notedBytes
+    this.notedBytes = 0
   }
 
   add(change: Change): void {
@@ -56,10 +85,16 @@ export class Backlog {
     return change
   }
 
+  /** Keeps only the batch. */
+  dropWaiting(): void {
+    for (const change of this.#waiting.values()) this.#count(change, -1)
+    this.#waiting.clear()
+    this.forgetNoted()
+  }
+
   clear(): void {
     while (this.take() !== undefined);
-    this.beginBatch()
-    while (this.take() !== undefined);
+    this.dropWaiting()
   }
 
   #count(change: Change, by: 1 | -1): void {

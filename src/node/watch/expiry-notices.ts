@@ -2,12 +2,20 @@
  * Finds the moments at which this replica's values expire, so that watches can be told. No commit marks that moment.
  *
  * The expiry index rounds ends up to a second, which is too late. So its entries are read a little ahead of time, and
- * their rows give the exact ends. Only the next second or two are in memory, however many values have an end.
+ * their rows give the exact ends. Only the next few seconds are in memory, however many values have an end.
  */
-import { decodeObject, earliestEndMs, rowObject } from '../../kernel/index.js'
+import {
+  decodeObject,
+  earliestEndMs,
+  ROW_FLAGS,
+  rowFlags,
+  rowObject,
+  visibleObject,
+} from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
+import { encodeExpiry } from '../../wire/watch.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -18,8 +26,21 @@ export interface ExpiryNoticesDeps {
   readonly replica: Replica
 }
 
-/** The second by which the index rounds, and two ticks. */
-const AHEAD_MS = 1_500
+interface Due {
+  readonly rowKey: Uint8Array
+  endsMs: number[]
+  /** The encoded `RowExpiry` of its last end. Empty if a value is left then, or the row may not be as it was read. */
+  expiry: Uint8Array
+}
+
+/** The second by which the index rounds, and time to read many rows that end together. */
+const AHEAD_MS = 3_000
+/** An idle node's ticks are up to this far apart. */
+const TICK_MS = 250
+/** Notices for one tick, so that requests go on and clients can take the changes meanwhile. */
+const TOLD_AT_ONCE = 2_048
+/** A row whose remainder is larger is read by its watches. */
+const REMAINDER_BYTES = 512
 /** Rows that wait for a later end must leave room for the index to be read. */
 const LATER_ROWS = limits.watchExpiries / 2
 const PAGE_ROWS = 512
@@ -29,7 +50,11 @@ const NOTHING = new Uint8Array(0)
 export class ExpiryNotices {
   readonly #deps: ExpiryNoticesDeps
   /** The rows that end soon, by name. */
-  readonly #due = new Map<string, { readonly rowKey: Uint8Array; endsMs: number[] }>()
+  readonly #due = new Map<string, Due>()
+  /** No row in `#due` ends before this. */
+  #soonestMs = NEVER
+  /** While the index is read: the rows that were written meanwhile. */
+  #written: Set<string> | undefined
   /** The index is read from this key on. Ends up to `#sinceMs` are not told. */
   #from: Uint8Array = NOTHING
   #sinceMs = 0
@@ -37,7 +62,6 @@ export class ExpiryNotices {
   #horizonMs = 0
   /** No entry after `#from` ends before this. 0: the index has to be read to know. */
   #nextEndMs = 0
-  #isReading = false
   #toldUpToMs = 0
 
   /** Tells the ends after `sinceMs`. */
@@ -52,30 +76,56 @@ export class ExpiryNotices {
     return this.#toldUpToMs
   }
 
+  /** True if an end comes before an idle node's next tick. */
+  get isBusy(): boolean {
+    return this.#soonestMs <= this.#deps.clock.wallMs() + TICK_MS
+  }
+
+  /** Rows may have changed without a commit. */
+  forgetRemainders(): void {
+    for (const due of this.#due.values()) due.expiry = NOTHING
+  }
+
   /** A row was written whose first value ends at `endMs`; 0: never. */
   committed(rowKey: Uint8Array, row: Uint8Array, endMs: number): void {
     if (this.#due.size > 0) this.#due.delete(nameOfRow(rowKey))
+    this.#written?.add(nameOfRow(rowKey))
     if (endMs === 0) return
     if (indexedEndMs(endMs) > this.#horizonMs)
       this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
     // The notice of the commit covers ends that have passed. Watches have timers for near ones, if there is no room.
     else if (this.#due.size < limits.watchExpiries)
-      this.#add(rowKey, rowObject(row), this.#deps.clock.wallMs())
+      this.#add(
+        rowKey,
+        rowObject(row),
+        this.#deps.clock.wallMs(),
+        (rowFlags(row) & ROW_FLAGS.INCOMPLETE) === 0,
+      )
   }
 
-  tick(tell: (rowKey: Uint8Array) => void): void {
+  /** `tell` gets an encoded `RowExpiry` where one is known, else no bytes. */
+  tick(tell: (rowKey: Uint8Array, expiry: Uint8Array) => void): void {
     const wallMs = Math.floor(this.#deps.clock.wallMs())
-    for (const [name, due] of this.#due) {
-      if (due.endsMs[0]! > wallMs) continue
-      due.endsMs = due.endsMs.filter((endMs) => endMs > wallMs)
-      if (due.endsMs.length === 0 || this.#due.size > LATER_ROWS) this.#due.delete(name)
-      tell(due.rowKey)
-    }
-    if (this.#isReading) return
+    if (this.#soonestMs <= wallMs) this.#tellDue(wallMs, tell)
+    if (this.#written !== undefined) return
     // The clock was set back.
     if (wallMs + 2 * AHEAD_MS < this.#horizonMs) this.#begin(wallMs)
-    if (this.#nextEndMs > indexedEndMs(wallMs)) this.#toldUpToMs = Math.max(0, wallMs)
+    if (this.#nextEndMs > indexedEndMs(wallMs) && this.#soonestMs > wallMs)
+      this.#toldUpToMs = Math.max(0, wallMs)
     if (this.#nextEndMs <= wallMs + AHEAD_MS) this.#read(wallMs + AHEAD_MS)
+  }
+
+  #tellDue(wallMs: number, tell: (rowKey: Uint8Array, expiry: Uint8Array) => void): void {
+    let left = TOLD_AT_ONCE
+    this.#soonestMs = NEVER
+    for (const [name, due] of this.#due) {
+      if (due.endsMs[0]! <= wallMs && left-- > 0) {
+        due.endsMs = due.endsMs.filter((endMs) => endMs > wallMs)
+        if (due.endsMs.length === 0 || this.#due.size > LATER_ROWS) this.#due.delete(name)
+        tell(due.rowKey, due.endsMs.length > 0 ? NOTHING : due.expiry)
+      }
+      this.#soonestMs = Math.min(this.#soonestMs, due.endsMs[0] ?? NEVER)
+    }
   }
 
   #begin(sinceMs: number): void {
@@ -88,7 +138,8 @@ export class ExpiryNotices {
 
   #read(untilMs: number): void {
     if (this.#due.size >= limits.watchExpiries) return
-    this.#isReading = true
+    const written = new Set<string>()
+    this.#written = written
     this.#horizonMs = Math.max(this.#horizonMs, untilMs)
     this.#nextEndMs = NEVER
     this.#deps.guard.scanRecords(
@@ -105,15 +156,16 @@ export class ExpiryNotices {
         const rowKeys = soon.map(({ rowKey }) => rowKey)
         readEach(this.#deps, rowKeys, {
           kind: 'scan',
-          each: ({ object }, index) => {
+          each: ({ object, incomplete }, index) => {
+            const name = nameOfRow(rowKeys[index]!)
             const endMs = object === undefined ? 0 : earliestEndMs(object)
             const isSoon = endMs > 0 && endMs <= untilMs
-            if (isSoon && !this.#due.has(nameOfRow(rowKeys[index]!)))
-              this.#add(rowKeys[index]!, object!, this.#sinceMs)
+            if (isSoon && !this.#due.has(name))
+              this.#add(rowKeys[index]!, object!, this.#sinceMs, !incomplete && !written.has(name))
             return true
           },
           done: () => {
-            this.#isReading = false
+            this.#written = undefined
             if (hasMore) this.#read(untilMs)
           },
         })
@@ -130,7 +182,7 @@ export class ExpiryNotices {
         kind: 'scan',
         each: ({ object }, index) => {
           if (object !== undefined && !this.#due.has(nameOfRow(rowKeys[index]!)))
-            this.#add(rowKeys[index]!, object, this.#sinceMs)
+            this.#add(rowKeys[index]!, object, this.#sinceMs, false)
           return true
         },
         done: () => {
@@ -145,10 +197,20 @@ export class ExpiryNotices {
    * Notes the ends after `sinceMs`. The index names only a row's first end. It names the next once the first value has
    * left the disks, which waits for as long as a member is away.
    */
-  #add(rowKey: Uint8Array, object: Uint8Array, sinceMs: number): void {
-    const endsMs = decodeObject(object)
-      .siblings.flatMap(({ expiryMs = 0, tombstone }) => (!tombstone && expiryMs > sinceMs ? [expiryMs] : []))
+  #add(rowKey: Uint8Array, object: Uint8Array, sinceMs: number, isCertain: boolean): void {
+    const values = decodeObject(object).siblings.filter(({ tombstone }) => !tombstone)
+    const endsMs = values
+      .flatMap(({ expiryMs = 0 }) => (expiryMs > sinceMs ? [expiryMs] : []))
       .sort((one, other) => one - other)
-    if (endsMs.length > 0) this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endsMs })
+    const lastMs = endsMs.at(-1)
+    if (lastMs === undefined) return
+    const remainder =
+      isCertain && values.every(({ expiryMs }) => expiryMs) ? visibleObject(object, lastMs, false) : undefined
+    const expiry =
+      remainder && remainder.length <= REMAINDER_BYTES
+        ? encodeExpiry({ expiryMs: lastMs, remainder })
+        : NOTHING
+    this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endsMs, expiry })
+    this.#soonestMs = Math.min(this.#soonestMs, endsMs[0]!)
   }
 }

@@ -14,43 +14,45 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { KeyCommit, KeyOperation } from '../../protocol/replica/key-queues.js'
 import { ChangeLog } from '../../protocol/watch/change-log.js'
-import { tagOf } from '../../protocol/watch/cursor.js'
-import { RangeIndex } from '../../protocol/watch/ranges.js'
+import { logIdOf } from '../../protocol/watch/log-history.js'
+import { keptRange, RangeIndex, slotOfRange } from '../../protocol/watch/ranges.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   type ChangeNotice,
   type KeyRange,
   type Message,
   ReplicaStatus,
+  type WatchGap,
   type WatchReplay,
   type WatchRows,
   type WatchScan,
   type WatchSubscribe,
 } from '../../wire/messages.js'
+import { WIRE_OF_EXPIRY_REMAINDERS } from '../../wire/versions.js'
 import { RECORDS } from '../records.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import type { Outbox } from '../requests/outbox.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { ReopenReport } from '../storage/index.js'
 import { ExpiryNotices } from './expiry-notices.js'
+import { HistoryKeeper, type HistoryKeeperDeps } from './history-keeper.js'
 import { Pacer } from './pacer.js'
 
-export interface PublisherDeps {
+export interface PublisherDeps extends HistoryKeeperDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
-  readonly guard: StorageGuard
-  readonly membership: Membership
   readonly replica: Replica
   readonly outbox: Pick<Outbox, 'isCongested' | 'hold' | 'release'>
   readonly changeLogBytes: number
   readonly watchPageKeys: number
   /** Larger objects are told by their digest. */
   readonly inlineObjectBytes: number
+  readonly syncTimes: { comparedAgoMs(self: string, member: string): number | undefined }
+  speaks(member: string, wire: number): boolean
   reply(to: string, message: Message): void
 }
 
@@ -58,9 +60,12 @@ interface Subscription {
   readonly id: number
   readonly peer: Subscriber
   readonly range: KeyRange
-  /** The number of its next batch, and the position that its last one gave. */
+  readonly slot: number
+  /** The number of its next batch. */
   number: number
+  /** The position that its last batch gave, and the log's `appendedBytes` then. */
   toldSeq: number
+  toldBytes: number
   notices: ChangeNotice[]
 }
 
@@ -71,8 +76,10 @@ interface Subscriber {
   queuedBytes: number
 }
 
-/** How often subscriptions without changes learn how far the log has come, so that their cursors stay young. */
-const POSITIONS_EVERY_MS = 4_000
+/** Subscriptions without changes are looked at this often, this many in turn, and this many of them get a position. */
+const POSITIONS_EVERY_MS = 250
+const POSITIONS_LOOKED_AT = 2_048
+const POSITIONS_SENT = 128
 const NOTHING = new Uint8Array(0)
 
 export class Publisher implements Service {
@@ -80,6 +87,7 @@ export class Publisher implements Service {
     watchSubscribe: (from, message) => this.#subscribe(from, message),
     watchCancel: (from, { id }) => this.#remove(this.#subscribers.get(from)?.subscriptions.get(id)),
     watchReplay: (from, message) => this.#replay(from, message),
+    watchGap: (from, message) => this.#answerGap(from, message),
     watchScan: (from, message) => this.#scan(from, message),
   }
   readonly #deps: PublisherDeps
@@ -90,22 +98,37 @@ export class Publisher implements Service {
   #pending: Subscription[] = []
   /** Notices ride on the frames that requests send anyway. This sends those that no frame has taken. */
   readonly #release: Pacer
+  /** The subscriptions of prefixes, in the order in which they are looked at for a position. */
+  readonly #ofPrefixes = new Set<Subscription>()
+  /** The estimated memory of all subscriptions. */
+  #bytes = 0
   #log: ChangeLog
+  readonly #history: HistoryKeeper
   /** Undefined until a watch has used this member. Till then there is no cursor to serve. */
   #expiry: ExpiryNotices | undefined
   #positionsDueMs = 0
+  /** The subscriptions to look at before all have been since the log was at `#lookedAtSeq`. */
+  #leftToLookAt = 0
+  #lookedAtSeq = 0
 
-  constructor(deps: PublisherDeps, { own, report, hasRows, changeLog: saved }: Started) {
+  constructor(deps: PublisherDeps, started: Started) {
+    const { own, report, hasRows, changeLog: saved } = started
     this.#deps = deps
     this.#release = new Pacer(deps, () => {
       if (deps.outbox.release(this.#release.isUnderLoad)) this.#release.ask()
     })
-    const id = tagOf(`${own.session} ${own.incarnation}`)
+    const id = logIdOf(own)
     const isIntact = report.lost === 'nothing'
     const isFirst = isIntact && !hasRows && own.boot === report.boot
     const resumed =
       saved !== undefined && isIntact && report.clean ? this.#resume(id, saved, report.boot) : undefined
     this.#log = resumed ?? new ChangeLog(id, deps.changeLogBytes, isFirst)
+    this.#history = new HistoryKeeper(deps, started, this.#log.head)
+  }
+
+  /** Replicas must tell of an expiry at about the same time, or the key is read. */
+  get isBusy(): boolean {
+    return this.#subscribers.size > 0 && this.#expiry?.isBusy === true
   }
 
   get subscriptions(): number {
@@ -132,21 +155,28 @@ export class Publisher implements Service {
   }
 
   /** Rows may have come or gone without a commit. No position holds for the new log. */
-  reopened({ incarnation }: ReopenReport): void {
+  reopened({ incarnation, lost }: ReopenReport): void {
     const { membership, changeLogBytes } = this.#deps
-    this.#log = new ChangeLog(tagOf(`${membership.own.session} ${incarnation}`), changeLogBytes, false)
+    this.#log = new ChangeLog(logIdOf({ ...membership.own, incarnation }), changeLogBytes, false)
+    if (lost !== 'nothing') this.#history.forget()
+    this.#history.update(this.#log.head)
+    this.#expiry?.forgetRemainders()
     for (const subscriber of [...this.#subscribers.values()]) this.#drop(subscriber)
   }
 
+  adopted(): void {
+    const { firstSeq } = this.#history
+    this.#history.update(this.#log.head)
+    if (this.#history.firstSeq !== firstSeq) this.#leftToLookAt = this.#ofPrefixes.size
+  }
+
   tick(nowMs: number): void {
-    this.#expiry?.tick((rowKey) => this.#changed(rowKey, undefined))
+    this.#expiry?.tick((rowKey, expiry) => this.#expired(rowKey, expiry))
     this.#flush()
+    this.#history.tick(nowMs)
     if (nowMs < this.#positionsDueMs) return
     this.#positionsDueMs = nowMs + POSITIONS_EVERY_MS
-    const { seq } = this.#log.head
-    for (const { subscriptions } of this.#subscribers.values())
-      for (const subscription of subscriptions.values())
-        if (!subscription.range.exact && subscription.toldSeq < seq) this.#send(subscription)
+    this.#sendPositions()
   }
 
   /** Saves the log for the next start. No further row may be submitted. */
@@ -197,20 +227,60 @@ export class Publisher implements Service {
     return others.length > 0 && !owners.includes(self) && others.every(mostlyStays)
   }
 
-  /** Without a row, a value of the key has expired. */
-  #changed(rowKey: Uint8Array, row: Uint8Array | undefined): void {
-    this.#log.append(rowKey)
-    if (this.#subscribers.size === 0) return
-    this.#index.find(rowKey, this.#found)
-    if (this.#found.length === 0) return
+  #changed(rowKey: Uint8Array, row: Uint8Array): void {
+    if (!this.#logAndFind(rowKey)) return
     const notice = this.#noticeOf(rowKey, row)
-    for (const subscription of this.#found)
-      if (subscription.notices.push(notice) === 1) this.#pending.push(subscription)
+    for (const subscription of this.#found) this.#queue(subscription, notice)
     empty(this.#found)
   }
 
-  #noticeOf(rowKey: Uint8Array, row: Uint8Array | undefined): ChangeNotice {
-    if (row === undefined) return { rowKey, kind: 'expired', bytes: NOTHING }
+  /** `expiry` is empty, or an encoded `RowExpiry`. */
+  #expired(rowKey: Uint8Array, expiry: Uint8Array): void {
+    if (!this.#logAndFind(rowKey)) return
+    for (const subscription of this.#found) {
+      const bytes = this.#deps.speaks(subscription.peer.id, WIRE_OF_EXPIRY_REMAINDERS) ? expiry : NOTHING
+      this.#queue(subscription, { rowKey, kind: 'expired', bytes })
+    }
+    empty(this.#found)
+  }
+
+  /** True if the key has subscriptions, which are in `#found` then. */
+  #logAndFind(rowKey: Uint8Array): boolean {
+    this.#log.append(rowKey)
+    if (this.#subscribers.size > 0) this.#index.find(rowKey, this.#found)
+    return this.#found.length > 0
+  }
+
+  #queue(subscription: Subscription, notice: ChangeNotice): void {
+    if (subscription.notices.push(notice) === 1) this.#pending.push(subscription)
+  }
+
+  /**
+   * Tells subscriptions without changes how far the log has come, but only where their cursors would grow too old: the
+   * log may soon forget other changes of their bucket, or the history begins after them.
+   */
+  #sendPositions(): void {
+    const log = this.#log
+    if (this.#leftToLookAt === 0 && this.#lookedAtSeq !== log.head.seq) {
+      this.#leftToLookAt = this.#ofPrefixes.size
+      this.#lookedAtSeq = log.head.seq
+    }
+    const agedBytes = Math.min(this.#deps.changeLogBytes, limits.savedChangeLogBytes) / 4
+    let [looks, sends] = [POSITIONS_LOOKED_AT, POSITIONS_SENT]
+    for (const subscription of this.#ofPrefixes) {
+      if (this.#leftToLookAt === 0 || looks-- === 0 || sends === 0) return
+      this.#leftToLookAt--
+      this.#ofPrefixes.delete(subscription)
+      this.#ofPrefixes.add(subscription)
+      const { slot, toldSeq, toldBytes } = subscription
+      const isAging = log.hasChanged(slot, toldSeq) && log.appendedBytes - toldBytes >= agedBytes
+      if (!isAging && toldSeq >= this.#history.firstSeq) continue
+      sends--
+      this.#send(subscription)
+    }
+  }
+
+  #noticeOf(rowKey: Uint8Array, row: Uint8Array): ChangeNotice {
     const object = rowObject(row)
     // A row that was written over an unreadable one may lack versions, so the subscriber has to read the key.
     const isWhole = (rowFlags(row) & ROW_FLAGS.INCOMPLETE) === 0
@@ -235,6 +305,7 @@ export class Publisher implements Service {
     const upTo = this.#log.head
     subscription.notices = []
     subscription.toldSeq = upTo.seq
+    subscription.toldBytes = this.#log.appendedBytes
     const { incomplete } = membership.own
     const batch = {
       type: 'watchChanges',
@@ -250,14 +321,24 @@ export class Publisher implements Service {
     this.#release.ask()
   }
 
-  #subscribe(from: string, { id, range: { bucket, prefix, exact } }: WatchSubscribe): void {
+  #subscribe(from: string, { id, range }: WatchSubscribe): void {
     const peer = this.#subscribers.get(from) ?? { id: from, subscriptions: new Map(), queuedBytes: 0 }
     if (peer.subscriptions.has(id)) return
-    if (peer.subscriptions.size >= limits.watches) return this.#deps.reply(from, { type: 'watchDropped', id })
+    if (peer.subscriptions.size >= limits.watches || this.#bytes >= limits.watchSubscriptionBytes)
+      return this.#deps.reply(from, { type: 'watchDropped', id })
     this.#expiry ??= new ExpiryNotices(this.#deps, this.#deps.clock.wallMs())
-    // Copies: the subscription outlives the frame.
-    const range = { bucket: Buffer.from(bucket), prefix: Buffer.from(prefix), exact }
-    const subscription = { id, peer, range, number: 0, toldSeq: 0, notices: [] }
+    const subscription = {
+      id,
+      peer,
+      range: keptRange(range),
+      slot: slotOfRange(range),
+      number: 0,
+      toldSeq: 0,
+      toldBytes: 0,
+      notices: [],
+    }
+    this.#bytes += sizeOf(subscription)
+    if (!range.exact) this.#ofPrefixes.add(subscription)
     this.#subscribers.set(from, peer)
     peer.subscriptions.set(id, subscription)
     this.#index.add(subscription)
@@ -268,6 +349,8 @@ export class Publisher implements Service {
     if (subscription === undefined) return
     const { id, peer } = subscription
     this.#index.delete(subscription)
+    this.#ofPrefixes.delete(subscription)
+    this.#bytes -= sizeOf(subscription)
     peer.subscriptions.delete(id)
     if (peer.subscriptions.size === 0) this.#subscribers.delete(peer.id)
   }
@@ -284,6 +367,21 @@ export class Publisher implements Service {
     const found = this.#log.replay(range, from, this.#deps.watchPageKeys)
     const { upTo, keys } = found ?? { upTo: this.#log.head, keys: [] }
     this.#deps.reply(asker, { type: 'watchReplayed', id, isLost: found === undefined, upTo, keys })
+  }
+
+  #answerGap(asker: string, { id, ring, member }: WatchGap): void {
+    const { membership, guard, syncTimes, reply } = this.#deps
+    const { self, confirmed } = membership
+    // Until it is confirmed, the directory may be an old copy.
+    const isSure = confirmed && guard.state === 'open' && sameDigest(ring, membership.ring.digest)
+    reply(asker, {
+      type: 'watchGapAnswer',
+      id,
+      status: isSure ? ReplicaStatus.ok : ReplicaStatus.unavailable,
+      head: this.#log.head,
+      comparedAgoMs: syncTimes.comparedAgoMs(self, member),
+      logs: member === self ? this.#history.logs : [],
+    })
   }
 
   #scan(asker: string, { id, ring, range: { bucket, prefix }, after, maxBytes }: WatchScan): void {
@@ -340,6 +438,11 @@ export class Publisher implements Service {
 /** True for a merge that this node has asked for itself. */
 function isFetched(operation: KeyOperation): boolean {
   return operation.kind === 'merge' && operation.peer === '' && operation.durable !== true
+}
+
+/** Measured, with its place in the index. */
+function sizeOf({ range }: Subscription): number {
+  return 800 + 2 * (range.bucket.length + range.prefix.length)
 }
 
 /** With an allowance for the message itself. */

@@ -20,9 +20,11 @@ import {
   type LogPosition,
   type Message,
   ReplicaStatus,
+  type WatchGapAnswer,
   type WatchReplayed,
   type WatchRows,
 } from '../../wire/messages.js'
+import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
@@ -34,8 +36,8 @@ export interface QuorumReadsDeps {
   readonly coordinator: Coordinator
   readonly conversations: Conversations
   readonly watchPageBytes: number
-  /** False if the member runs a build without watches. */
-  hasWatches(member: string): boolean
+  /** True if the member is connected and supports this wire version. */
+  speaks(member: string, wire: number): boolean
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
   perform(effect: Effect & { kind: 'send' | 'learn' }): void
@@ -52,9 +54,9 @@ export interface Row {
   readonly object: Uint8Array | undefined
 }
 
-/** `failed`: too few members have answered. `lost`: one of them has forgotten what was asked. */
+/** `failed`: too few members have answered. */
 export type Page<Item = Row> =
-  | { readonly status: 'failed' | 'lost' }
+  | { readonly status: 'failed' }
   | {
       readonly status: 'ok'
       readonly items: readonly Item[]
@@ -62,7 +64,18 @@ export type Page<Item = Row> =
       readonly next?: Uint8Array | undefined
       /** Of a replay: how far it has come in each member's log. */
       readonly upTo?: ReadonlyMap<string, LogPosition>
+      /** Of a replay: the members whose logs do not reach back far enough. The page is empty then. */
+      readonly lost?: readonly string[]
     }
+
+export interface Replay {
+  /** By member: its changes after this position are wanted. */
+  readonly from: ReadonlyMap<string, LogPosition>
+  /** Ends the replay at `until`, and leaves out the keys that were `read` after it. */
+  readonly once:
+    | { readonly until: ReadonlyMap<string, LogPosition>; readonly read: ReadonlySet<string> }
+    | undefined
+}
 
 interface Question {
   readonly awaited: Set<string>
@@ -105,18 +118,27 @@ export class QuorumReads implements Service {
   }
 
   /** The present states of keys that these members have changed after these positions. */
-  replay(
-    range: KeyRange,
-    from: ReadonlyMap<string, LogPosition>,
-    begins: () => boolean,
-    done: (page: Page) => void,
-  ): void {
+  replay(range: KeyRange, { from, once }: Replay, begins: () => boolean, done: (page: Page) => void): void {
     this.#pageJobs.add(begins, (finish) =>
       this.#ask(
         [...from.keys()],
         (id, member) => ({ type: 'watchReplay', id, range, from: from.get(member)! }),
-        (answers) => this.#readChanged(ofType(answers, 'watchReplayed'), finish(done)),
+        (answers) => {
+          const logs = ofType(answers, 'watchReplayed')
+          this.#readChanged(once === undefined ? logs : unreadPart(logs, once), finish(done))
+        },
       ),
+    )
+  }
+
+  /** Asks all members about a gap in the log of this one. */
+  askAboutGap(member: string, done: (answers: ReadonlyMap<string, WatchGapAnswer>) => void): void {
+    const { members, digest } = this.#deps.membership.ring
+    this.#ask(
+      members,
+      (id) => ({ type: 'watchGap', id, ring: digest, member }),
+      (answers) => done(ofType(answers, 'watchGapAnswer')),
+      WIRE_OF_LOG_GAPS,
     )
   }
 
@@ -195,7 +217,8 @@ export class QuorumReads implements Service {
   /** Reads the keys in the order of their changes until the page is full. A log is covered up to its first unread key. */
   #readChanged(logs: ReadonlyMap<string, WatchReplayed>, done: (page: Page) => void): void {
     if (logs.size === 0) return done(FAILED)
-    if ([...logs.values()].some(({ isLost }) => isLost)) return done({ status: 'lost' })
+    const lost = [...logs].flatMap(([member, { isLost }]) => (isLost ? [member] : []))
+    if (lost.length > 0) return done({ status: 'ok', items: [], lost })
     const changed = [...logs.values()].flatMap(({ keys }) =>
       keys.map(({ rowKey }, rank) => ({ rowKey, rank })),
     )
@@ -233,8 +256,9 @@ export class QuorumReads implements Service {
     members: readonly string[],
     make: (id: number, member: string) => Message,
     done: Question['done'],
+    wire = WIRE_OF_WATCHES,
   ): void {
-    const { conversations, hasWatches, perform } = this.#deps
+    const { conversations, speaks, perform } = this.#deps
     const id = conversations.nextId()
     this.#questions.set(id, {
       awaited: new Set(members),
@@ -243,7 +267,7 @@ export class QuorumReads implements Service {
       done,
     })
     for (const to of members) {
-      if (hasWatches(to)) perform({ kind: 'send', conversation: id, to, message: make(id, to) })
+      if (speaks(to, wire)) perform({ kind: 'send', conversation: id, to, message: make(id, to) })
       else this.#heard(id, to, undefined)
     }
   }
@@ -294,6 +318,18 @@ function mergePages(pages: readonly WatchRows[]): Page {
     items: [...rows.keys()].sort().map((name) => rows.get(name)!),
     next: end && Buffer.from(end),
   }
+}
+
+/** Cuts the answers to what a replay with `once` wants. */
+function unreadPart(logs: ReadonlyMap<string, WatchReplayed>, { until, read }: NonNullable<Replay['once']>) {
+  return new Map(
+    [...logs].map(([member, log]) => {
+      const end = until.get(member)
+      if (end?.log !== log.upTo.log) return [member, log]
+      const keys = log.keys.filter(({ seq, rowKey }) => seq <= end.seq && !read.has(nameOfRow(rowKey)))
+      return [member, { ...log, keys, upTo: log.upTo.seq < end.seq ? log.upTo : end }]
+    }),
+  )
 }
 
 function covered(logs: ReadonlyMap<string, WatchReplayed>, unread: ReadonlyMap<string, unknown>) {

@@ -13,13 +13,15 @@ import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { removed } from '../../protocol/membership/state.js'
+import { factsOf, removed } from '../../protocol/membership/state.js'
 import { type ChangedKey, type ChangedKeyEffect, ChangedKeys } from '../../protocol/watch/changed-keys.js'
-import { keyCursor, settingsOf } from '../../protocol/watch/cursor.js'
+import { keyCursor, type ReadRules, sameRules } from '../../protocol/watch/cursor.js'
+import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
-import { keyText } from '../storage/format.js'
-import { hasMajorities, type Page, type QuorumReads, type Row } from './quorum-reads.js'
+import { ANSWER_MS, type Feed, type Feeds } from './feeds.js'
+import { hasMajorities, type QuorumReads, type Replay } from './quorum-reads.js'
+import { type PageRead, type PageTaker, SharedPages } from './shared-pages.js'
 
 /** A state to show. All watchers of the topic get the same one. */
 export interface Change {
@@ -41,51 +43,38 @@ export interface TopicListener {
   checkpoint(positions: ReadonlyMap<string, LogPosition>): void
   /** A member has left in good order: its feed was live until others had all its rows. */
   left(member: string): void
-  /** The members or the settings may have changed. */
+  /** The members or the read rules may have changed. */
   adopted(): void
   /** Notices were dropped. */
   overflowed(): void
 }
 
-type PageTaker = (page: Page<Change>) => void
-type PageRead = (begins: () => boolean, done: (page: Page) => void) => void
-
-/** The subscription to one member. */
-export interface Feed {
-  readonly topic: Topic
-  readonly member: string
-  /** 0 while there is no subscription. */
-  id: number
-  askedMs: number
-  /** The number of the next batch. */
-  number: number
-  /** Undefined until the member has answered. */
-  position: LogPosition | undefined
-  /** The log that it told from last; 0 if none. */
-  log: number
-}
-
 export interface TopicDeps {
   readonly clock: Clock
   readonly membership: Membership
-  readonly reads: QuorumReads
+  readonly reads: Pick<QuorumReads, 'key' | 'scan' | 'replay'>
+  readonly feeds: Pick<Feeds, 'subscribe' | 'unsubscribe'>
+  /** The memory of all kept pages of the node. */
+  readonly keptPages: { bytes: number }
   /** Connected and not suspected. */
   isUp(member: string): boolean
-  /** Gives the feed an id and asks its member. Does nothing if the member cannot be asked. */
-  subscribe(feed: Feed): void
-  unsubscribe(feed: Feed): void
+  /** Ticks the topic for as long as it `needsTicks`. */
+  startTicks(topic: Topic): void
+  /** Calls `expire` when the topic's `nextExpiryMs` has come. */
+  startTimer(topic: Topic): void
 }
 
-/** A member that has not answered a subscription by then is asked again, and nothing waits for it. */
-const ANSWER_MS = 2_000
 const RESUBSCRIBE_MS = 100
 /** Cursors follow changes soon. Positions that moved for other keys only keep cursors young, which has time. */
 const CHECKPOINT_MS = 200
 const QUIET_CHECKPOINT_MS = 4_000
 /** A checkpoint costs a position for each watcher and member. With many of both it comes less often. */
 const POSITIONS_PER_MS = 50
-/** Ends as near as this get a timer here, in case the replicas' clocks are ahead. */
+/** Values that expire as soon as this get a timer here, in case the replicas' clocks are ahead. */
 const NEAR_MS = 5_000
+/** Such a timer first gives the replicas this long to tell, which saves a read. */
+const TELL_MS = 300
+const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
 
 export class Topic {
@@ -97,39 +86,71 @@ export class Topic {
   readonly #rowKey: Uint8Array | undefined
   readonly #keys = new ChangedKeys()
   readonly #effects: ChangedKeyEffect[] = []
-  /** By the name of a page that is being read: who waits for a read of it to begin. */
-  readonly #pages = new Map<string, PageTaker[]>()
-  /** For each page that is being read: the keys shown meanwhile. Its states of them may be deleted and collected. */
-  readonly #overtaken = new Set<Set<string>>()
-  /** Values that end at a time that no replica may tell, by name. */
-  readonly #ends = new Map<string, { readonly rowKey: Uint8Array; readonly endMs: number }>()
-  #nextEndMs = Number.POSITIVE_INFINITY
+  readonly #pages: SharedPages
+  /** Expiry timers by name, for values whose expiry no replica may announce. */
+  readonly #timers = new Map<string, { readonly rowKey: Uint8Array; readonly dueMs: number }>()
+  /** The wall time of the first timer. */
+  nextExpiryMs = NEVER
+  /** The next checkpoint, which waits until the notices of its round are shown. */
   #candidate: { readonly round: number; readonly positions: Map<string, LogPosition> } | undefined
-  #hasMoved = false
-  #hasNotices = false
+  /** What the feeds have brought since the last candidate. */
+  #news: 'nothing' | 'positions' | 'notices' = 'nothing'
   #checkpointMs = Number.NEGATIVE_INFINITY
-  #settings = 0
+  #rules: ReadRules
+  /** Until then, watches do not begin without a member that is up. It counts from the first subscription. */
+  #patientUntilMs = NEVER
   #hasRead = false
-  readonly #createdMs: number
 
   constructor(deps: TopicDeps, range: KeyRange) {
     this.#deps = deps
     this.range = range
-    this.#rowKey = range.exact ? makeRowKey(range.bucket, range.prefix) : undefined
-    this.#createdMs = deps.clock.monotonicMs()
+    // Not from Buffer's pool, of which it would keep 8 KiB alive.
+    this.#rowKey = range.exact ? new Uint8Array(makeRowKey(range.bucket, range.prefix)) : undefined
+    this.#pages = new SharedPages({
+      clock: deps.clock,
+      memory: deps.keptPages,
+      watchers: () => this.listeners.size,
+      kept: () => deps.startTicks(this),
+      changeOf: ({ rowKey, object }, isOvertaken) => {
+        const name = nameOfRow(rowKey)
+        return this.#changeOf(
+          name,
+          rowKey,
+          isOvertaken(name) ? object : this.#keys.withKnown(name, object),
+          false,
+        )
+      },
+    })
+    this.#rules = this.#presentRules()
     this.adopted()
   }
 
-  /** See `settingsOf`. */
-  get settings(): number {
-    return this.#settings
+  get rules(): ReadRules {
+    return this.#rules
+  }
+
+  /** The owners of each partition. */
+  get owners(): readonly (readonly string[])[] {
+    return this.#deps.membership.ring.owners
+  }
+
+  /** True while a subscription waits for its turn on this node. */
+  get isQueued(): boolean {
+    return this.#hasFeed('queued')
+  }
+
+  /** False for a topic that only waits for notices or for a member to connect. */
+  get needsTicks(): boolean {
+    const hasCheckpoint = this.#candidate !== undefined || this.#news !== 'nothing'
+    const hasMemories = this.#keys.size > 0 || this.#pages.keepsSome
+    return hasCheckpoint || hasMemories || this.#hasFeed('asked') || this.#hasFeed('ended')
   }
 
   /** True once the members that are up have answered, and they are a majority of the owners of every key. */
   get isSubscribed(): boolean {
     const { clock, membership, isUp } = this.#deps
     const isLive = (member: string) => this.feeds.get(member)?.position !== undefined
-    const isPatient = clock.monotonicMs() < this.#createdMs + ANSWER_MS
+    const isPatient = clock.monotonicMs() < this.#patientUntilMs
     for (const { member } of this.feeds.values())
       if (isPatient && !isLive(member) && isUp(member)) return false
     if (this.#rowKey === undefined) return hasMajorities(membership.ring, isLive)
@@ -160,21 +181,17 @@ export class Topic {
 
   /** Subscribes to the members that may hold the keys now, and to no others. */
   adopted(): void {
-    const { membership, unsubscribe } = this.#deps
+    const { membership, feeds } = this.#deps
     const { ring } = membership
     const wanted = this.#rowKey === undefined ? ring.members : ring.holdersOf(this.#rowKey)
-    const settings = settingsOf(
-      ring.table.copies,
-      propertiesOf(membership, this.range.bucket)?.newest === true,
-      this.range.exact ? 0 : ring.table.gone.filter((member) => !wanted.includes(member)).length,
-    )
+    const rules = this.#presentRules()
     const surplus = [...this.feeds.values()].filter(({ member }) => !wanted.includes(member))
-    const hasChanged = settings !== this.#settings || surplus.length > 0
-    this.#settings = settings
+    const hasChanged = !sameRules(rules, this.#rules) || surplus.length > 0
+    this.#rules = rules
     for (const feed of surplus) {
-      if (feed.position !== undefined && !removed(membership.state).includes(feed.member))
+      if (feed.state === 'live' && !removed(membership.state).includes(feed.member))
         for (const listener of this.listeners) listener.left(feed.member)
-      unsubscribe(feed)
+      feeds.unsubscribe(feed)
       this.feeds.delete(feed.member)
     }
     const added = wanted.filter((member) => !this.feeds.has(member))
@@ -182,8 +199,9 @@ export class Topic {
       this.feeds.set(member, {
         topic: this,
         member,
+        state: 'away',
+        retryMs: 0,
         id: 0,
-        askedMs: 0,
         number: 0,
         position: undefined,
         log: 0,
@@ -191,6 +209,7 @@ export class Topic {
     for (const member of added) this.subscribe(member)
     if (!hasChanged) return
     this.#keys.distrust()
+    this.#pages.clear()
     this.#recheck()
     for (const listener of [...this.listeners]) listener.adopted()
   }
@@ -199,16 +218,22 @@ export class Topic {
     const feed = this.feeds.get(member)
     if (feed === undefined) return
     this.ended(feed)
-    feed.askedMs = this.#deps.clock.monotonicMs()
-    this.#deps.subscribe(feed)
+    this.#deps.feeds.subscribe(feed)
   }
 
-  /** The subscription is over. The next tick asks again. */
+  /** The subscription is on its way to the member. */
+  asked({ retryMs }: Feed): void {
+    this.#patientUntilMs = Math.min(this.#patientUntilMs, retryMs)
+    this.#deps.startTicks(this)
+  }
+
+  /** The subscription is over. A later tick asks again: soon, unless the member has refused it. */
   ended(feed: Feed): void {
-    const wasLive = feed.position !== undefined
-    this.#deps.unsubscribe(feed)
-    feed.number = 0
-    feed.position = undefined
+    const { feeds, clock, startTicks } = this.#deps
+    const wasLive = feed.state === 'live'
+    feeds.unsubscribe(feed)
+    feed.retryMs = clock.monotonicMs() + (wasLive ? RESUBSCRIBE_MS : ANSWER_MS)
+    startTicks(this)
     if (wasLive) for (const listener of [...this.listeners]) listener.feedChanged(feed.member, undefined)
   }
 
@@ -217,84 +242,97 @@ export class Topic {
     if (number < feed.number) return
     if (number > feed.number) return this.ended(feed)
     feed.number++
+    feed.state = 'live'
     feed.position = upTo
     if (number === 0) return this.#began(feed, upTo)
-    this.#hasMoved = true
-    this.#hasNotices ||= notices.length > 0
-    const nowMs = this.#deps.clock.monotonicMs()
+    if (this.#rowKey === undefined && this.#news !== 'notices')
+      this.#news = notices.length > 0 ? 'notices' : 'positions'
+    const { clock, startTicks } = this.#deps
+    const nowMs = clock.monotonicMs()
     for (const notice of notices) this.#tell(incomplete ? '' : feed.member, notice, nowMs)
+    startTicks(this)
     if (this.#keys.size <= 2 * limits.watchOpenKeys) return
     this.#keys.forgetShown()
     if (this.#keys.size <= limits.watchOpenKeys) return
     this.#keys.clear()
+    this.#candidate = undefined
     for (const listener of [...this.listeners]) listener.overflowed()
   }
 
   tick(nowMs: number): void {
-    for (const { member, id, position, askedMs } of this.feeds.values())
-      if (position === undefined && nowMs >= askedMs + (id === 0 ? RESUBSCRIBE_MS : ANSWER_MS))
-        this.subscribe(member)
-    if (this.#ends.size > 0) this.#expire(nowMs)
+    for (const { member, state, retryMs } of this.feeds.values())
+      if ((state === 'asked' || state === 'ended') && nowMs >= retryMs) this.subscribe(member)
     this.#keys.tick(nowMs, this.#effects)
     this.#drain()
-    if (this.#rowKey === undefined) this.#checkpoint(nowMs)
+    this.#pages.tick(nowMs)
+    this.#checkpoint(nowMs)
+  }
+
+  /** Looks again at the keys whose timers are due. */
+  expire(wallMs: number, nowMs: number): void {
+    this.nextExpiryMs = NEVER
+    for (const [name, { rowKey, dueMs }] of this.#timers) {
+      if (dueMs > wallMs) this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs)
+      else if (this.#timers.delete(name)) this.#tell('', { rowKey, kind: 'expired', bytes: NOTHING }, nowMs)
+    }
+    this.#deps.startTicks(this)
   }
 
   close(): void {
-    for (const feed of this.feeds.values()) this.#deps.unsubscribe(feed)
+    for (const feed of this.feeds.values()) this.#deps.feeds.unsubscribe(feed)
     this.feeds.clear()
     this.listeners.clear()
     this.#keys.clear()
+    this.#pages.clear()
   }
 
-  /** The states after the key `after`, read from now on. */
-  scan(after: Uint8Array, done: PageTaker): void {
+  /** See `SharedPages.moment`. */
+  moment(): number {
+    return this.#pages.moment()
+  }
+
+  /** The states after the key `after`, read from now on or after the moment `liveSince`. */
+  scan(after: Uint8Array, liveSince: number | undefined, done: PageTaker): void {
+    const read: PageRead = (begins, wasRead) => this.#deps.reads.scan(this.range, after, begins, wasRead)
     this.#hasRead = true
-    this.#page(`scan ${keyText(after)}`, done, (begins, read) =>
-      this.#deps.reads.scan(this.range, after, begins, read),
+    if (this.range.exact) this.#pages.read('key', read, done)
+    else this.#pages.scan(after, liveSince, read, done)
+  }
+
+  /** The states of the keys that have changed after some positions, read from now on. */
+  replay(replay: Replay, done: PageTaker): void {
+    const name = replay.once === undefined ? JSON.stringify([...replay.from]) : Symbol('of one watcher')
+    this.#pages.read(
+      name,
+      (begins, wasRead) => this.#deps.reads.replay(this.range, replay, begins, wasRead),
+      done,
     )
   }
 
-  /** The states of the keys that have changed after these positions, read from now on. */
-  replay(from: ReadonlyMap<string, LogPosition>, done: PageTaker): void {
-    this.#page(JSON.stringify([...from]), done, (begins, read) =>
-      this.#deps.reads.replay(this.range, from, begins, read),
-    )
-  }
-
-  #page(name: string, done: PageTaker, read: PageRead): void {
-    const known = this.#pages.get(name)
-    if (known !== undefined) return void known.push(done)
-    const waiting = [done]
-    this.#pages.set(name, waiting)
-    this.#readPage(name, waiting, read)
-  }
-
-  /** A read serves those who asked before it began. Whoever asks meanwhile shares the next one. */
-  #readPage(name: string, waiting: PageTaker[], read: PageRead): void {
-    let served: PageTaker[] = []
-    const overtaken = new Set<string>()
-    const begins = (): boolean => {
-      served = waiting.splice(0)
-      this.#overtaken.add(overtaken)
-      return this.listeners.size > 0
+  /** Marks for the members without a live feed, from which a watch can go on when they return. */
+  awayMarks(): Map<string, LogPosition> {
+    const { membership } = this.#deps
+    const marks = new Map<string, LogPosition>()
+    for (const { member, state } of this.feeds.values()) {
+      const facts = state === 'live' ? undefined : factsOf(membership.state, member)
+      if (facts !== undefined) marks.set(member, awayMark(logIdOf(facts), membership.ring.digest))
     }
-    read(begins, (page) => {
-      this.#overtaken.delete(overtaken)
-      if (waiting.length > 0) this.#readPage(name, waiting, read)
-      else this.#pages.delete(name)
-      const changeOf = ({ rowKey, object }: Row): Change => {
-        const key = nameOfRow(rowKey)
-        return this.#changeOf(
-          key,
-          rowKey,
-          overtaken.has(key) ? object : this.#keys.withKnown(key, object),
-          false,
-        )
-      }
-      const shown = page.status === 'ok' ? { ...page, items: page.items.map(changeOf) } : page
-      for (const take of served) take(shown)
-    })
+    return marks.size === 0 || isSteady(membership) ? marks : new Map()
+  }
+
+  #hasFeed(state: Feed['state']): boolean {
+    for (const feed of this.feeds.values()) if (feed.state === state) return true
+    return false
+  }
+
+  #presentRules(): ReadRules {
+    const { membership } = this.#deps
+    const { table, members } = membership.ring
+    return {
+      copies: table.copies,
+      newest: propertiesOf(membership, this.range.bucket)?.newest === true,
+      formerMembers: this.range.exact ? 0 : table.gone.filter((member) => !members.includes(member)).length,
+    }
   }
 
   #began(feed: Feed, position: LogPosition): void {
@@ -308,18 +346,21 @@ export class Topic {
   #recheck(): void {
     if (this.#rowKey === undefined || !this.#hasRead) return
     this.#tell('', { rowKey: this.#rowKey, kind: 'digest', bytes: NOTHING }, this.#deps.clock.monotonicMs())
+    this.#deps.startTicks(this)
   }
 
   #tell(by: string, notice: ChangeNotice, nowMs: number): void {
-    const placement = this.#deps.membership.ring.placementOf(notice.rowKey)
-    this.#keys.tell({ by, notice, placement }, nowMs, this.#effects)
+    const { membership, clock } = this.#deps
+    const told = { by, notice, placement: membership.ring.placementOf(notice.rowKey) }
+    if (notice.kind === 'expired') this.#keys.tellExpiry(told, nowMs, clock.wallMs(), this.#effects)
+    else this.#keys.tell(told, nowMs, this.#effects)
     this.#drain()
   }
 
   /** Neither kind of effect comes back here before this returns. */
   #drain(): void {
-    for (const { kind, key, isWritten } of this.#effects) {
-      if (kind === 'show') this.#show(key, isWritten)
+    for (const { kind, key, object, isWritten } of this.#effects) {
+      if (kind === 'show') this.#show(key, object, isWritten)
       else this.#read(key)
     }
     empty(this.#effects)
@@ -337,15 +378,16 @@ export class Topic {
     )
   }
 
-  #show(key: ChangedKey, isWritten: boolean): void {
-    const change = this.#changeOf(key.name, key.rowKey, key.object, !isWritten)
+  #show(key: ChangedKey, object: Uint8Array | undefined, isWritten: boolean): void {
+    const change = this.#changeOf(key.name, key.rowKey, object, !isWritten)
     // Two deletes are two states: a page may have shown a value between them.
     const state = change.object ?? NOTHING
     // By this node's clock nothing has ended yet. Its timer will tell.
     if (!isWritten && state === key.object) return this.#keys.wasNotShown(key)
     if (key.shown !== undefined && Buffer.compare(key.shown, state) === 0) return
     key.shown = state
-    for (const overtaken of this.#overtaken) overtaken.add(key.name)
+    if (this.#timers.size > 0 && !isFound(change)) this.#timers.delete(key.name)
+    this.#pages.shown(key.name)
     for (const listener of this.listeners) listener.changed(change)
   }
 
@@ -355,36 +397,27 @@ export class Topic {
    */
   #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
     const wallMs = this.#deps.clock.wallMs()
-    const object = stored && visibleObject(stored, wallMs, this.#settings % 2 === 1)
+    const object = stored && visibleObject(stored, wallMs, this.#rules.newest)
     const endMs = object === undefined ? 0 : earliestEndMs(object)
     const needsTimer =
       endMs > 0 && (isDue || this.range.exact || endMs < wallMs + NEAR_MS || earliestEndMs(stored!) < endMs)
-    if (needsTimer && this.#ends.size < limits.watchExpiries) {
-      this.#ends.set(name, { rowKey, endMs: Math.min(endMs, this.#ends.get(name)?.endMs ?? endMs) })
-      this.#nextEndMs = Math.min(this.#nextEndMs, endMs)
+    if (needsTimer && this.#timers.size < limits.watchExpiries) {
+      const dueMs = Math.min(isDue ? endMs : endMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)
+      this.#timers.set(name, { rowKey: this.#rowKey ?? rowKey, dueMs })
+      this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs)
+      this.#deps.startTimer(this)
     }
     const cursor = this.range.exact ? keyCursor(object) : undefined
     return { type: 'change', name, key: splitRowKey(rowKey).key, object, holders: 0, cursor }
   }
 
-  #expire(nowMs: number): void {
-    const wallMs = this.#deps.clock.wallMs()
-    if (wallMs < this.#nextEndMs) return
-    this.#nextEndMs = Number.POSITIVE_INFINITY
-    for (const [name, { rowKey, endMs }] of this.#ends) {
-      if (endMs > wallMs) this.#nextEndMs = Math.min(this.#nextEndMs, endMs)
-      else if (this.#ends.delete(name)) this.#tell('', { rowKey, kind: 'expired', bytes: NOTHING }, nowMs)
-    }
-  }
-
   #checkpoint(nowMs: number): void {
     const everyMs = Math.max(
-      this.#hasNotices ? CHECKPOINT_MS : QUIET_CHECKPOINT_MS,
+      this.#news === 'notices' ? CHECKPOINT_MS : QUIET_CHECKPOINT_MS,
       (this.listeners.size * this.feeds.size) / POSITIONS_PER_MS,
     )
-    if (this.#candidate === undefined && this.#hasMoved && nowMs >= this.#checkpointMs + everyMs) {
-      this.#hasMoved = false
-      this.#hasNotices = false
+    if (this.#candidate === undefined && this.#news !== 'nothing' && nowMs >= this.#checkpointMs + everyMs) {
+      this.#news = 'nothing'
       this.#checkpointMs = nowMs
       this.#candidate = { round: this.#keys.endRound(), positions: this.positions() }
     }

@@ -1,109 +1,141 @@
 /**
- * One watch. It passes on the states of its topic, and reads by itself what came before them: all that is there, or
- * what has changed since its cursor. Pages are read as fast as the reader takes them.
+ * One watch. It passes on the states of its topic, and reads pages for what came before them: all that is there, or
+ * what has changed since its cursor. The client pulls the events, and pages are read as fast as it takes them.
+ *
+ *     with `initial` ──▶ restarting ── `restart` ──▶ catching-up ── `ready` ──▶ ready
+ *     with a cursor ───────────────────────────────▶ catching-up
+ *     with neither ────▶ opening ───────────────────────────────── `ready` ──▶ ready
+ *
+ * Every phase can lead to `restarting` or `closed`. key-watcher.ts and prefix-watcher.ts say which pages are needed.
  *
  * A state from the topic wins over a page that was being read meanwhile. If the page's state is newer, its own notices
  * are still to come.
  */
 import { limits } from '../../limits.js'
+import type { Clock } from '../../ports/clock.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
-import { BEGINNING } from '../../protocol/watch/change-log.js'
-import {
-  decodeProgress,
-  encodeProgress,
-  FORMER_MEMBER,
-  isKeyCursor,
-  keyCursor,
-  type Progress,
-} from '../../protocol/watch/cursor.js'
+import type { GapReport } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
 import { Backlog, type BacklogMemory } from './backlog.js'
 import type { Page } from './quorum-reads.js'
-import { type Change, isFound, type Topic, type TopicListener } from './topic.js'
+import type { Change, Topic, TopicListener } from './topic.js'
 
 export type RestartReason = 'cursor' | 'members' | 'slow'
 
 export interface WatcherHost {
+  readonly clock: Clock
+  /** The time of the last tick, which is cheaper to read than the clock. */
+  readonly tickedMs: number
   readonly memory: BacklogMemory
   readonly maxKeys: number
   readonly counts: { changes: number; readonly restarts: Record<RestartReason, number> }
+  gapReportOn(member: string): GapReport | undefined
   /** Calls `wake` soon, in a later step of the event loop. */
   wakeLater(wake: () => void): void
+  /** Ticks the watcher for as long as it `needsTicks`. */
+  startTicks(watcher: Watcher): void
   closed(watcher: Watcher): void
 }
+
+type Phase =
+  /** `restart` is the next event. Until the client takes it, the watch holds nothing and reads nothing. */
+  | 'restarting'
+  /** `ready` is the first event. A change before it would have no cursor from which its key could be followed. */
+  | 'opening'
+  | 'catching-up'
+  | 'ready'
+  | 'closed'
+
+/** A watch has one page at a time. */
+type PageState =
+  | { readonly name: 'none' }
+  /** `overtaken`: the keys that the topic has shown since the page was asked for. */
+  | { readonly name: 'reading'; readonly overtaken: Set<string> }
+  /** It waits in the backlog. The watch goes on when the client begins its next batch. */
+  | { readonly name: 'queued' }
+  /** The watch goes on at the next tick. */
+  | { readonly name: 'failed' }
+
+/** `behind`: a page was asked for. `blocked`: the members must answer first. */
+export type Standing = 'caught-up' | 'behind' | 'blocked'
+
+export type GoodPage = Page<Change> & { readonly status: 'ok' }
 
 /** A watch that is not ready, and gets no further for this long, ends. Its client may find a better node. */
 const PATIENCE_MS = limits.defaultTimeoutMs
 const NO_QUORUM: Failure = { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ }
 const RESTART: WatchEvent = { type: 'restart' }
-const NOTHING = new Uint8Array(0)
+const NO_PAGE: PageState = { name: 'none' }
+const QUEUED: PageState = { name: 'queued' }
+const FAILED: PageState = { name: 'failed' }
 
 export abstract class Watcher implements Watch, TopicListener {
   readonly status = 'ok'
   readonly topic: Topic
   protected readonly backlog: Backlog
   protected readonly host: WatcherHost
-  /** `restart` is the next event. Until the reader takes it, the watch holds nothing and reads nothing. */
-  protected owesRestart: boolean
-  protected owesReady = true
-  /** The cursor has moved since the last batch began. */
-  protected hasMoved = false
-  /** It lacks changes of a member that does not answer now. Every tick looks whether it does again. */
-  protected awaitsMember = false
-  /** When the reader last asked for an event, to the last tick. */
-  readAtMs = 0
-  #wasRead = true
+  /** Since when the client could have taken an event, and has not. */
+  unreadSinceMs = 0
   readonly #wake: () => void
-  /** `ready` is the first event. A change before it would have no cursor from which its key could be followed. */
-  #beginsWithReady: boolean
+  #phase: Phase
+  #page = NO_PAGE
+  #standing: Standing = 'behind'
+  #stuckSinceMs: number | undefined
+  /** `next` has returned undefined, and `wake` has not been called since. */
   #isAsleep = false
-  #isClosed = false
   /** Comes before all other events. */
   #urgent: WatchEvent | undefined
-  #afterBatch: WatchEvent | undefined
-  /** While a page is read: the keys that the topic has shown since it was asked for. */
-  #overtaken: Set<string> | undefined
-  /** A page waits in the backlog, or has failed. The next batch, or the next tick, lets the watch go on. */
-  #waitsFor: 'batch' | 'tick' | undefined
-  #stuckSinceMs: number | undefined
+  /** The watch has come further than its last cursor says. */
+  #hasMoved = false
+  /** The `cursor` or `ready` that ends the batch which the client is taking. */
+  #batchEnd: (WatchEvent & { readonly type: 'ready' | 'cursor' }) | undefined
+  /** The last cursor that the client has. */
+  #given: Uint8Array | undefined
 
   constructor(host: WatcherHost, topic: Topic, { cursor, initial }: WatchRequest, wake: () => void) {
     this.host = host
     this.topic = topic
     this.backlog = new Backlog(host.memory)
-    this.owesRestart = cursor === undefined && initial
-    this.#beginsWithReady = cursor === undefined && !initial
+    this.#phase = cursor !== undefined ? 'catching-up' : initial ? 'restarting' : 'opening'
     this.#wake = () => {
-      if (!this.#isClosed || this.#urgent !== undefined) wake()
+      if (this.#phase !== 'closed' || this.#urgent !== undefined) wake()
     }
   }
 
   /** Starts from nothing, after a `restart`. */
   protected abstract reset(): void
-  /** Asks for the next page, if one is needed and can be read. True if the watch has caught up. */
-  protected abstract catchUp(): boolean
+  /** Asks for the next page, if one is needed and can be read. */
+  protected abstract catchUp(): Standing
   /** Covers all that has gone into the backlog. Undefined before the watch has begun. */
   protected abstract cursor(): Uint8Array | undefined
   /** Takes a state from the topic. */
   protected abstract show(change: Change): void
+  /** All after this cursor was dropped from the backlog; without one, all since the beginning or the `restart`. */
+  protected abstract rewind(cursor: Uint8Array | undefined): void
 
-  get backlogBytes(): number {
-    return this.backlog.bytes
+  /** The memory that `shed` would free. */
+  get heldBytes(): number {
+    return this.backlog.bytes + this.backlog.notedBytes
+  }
+
+  /** False for a watch that only waits for changes or for its client. */
+  get needsTicks(): boolean {
+    return this.#page === FAILED || (this.#page === NO_PAGE && this.#isActive && this.isWaiting)
   }
 
   next(): WatchEvent | undefined {
     const event = this.#next()
     this.#isAsleep = event === undefined
-    this.#wasRead = true
+    this.unreadSinceMs = this.host.tickedMs
     if (event?.type === 'change') this.host.counts.changes++
     return event
   }
 
   close(): void {
     this.#urgent = undefined
-    if (this.#isClosed) return
-    this.#isClosed = true
+    if (this.#phase === 'closed') return
+    this.#phase = 'closed'
     this.#forget()
     this.host.closed(this)
   }
@@ -119,32 +151,34 @@ export abstract class Watcher implements Watch, TopicListener {
     this.wake()
   }
 
-  restart(reason: RestartReason): void {
-    if (!this.owesRestart) this.host.counts.restarts[reason]++
-    this.owesRestart = true
+  /** Drops all that the client has not taken. It is read again when the client asks for more. */
+  shed(): void {
+    if (!this.#isActive || this.heldBytes === 0) return
+    if (this.#batchEnd?.type === 'ready') this.#phase = 'catching-up'
     this.#forget()
-    this.wake()
+    this.dropWaiting()
   }
 
   tick(nowMs: number): void {
-    if (this.#wasRead || this.#isAsleep) this.readAtMs = nowMs
-    this.#wasRead = false
-    const isStuck = this.#waitsFor === 'tick' || (this.#isIdle && this.owesReady && !this.topic.isSubscribed)
-    if (isStuck) this.#stuckSinceMs ??= nowMs
-    if (isStuck && this.owesReady && nowMs - this.#stuckSinceMs! >= PATIENCE_MS) return this.end(NO_QUORUM)
-    if (this.#waitsFor === 'tick') this.#waitsFor = undefined
-    if (isStuck || this.owesReady || this.awaitsMember) this.advance()
+    const isStuck = this.#page === FAILED || (this.#standing === 'blocked' && !this.topic.isQueued)
+    this.#stuckSinceMs = isStuck ? (this.#stuckSinceMs ?? nowMs) : undefined
+    if (isStuck && !this.isReady && nowMs - this.#stuckSinceMs! >= PATIENCE_MS) return this.end(NO_QUORUM)
+    if (this.#page === FAILED) this.#page = NO_PAGE
+    this.advance()
   }
 
   changed(change: Change): void {
-    if (this.owesRestart) return
-    this.#overtaken?.add(change.name)
+    if (this.#phase === 'restarting') return
+    const page = this.#page
+    if (page.name === 'reading') page.overtaken.add(change.name)
     this.show(change)
-    if ((this.#overtaken?.size ?? 0) > limits.watchOpenKeys) this.#overtaken = undefined
+    // The page is given up, and asked for again when it arrives.
+    if (page === this.#page && page.name === 'reading' && page.overtaken.size > limits.watchOpenKeys)
+      this.#page = NO_PAGE
   }
 
   overflowed(): void {
-    this.restart('slow')
+    if (this.#isActive) this.dropWaiting()
   }
 
   feedChanged(_member: string, _position: LogPosition | undefined): void {
@@ -157,50 +191,91 @@ export abstract class Watcher implements Watch, TopicListener {
 
   adopted(): void {}
 
+  protected get isReady(): boolean {
+    return this.#phase === 'ready'
+  }
+
+  protected get isRestarting(): boolean {
+    return this.#phase === 'restarting'
+  }
+
+  /** True if `catchUp` may find something to do later, although no event says so. */
+  protected get isWaiting(): boolean {
+    return this.#standing === 'blocked'
+  }
+
+  protected restart(reason: RestartReason): void {
+    if (!this.#isActive) return
+    this.host.counts.restarts[reason]++
+    this.#phase = 'restarting'
+    this.#given = undefined
+    this.#forget()
+    this.wake()
+  }
+
+  /** Drops the changes that wait for the next batch, and the page that is being read. */
+  protected dropWaiting(): void {
+    this.backlog.dropWaiting()
+    this.#page = QUEUED
+    this.#hasMoved = false
+    this.rewind(this.#batchEnd?.cursor ?? this.#given)
+    this.wake()
+  }
+
+  /** The client gets a new cursor after the next batch. */
+  protected moved(): void {
+    this.#hasMoved = true
+    this.wake()
+  }
+
   protected wake(): void {
     if (!this.#isAsleep) return
     this.#isAsleep = false
+    this.unreadSinceMs = this.host.tickedMs
     this.host.wakeLater(this.#wake)
   }
 
   protected advance(): void {
-    if (this.#isIdle && this.catchUp() && this.owesReady) this.wake()
+    if (this.#hasCaughtUp() && !this.isReady) this.wake()
   }
 
   /** Reads a page. `take` gets it with the names of the keys that the topic has shown meanwhile. */
   protected readPage(
     read: (done: (page: Page<Change>) => void) => void,
-    take: (page: Page<Change> & { status: 'ok' }, overtaken: ReadonlySet<string>) => void,
-  ): void {
-    const overtaken = new Set<string>()
-    this.#overtaken = overtaken
+    take: (page: GoodPage, overtaken: ReadonlySet<string>) => void,
+  ): Standing {
+    const reading = { name: 'reading', overtaken: new Set<string>() } as const
+    this.#page = reading
     read((page) => {
-      if (this.#overtaken !== overtaken) return this.advance()
-      this.#overtaken = undefined
-      if (page.status === 'lost') return this.restart(this.owesReady ? 'cursor' : 'members')
-      this.#waitsFor = page.status === 'ok' ? 'batch' : 'tick'
-      if (page.status !== 'ok') return
+      if (this.#page !== reading) return this.advance()
+      this.#page = page.status === 'ok' ? QUEUED : FAILED
+      if (page.status !== 'ok') return this.host.startTicks(this)
       this.#stuckSinceMs = undefined
-      take(page, overtaken)
-      this.hasMoved = true
-      this.wake()
+      take(page, reading.overtaken)
+      this.moved()
     })
+    return 'behind'
   }
 
-  get #isIdle(): boolean {
-    return (
-      !this.#isClosed && !this.owesRestart && this.#overtaken === undefined && this.#waitsFor === undefined
-    )
+  get #isActive(): boolean {
+    return this.#phase !== 'closed' && this.#phase !== 'restarting'
+  }
+
+  #hasCaughtUp(): boolean {
+    if (!this.#isActive || this.#page !== NO_PAGE) return false
+    this.#standing = this.catchUp()
+    if (this.needsTicks) this.host.startTicks(this)
+    return this.#standing === 'caught-up'
   }
 
   #next(): WatchEvent | undefined {
     const urgent = this.#urgent
     this.#urgent = undefined
-    if (urgent !== undefined || this.#isClosed) return urgent
-    if (!this.owesRestart) return this.#fromBatch() ?? this.#beginBatch()
-    this.owesRestart = false
-    this.owesReady = true
-    this.#beginsWithReady = false
+    if (urgent !== undefined || this.#phase === 'closed') return urgent
+    const event = this.#isActive ? (this.#fromBatch() ?? this.#beginBatch()) : undefined
+    if (!this.isRestarting) return event
+    this.#phase = 'catching-up'
+    this.#forget()
     this.reset()
     return RESTART
   }
@@ -208,199 +283,35 @@ export abstract class Watcher implements Watch, TopicListener {
   #fromBatch(): WatchEvent | undefined {
     const change = this.backlog.take()
     if (change !== undefined) return change
-    const last = this.#afterBatch
-    this.#afterBatch = undefined
+    const last = this.#batchEnd
+    this.#batchEnd = undefined
+    if (last !== undefined) this.#given = last.cursor
     return last
   }
 
   #beginBatch(): WatchEvent | undefined {
-    const hadPage = this.#waitsFor === 'batch'
-    if (hadPage) this.#waitsFor = undefined
-    const isReady = (hadPage || this.owesReady) && this.#isIdle && this.catchUp() && this.owesReady
-    if (this.#beginsWithReady && !isReady) return undefined
-    const cursor = isReady || this.hasMoved ? this.cursor() : undefined
-    if (cursor !== undefined) this.#afterBatch = { type: isReady ? 'ready' : 'cursor', cursor }
-    if (isReady) this.owesReady = false
-    this.hasMoved = false
-    if (this.backlog.waiting > 0 && !this.#beginsWithReady) this.backlog.beginBatch()
-    this.#beginsWithReady = false
+    const hadPage = this.#page === QUEUED
+    if (hadPage) this.#page = NO_PAGE
+    const becomesReady = (hadPage || !this.isReady) && this.#hasCaughtUp() && !this.isReady
+    const isOpening = this.#phase === 'opening'
+    if (this.isRestarting || (isOpening && !becomesReady)) return undefined
+    const cursor = becomesReady || this.#hasMoved ? this.cursor() : undefined
+    if (cursor !== undefined) this.#batchEnd = { type: becomesReady ? 'ready' : 'cursor', cursor }
+    this.#hasMoved = false
+    if (this.backlog.waiting > 0 && !isOpening) this.backlog.beginBatch()
+    if (becomesReady) {
+      this.#phase = 'ready'
+      // What is left to do after `ready` begins with the next batch.
+      if (this.#page === NO_PAGE) this.#page = QUEUED
+    }
     return this.#fromBatch()
   }
 
   #forget(): void {
     this.backlog.clear()
-    this.#afterBatch = undefined
-    this.#overtaken = undefined
-    this.#waitsFor = undefined
+    this.#batchEnd = undefined
+    this.#page = NO_PAGE
     this.#stuckSinceMs = undefined
-    this.hasMoved = false
-  }
-}
-
-/** Watches one key. Its cursor is a digest of the state that it showed, so it needs no member's log. */
-export class KeyWatcher extends Watcher {
-  /** Undefined while the first state is unknown and is not to be shown. */
-  #cursor: Uint8Array | undefined
-  #hasRead = false
-
-  constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
-    super(host, topic, request, wake)
-    const { cursor } = request
-    if (cursor === undefined) return
-    if (!isKeyCursor(cursor)) this.restart('cursor')
-    // A missing key is shown again: its reader may have seen a value after this cursor, which has gone since.
-    else this.#cursor = keyCursor(undefined).equals(cursor) ? NOTHING : Buffer.from(cursor)
-  }
-
-  protected reset(): void {
-    this.#cursor = keyCursor(undefined)
-    this.#hasRead = false
-  }
-
-  protected catchUp(): boolean {
-    if (!this.#hasRead && this.topic.isSubscribed)
-      this.readPage(
-        (done) => this.topic.scan(NOTHING, done),
-        ({ items: [state] }, overtaken) => {
-          this.#hasRead = true
-          this.#cursor ??= state!.cursor
-          if (overtaken.size === 0) this.show(state!)
-        },
-      )
-    return this.#hasRead
-  }
-
-  protected cursor(): Uint8Array | undefined {
-    return this.#hasRead ? this.#cursor : undefined
-  }
-
-  protected show(change: Change): void {
-    if (this.#cursor !== undefined && change.cursor!.equals(this.#cursor)) return
-    this.#cursor = change.cursor
-    this.backlog.add(change)
-    this.wake()
-  }
-}
-
-/** Watches the keys with a prefix. Its cursor has a position in the change log of each member. */
-export class PrefixWatcher extends Watcher {
-  /** Undefined until the members have answered the subscription. */
-  #progress: Progress | undefined
-  #showsAll = false
-  /** By member with a live feed: the position after which its changes come through the topic. */
-  #liveAfter: Map<string, LogPosition>
-  /** What a page has added to the backlog, which does not count against a slow reader. */
-  #allowance = { keys: 0, bytes: 0 }
-
-  constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
-    super(host, topic, request, wake)
-    this.#liveAfter = topic.positions()
-    if (request.cursor === undefined) return
-    topic.resumed()
-    this.#progress = decodeProgress(request.cursor, [...topic.feeds.keys()])
-    if (this.#progress?.settings !== topic.settings) this.restart('cursor')
-  }
-
-  override feedChanged(member: string, position: LogPosition | undefined): void {
-    if (position === undefined) this.#liveAfter.delete(member)
-    else this.#liveAfter.set(member, position)
-    this.advance()
-  }
-
-  override checkpoint(positions: ReadonlyMap<string, LogPosition>): void {
-    const marks = this.#progress?.marks
-    if (marks === undefined || this.owesRestart) return
-    for (const [member, position] of positions) {
-      const mark = marks.get(member)
-      if (mark?.log !== position.log || mark.seq >= position.seq || !this.#follows(member, mark)) continue
-      marks.set(member, position)
-      this.hasMoved = true
-    }
-    if (this.hasMoved) this.wake()
-  }
-
-  override left(member: string): void {
-    const progress = this.#progress
-    if (progress === undefined || !this.#follows(member, progress.marks.get(member) ?? BEGINNING)) return
-    progress.marks.delete(member)
-    progress.settings += FORMER_MEMBER
-    this.hasMoved = true
-    this.wake()
-  }
-
-  /** Nobody can tell what any other member that is gone had changed last, or what only it held. */
-  override adopted(): void {
-    const { feeds, settings } = this.topic
-    for (const member of this.#liveAfter.keys()) if (!feeds.has(member)) this.#liveAfter.delete(member)
-    if (this.#progress === undefined) return
-    const lacksMember = [...this.#progress.marks.keys()].some((member) => !feeds.has(member))
-    if (lacksMember || this.#progress.settings !== settings) this.restart('members')
-  }
-
-  protected reset(): void {
-    this.#progress = undefined
-    this.#showsAll = true
-    this.#liveAfter = this.topic.positions()
-  }
-
-  protected catchUp(): boolean {
-    const { topic } = this
-    if (this.owesReady && !topic.isSubscribed) return false
-    this.#progress ??= {
-      settings: topic.settings,
-      marks: new Map(this.#liveAfter),
-      scannedTo: this.#showsAll ? NOTHING : undefined,
-    }
-    const progress = this.#progress
-    const { marks, scannedTo } = progress
-    const lagging = [...this.#liveAfter.keys()]
-      .map((member) => [member, marks.get(member) ?? BEGINNING] as const)
-      .filter(([member, mark]) => !this.#follows(member, mark))
-    const behind = lagging.filter(([member]) => topic.isUp(member))
-    this.awaitsMember = behind.length < lagging.length
-    if (behind.length > 0)
-      this.readPage(
-        (done) => topic.replay(new Map(behind), done),
-        ({ items, upTo = [] }, overtaken) => {
-          this.#addPage(items, overtaken)
-          for (const [member, position] of upTo) marks.set(member, position)
-        },
-      )
-    else if (scannedTo !== undefined)
-      this.readPage(
-        (done) => topic.scan(scannedTo, done),
-        ({ items, next }, overtaken) => {
-          this.#addPage(items.filter(isFound), overtaken)
-          progress.scannedTo = next
-        },
-      )
-    return behind.length === 0 && scannedTo === undefined
-  }
-
-  protected cursor(): Uint8Array | undefined {
-    return this.#progress && encodeProgress(this.#progress)
-  }
-
-  protected show(change: Change): void {
-    const { backlog, host } = this
-    backlog.add(change)
-    const isFull =
-      backlog.waiting > host.maxKeys + this.#allowance.keys ||
-      backlog.bytes > limits.watchQueueBytes + this.#allowance.bytes
-    if (isFull) this.restart('slow')
-    else this.wake()
-  }
-
-  /** True if the member's live feed goes on where this mark ends. */
-  #follows(member: string, mark: LogPosition): boolean {
-    const after = this.#liveAfter.get(member)
-    return after?.log === mark.log && after.seq <= mark.seq
-  }
-
-  #addPage(changes: readonly Change[], overtaken: ReadonlySet<string>): void {
-    const before = this.backlog.bytes
-    for (const change of changes) if (!overtaken.has(change.name)) this.backlog.add(change)
-    // The page before it may not be used up yet.
-    this.#allowance = { keys: changes.length, bytes: 2 * Math.max(0, this.backlog.bytes - before) }
+    this.#hasMoved = false
   }
 }

@@ -1,34 +1,31 @@
 /**
  * The watches that this node serves. Start here: `begin` makes a watcher (watcher.ts) on the topic of its range
- * (topic.ts), which subscribes to the members (publisher.ts). docs/correctness.md says why no state is missed.
+ * (topic.ts), which subscribes to the members (publisher.ts). docs/architecture.md follows a change through them.
+ *
+ * Ticks go only to the topics and watchers that wait for something, so a quiet watch takes no processor time.
  */
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
-import type { Scheduler } from '../../ports/scheduler.js'
-import type { Membership } from '../../protocol/membership/membership.js'
-import { nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'
-import type { KeyRange, Message, WatchChanges } from '../../wire/messages.js'
+import type { GapReport } from '../../protocol/watch/gaps.js'
+import { keptRange, nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'
+import type { KeyRange, WatchChanges } from '../../wire/messages.js'
 import type { Peers } from '../membership/peers.js'
-import type { Conversations } from '../requests/conversations.js'
 import type { Failure, Watch, WatchRequest } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import { Feeds, type FeedsDeps } from './feeds.js'
+import { GapReports, type GapReportsDeps } from './gap-reports.js'
+import { KeyWatcher } from './key-watcher.js'
 import { Pacer } from './pacer.js'
+import { PrefixWatcher } from './prefix-watcher.js'
 import type { QuorumReads } from './quorum-reads.js'
-import { type Feed, Topic, type TopicDeps } from './topic.js'
-import { KeyWatcher, PrefixWatcher, type Watcher, type WatcherHost } from './watcher.js'
+import { Topic, type TopicDeps } from './topic.js'
+import type { Watcher, WatcherHost } from './watcher.js'
 
-export interface WatchesDeps {
-  readonly clock: Clock
-  readonly scheduler: Scheduler
-  readonly membership: Membership
+export interface WatchesDeps extends FeedsDeps, GapReportsDeps {
   readonly peers: Peers
   readonly reads: QuorumReads
-  readonly conversations: Pick<Conversations, 'nextId'>
   /** See `limits.watchQueueKeys`. */
   readonly watchQueueKeys: number
-  /** False unless the member is connected and runs a build with watches. */
-  hasWatches(member: string): boolean
-  reply(to: string, message: Message): void
 }
 
 const ISOLATED_EVERY_MS = 2_000
@@ -41,6 +38,12 @@ const TOO_MANY: Failure = {
   message: `This node serves ${limits.watches} watches already.`,
 }
 
+const TOO_LARGE: Failure = {
+  status: 'error',
+  code: 'OVERLOADED',
+  message: `The watches of this node take ${limits.watchBytes / 2 ** 20} MiB of memory already.`,
+}
+
 const STOPPING: Failure = { status: 'error', code: 'NOT_READY', message: 'The node is stopping.' }
 
 export class Watches implements Service, WatcherHost {
@@ -51,6 +54,8 @@ export class Watches implements Service, WatcherHost {
       if (feed?.member === from) feed.topic.ended(feed)
     },
   }
+  readonly clock: Clock
+  tickedMs = 0
   readonly memory = { bytes: 0 }
   readonly counts = { changes: 0, restarts: { cursor: 0, members: 0, slow: 0 } }
   readonly maxKeys: number
@@ -59,10 +64,19 @@ export class Watches implements Service, WatcherHost {
   readonly #watchers = new Set<Watcher>()
   readonly #topics = new Map<string, Topic>()
   readonly #index = new RangeIndex<Topic>()
-  /** By the id of their subscription. */
-  readonly #feeds = new Map<number, Feed>()
-  /** Topics that have had notices lately. */
+  readonly #feeds: Feeds
+  readonly #gapReports: GapReports
+  /** The estimated memory of each watcher and topic without their changes, and the sum. */
+  readonly #sizes = new Map<Watcher | Topic, number>()
+  #bytes = 0
+  /** Those that need ticks. */
+  readonly #tickedWatchers = new Set<Watcher>()
+  readonly #tickedTopics = new Set<Topic>()
+  /** Topics that have had notices lately. They get every tick. */
   readonly #busy = new Set<Topic>()
+  /** Topics with expiry timers, and the wall time of the first. */
+  readonly #timed = new Set<Topic>()
+  #nextExpiryMs = Number.POSITIVE_INFINITY
   readonly #wakes: (() => void)[] = []
   readonly #wakeAll: Pacer
   #sweepDueMs = 0
@@ -75,13 +89,21 @@ export class Watches implements Service, WatcherHost {
     })
     this.maxKeys = deps.watchQueueKeys
     const { clock, membership, reads } = deps
+    this.clock = clock
+    this.#feeds = new Feeds(deps)
+    this.#gapReports = new GapReports(deps)
     this.#topicDeps = {
       clock,
       membership,
       reads,
       isUp: (member) => this.#isUp(member),
-      subscribe: (feed) => this.#subscribe(feed),
-      unsubscribe: (feed) => this.#unsubscribe(feed),
+      feeds: this.#feeds,
+      keptPages: { bytes: 0 },
+      startTicks: (topic) => this.#tickedTopics.add(topic),
+      startTimer: (topic) => {
+        if (topic.listeners.size > 0) this.#timed.add(topic)
+        this.#nextExpiryMs = Math.min(this.#nextExpiryMs, topic.nextExpiryMs)
+      },
     }
   }
 
@@ -100,16 +122,12 @@ export class Watches implements Service, WatcherHost {
 
   begin(request: WatchRequest, wake: () => void): Watch | Failure {
     if (this.#watchers.size >= limits.watches) return TOO_MANY
-    const { bucket, prefix, exact } = request
-    const name = topicName(request)
-    const topic =
-      this.#topics.get(name) ??
-      new Topic(this.#topicDeps, { bucket: Buffer.from(bucket), prefix: Buffer.from(prefix), exact })
-    if (!this.#topics.has(name)) this.#index.add(topic)
-    this.#topics.set(name, topic)
-    const watcher = new (exact ? KeyWatcher : PrefixWatcher)(this, topic, request, wake)
+    if (this.#bytes >= limits.watchBytes) return TOO_LARGE
+    const topic = this.#topics.get(topicName(request)) ?? this.#addTopic(keptRange(request))
+    const watcher = new (request.exact ? KeyWatcher : PrefixWatcher)(this, topic, request, wake)
     topic.listeners.add(watcher)
     this.#watchers.add(watcher)
+    this.#count(watcher, bytesOf(WATCHER_BYTES, topic))
     return watcher
   }
 
@@ -127,11 +145,23 @@ export class Watches implements Service, WatcherHost {
   closed(watcher: Watcher): void {
     const { topic } = watcher
     this.#watchers.delete(watcher)
+    this.#tickedWatchers.delete(watcher)
+    this.#count(watcher, 0)
     topic.listeners.delete(watcher)
     if (topic.listeners.size > 0) return
     topic.close()
+    this.#count(topic, 0)
+    for (const topics of [this.#tickedTopics, this.#busy, this.#timed]) topics.delete(topic)
     this.#index.delete(topic)
     this.#topics.delete(topicName(topic.range))
+  }
+
+  gapReportOn(member: string): GapReport | undefined {
+    return this.#gapReports.on(member)
+  }
+
+  startTicks(watcher: Watcher): void {
+    this.#tickedWatchers.add(watcher)
   }
 
   wakeLater(wake: () => void): void {
@@ -157,23 +187,60 @@ export class Watches implements Service, WatcherHost {
 
   tick(nowMs: number): void {
     const isSweep = nowMs >= this.#sweepDueMs
-    for (const topic of isSweep ? this.#topics.values() : this.#busy) topic.tick(nowMs)
+    this.tickedMs = nowMs
+    if (this.#timed.size > 0) this.#expire(nowMs)
+    for (const topic of isSweep ? this.#tickedTopics : this.#busy) {
+      topic.tick(nowMs)
+      if (!topic.needsTicks) this.#tickedTopics.delete(topic)
+    }
     for (const topic of this.#busy) if (!topic.isBusy) this.#busy.delete(topic)
-    if (this.memory.bytes > limits.watchBytesWaiting) this.#shed()
+    if (this.memory.bytes > limits.watchBytesWaiting) this.#shedLargest()
     if (!isSweep) return
     this.#sweepDueMs = nowMs + SWEEP_EVERY_MS
-    for (const watcher of this.#watchers) {
-      watcher.tick(nowMs)
-      const isStalled = watcher.backlogBytes > 0 && nowMs - watcher.readAtMs > limits.socketStalledMs
-      if (isStalled && !this.hasRoom) watcher.restart('slow')
+    for (const watcher of this.#tickedWatchers) {
+      if (watcher.needsTicks) watcher.tick(nowMs)
+      if (!watcher.needsTicks) this.#tickedWatchers.delete(watcher)
     }
+    this.#gapReports.tick(nowMs)
+    if (!this.hasRoom) this.#shedStalled(nowMs)
     this.#checkIsolation(nowMs)
   }
 
-  /** Restarts the slowest readers until the backlogs fit. */
-  #shed(): void {
-    const slowest = [...this.#watchers].sort((one, other) => other.backlogBytes - one.backlogBytes)
-    for (const watcher of slowest) if (this.memory.bytes > limits.watchBytesWaiting) watcher.restart('slow')
+  #addTopic(range: KeyRange): Topic {
+    const topic = new Topic(this.#topicDeps, range)
+    this.#topics.set(topicName(range), topic)
+    this.#index.add(topic)
+    this.#count(topic, bytesOf(TOPIC_BYTES, topic))
+    return topic
+  }
+
+  #count(item: Watcher | Topic, bytes: number): void {
+    this.#bytes += bytes - (this.#sizes.get(item) ?? 0)
+    if (bytes > 0) this.#sizes.set(item, bytes)
+    else this.#sizes.delete(item)
+  }
+
+  #expire(nowMs: number): void {
+    const wallMs = this.clock.wallMs()
+    if (wallMs < this.#nextExpiryMs) return
+    this.#nextExpiryMs = Number.POSITIVE_INFINITY
+    for (const topic of this.#timed) {
+      if (topic.nextExpiryMs <= wallMs) topic.expire(wallMs, nowMs)
+      if (topic.nextExpiryMs === Number.POSITIVE_INFINITY) this.#timed.delete(topic)
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, topic.nextExpiryMs)
+    }
+  }
+
+  /** Empties the largest backlogs until the rest fit. */
+  #shedLargest(): void {
+    const largest = [...this.#watchers].sort((one, other) => other.heldBytes - one.heldBytes)
+    for (const watcher of largest) if (this.memory.bytes > limits.watchBytesWaiting) watcher.shed()
+  }
+
+  /** Clients that have stopped reading must not keep others from getting pages. */
+  #shedStalled(nowMs: number): void {
+    for (const watcher of this.#watchers)
+      if (!this.hasRoom && nowMs - watcher.unreadSinceMs > limits.socketStalledMs) watcher.shed()
   }
 
   #checkIsolation(nowMs: number): void {
@@ -191,21 +258,6 @@ export class Watches implements Service, WatcherHost {
     return member === this.#deps.membership.self || this.#deps.peers.isUp(member)
   }
 
-  #subscribe(feed: Feed): void {
-    const { conversations, hasWatches, reply } = this.#deps
-    if (!hasWatches(feed.member)) return
-    feed.id = conversations.nextId()
-    this.#feeds.set(feed.id, feed)
-    reply(feed.member, { type: 'watchSubscribe', id: feed.id, range: feed.topic.range })
-  }
-
-  #unsubscribe(feed: Feed): void {
-    const { id, member } = feed
-    feed.id = 0
-    if (this.#feeds.delete(id) && this.#deps.hasWatches(member))
-      this.#deps.reply(member, { type: 'watchCancel', id })
-  }
-
   #received(from: string, message: WatchChanges): void {
     const { membership, reply } = this.#deps
     const feed = this.#feeds.get(message.id)
@@ -216,6 +268,14 @@ export class Watches implements Service, WatcherHost {
     feed.topic.received(feed, message)
     if (message.notices.length > 0) this.#busy.add(feed.topic)
   }
+}
+
+/** Measured: what a watcher and a topic take at least, and more for each member and each byte of their range. */
+const WATCHER_BYTES = { least: 1_200, perMember: 120, perByte: 2 }
+const TOPIC_BYTES = { least: 2_400, perMember: 200, perByte: 4 }
+
+function bytesOf({ least, perMember, perByte }: typeof TOPIC_BYTES, { feeds, range }: Topic): number {
+  return least + perMember * feeds.size + perByte * (range.bucket.length + range.prefix.length)
 }
 
 function topicName(range: KeyRange): string {

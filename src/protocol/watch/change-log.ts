@@ -5,7 +5,7 @@
  *     forgotten │ chunk │ chunk │ chunk ◀── append            a record is a u16 length and a row key
  *
  * The log is always on, because a new member must be able to tell everything since its first write. An append copies
- * the key and does nothing else.
+ * the key and notes its bucket.
  *
  * When the oldest chunk goes, the log notes for each bucket the last change that it forgot. So a busy bucket does not
  * age the cursors of a quiet one.
@@ -35,12 +35,15 @@ export const BEGINNING: LogPosition = { log: 0, seq: 0 }
 
 export class ChangeLog {
   readonly id: number
+  appendedBytes = 0
   readonly #maxBytes: number
   readonly #chunks: Chunk[] = []
   #bytes = 0
   #seq = 0
   /** By bucket slot: the number of the last change that was forgotten. */
   readonly #forgotten = new Float64Array(BUCKET_SLOTS)
+  /** By bucket slot: the number of the last change. */
+  readonly #latest = new Float64Array(BUCKET_SLOTS)
   /** Where the earlier logs ended. It includes `BEGINNING` if the first of them began without rows. */
   #predecessors: LogPosition[]
 
@@ -64,7 +67,13 @@ export class ChangeLog {
     bytes[used + 1] = length >> 8
     bytes.set(rowKey, used + 2)
     chunk.used = used + 2 + length
-    this.#seq++
+    this.appendedBytes += 2 + length
+    this.#latest[bucketSlot(bytes, used + NAME_AT)] = ++this.#seq
+  }
+
+  /** False if no key of the buckets in this slot has changed after this number. It may have been forgotten since. */
+  hasChanged(slot: number, afterSeq: number): boolean {
+    return Math.max(this.#latest[slot]!, this.#forgotten[slot]!) > afterSeq
   }
 
   /** The next keys with this prefix that have changed after `from`. Undefined if some may be forgotten. */
@@ -78,6 +87,7 @@ export class ChangeLog {
       ({ log, seq }) => log === from.log && seq >= from.seq,
     )
     if (!isKnown || this.#forgotten[bucketSlot(prefix, 0)]! > from.seq) return undefined
+    if (!this.hasChanged(bucketSlot(prefix, 0), from.seq)) return { upTo: this.head, keys: [] }
     const first = Math.max(
       0,
       this.#chunks.findLastIndex(({ afterSeq }) => afterSeq <= from.seq),

@@ -3,9 +3,10 @@
  *
  * A key is *open* from a notice with news until a state has been shown that rests on a majority of its owners:
  *
- *     a majority has sent small objects   show their merge, which is a quorum read already
- *     anything else, or it takes long     read at quorum, and show that merged with what was sent
- *     the read finds no majority          show what there is, stay open, and read again later
+ *     a majority has sent small objects    show their merge, which is a quorum read already
+ *     a majority has told the same expiry  show what is left of the row
+ *     anything else, or it takes long      read at quorum, and show that merged with what was sent
+ *     the read finds no majority           show what there is, stay open, and read again later
  *
  * One replica's object is not enough: it may be older than a state that was shown and forgotten. With a majority the
  * last state shown is the newest. Each of those owners holds the newest state already, or will commit it and tell.
@@ -15,12 +16,15 @@
  */
 import { checkObject, digestOf, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
 import type { ChangeNotice } from '../../wire/messages.js'
+import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Placement } from '../effects.js'
 import { nameOfRow } from './ranges.js'
 
 /** How long a notice waits for those of other owners. */
 const GATHER_MS = 50
+/** Replicas tell of an expiry at their own ticks, and by their own clocks. */
+const GATHER_EXPIRY_MS = 300
 const RETRY_MS = 500
 const REMEMBER_MS = 1_000
 const CLOSED = Number.POSITIVE_INFINITY
@@ -42,16 +46,29 @@ export interface ChangedKey {
   reading: { readonly round: number; readonly covers: number } | undefined
   /** A replica has written it since it was last shown. Otherwise only time has passed. */
   isWritten: boolean
+  /** The expiry that replicas have told, while nothing else is known of the key. */
+  expiry: ToldExpiry | undefined
   /** When to read it if it is open, else when to forget it. */
   dueMs: number
   /** For the caller: the state that it showed last, empty for a key without a row. */
   shown: Uint8Array | undefined
 }
 
+interface ToldExpiry {
+  /** Never merged with anything. */
+  readonly remainder: Uint8Array
+  readonly tellers: string[]
+  /** The owners that have still to tell it. */
+  missing: number
+  /** When it is reached by this node's clock. */
+  atMs: number
+}
+
 export interface ChangedKeyEffect {
   readonly kind: 'show' | 'read'
   readonly key: ChangedKey
-  /** For `show`: see `ChangedKey.isWritten`. */
+  /** For `show`: the state, and `ChangedKey.isWritten`. */
+  readonly object: Uint8Array | undefined
   readonly isWritten: boolean
 }
 
@@ -110,8 +127,9 @@ export class ChangedKeys {
 
   tell({ by, notice, placement }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
     const key = this.#keyOf(notice.rowKey)
-    // Each replica tells of the same end.
-    if (notice.kind === 'expired' && key.round === CLOSED && isMissing(key.shown)) return
+    // An expiry that was told is unknown here from now on, so the key is read.
+    if (key.expiry !== undefined) key.unknown.push(NO_DIGEST)
+    key.expiry = undefined
     const isNews =
       notice.kind === 'object' ? this.#merge(key, notice.bytes, 1) : this.#compare(key, notice.bytes)
     if (isNews) {
@@ -127,6 +145,40 @@ export class ChangedKeys {
     }
     const holders = placement.holders ?? placement.owners
     if (key.round === CLOSED && key.agreeing >= holders.length) this.#keys.delete(key.name)
+  }
+
+  /**
+   * Takes the notice of an expiry. If a majority tells the same remainder, a quorum read would show that. So many values
+   * can expire at once without a read for each.
+   */
+  tellExpiry(told: Told, nowMs: number, wallMs: number, out: ChangedKeyEffect[]): void {
+    const { by, notice, placement } = told
+    const key = this.#keyOf(notice.rowKey)
+    // Each replica tells of the same expiry.
+    if (key.round === CLOSED && isMissing(key.shown)) return
+    const { expiryMs = 0, remainder } = decodeExpiry(notice.bytes) ?? {}
+    const isAlike = key.expiry && remainder && Buffer.compare(key.expiry.remainder, remainder) === 0
+    const isFirst =
+      key.round === CLOSED && remainder && checkObject(remainder) === 0 && liveCount(remainder) === 0
+    if (key.object !== undefined || !(isAlike || isFirst))
+      return this.tell({ ...told, notice: { ...notice, bytes: NO_DIGEST } }, nowMs, out)
+    if (isFirst) {
+      key.round = this.#round
+      key.dueMs = nowMs + GATHER_EXPIRY_MS
+      key.expiry = {
+        remainder: Buffer.from(remainder),
+        tellers: [],
+        missing: quorum(placement.owners.length),
+        atMs: 0,
+      }
+    }
+    const expiry = key.expiry!
+    expiry.atMs = Math.max(expiry.atMs, nowMs + expiryMs - wallMs)
+    if (placement.owners.includes(by) && !expiry.tellers.includes(by)) {
+      expiry.tellers.push(by)
+      expiry.missing--
+    }
+    if (hasExpired(key, nowMs)) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
   }
 
   /** Takes the result of a `read` effect. `isQuorum`: a majority of the owners has answered. */
@@ -159,6 +211,7 @@ export class ChangedKeys {
     for (const key of this.#keys.values()) {
       if (nowMs < key.dueMs || key.reading !== undefined) continue
       if (key.round === CLOSED) this.#keys.delete(key.name)
+      else if (hasExpired(key, nowMs)) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
       else this.#read(key, out)
     }
   }
@@ -202,6 +255,7 @@ export class ChangedKeys {
       round: CLOSED,
       reading: undefined,
       isWritten: false,
+      expiry: undefined,
       dueMs: 0,
       shown: undefined,
     }
@@ -240,11 +294,13 @@ export class ChangedKeys {
   #read(key: ChangedKey, out: ChangedKeyEffect[]): void {
     key.unknown = key.unknown.slice(-MAX_UNKNOWN)
     key.reading = { round: this.#round, covers: key.unknown.length }
-    out.push({ kind: 'read', key, isWritten: false })
+    key.expiry = undefined
+    out.push({ kind: 'read', key, object: undefined, isWritten: false })
   }
 
   #show(key: ChangedKey, round: number, dueMs: number, out: ChangedKeyEffect[]): void {
-    out.push({ kind: 'show', key, isWritten: key.isWritten })
+    out.push({ kind: 'show', key, object: key.object ?? key.expiry?.remainder, isWritten: key.isWritten })
+    key.expiry = undefined
     key.round = round
     key.dueMs = dueMs
     key.tellers = []
@@ -254,6 +310,10 @@ export class ChangedKeys {
 
 const MAX_UNKNOWN = 16
 const NO_DIGEST = new Uint8Array(0)
+
+function hasExpired({ expiry, object }: ChangedKey, nowMs: number): boolean {
+  return object === undefined && expiry !== undefined && expiry.missing <= 0 && nowMs >= expiry.atMs
+}
 
 function isMissing(shown: Uint8Array | undefined): boolean {
   return shown !== undefined && (shown.length === 0 || liveCount(shown) === 0)

@@ -2,7 +2,7 @@
  * Cursors of watches as bytes. The server signs them and binds them to their range.
  *
  *   one key   1 │ digest of the state that was shown (16)
- *   prefix    2 │ settings (4) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
+ *   prefix    2 │ read rules (4) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
  *
  * A cursor travels in a header, so members are named by a hash of their id.
  */
@@ -15,15 +15,15 @@ const HEAD_BYTES = 7
 const NUMBER_BYTES = 6
 const MEMBER_BYTES = 3 * NUMBER_BYTES
 
-/** What each member that is gone adds to the settings. */
-export const FORMER_MEMBER = 256
-
 const NOT_FOUND = new Uint8Array(DIGEST_BYTES)
 
 /** All states without a value have the same cursor. */
 export function keyCursor(visible: Uint8Array | undefined): Buffer {
   const digest = visible === undefined || liveCount(visible) === 0 ? NOT_FOUND : digestOf(visible)
-  return Buffer.concat([Buffer.of(OF_KEY), digest])
+  // Not from Buffer's pool: a watch keeps it, and would keep 8 KiB alive with it.
+  const cursor = Buffer.alloc(1 + DIGEST_BYTES, OF_KEY)
+  cursor.set(digest, 1)
+  return cursor
 }
 
 export function isKeyCursor(bytes: Uint8Array): boolean {
@@ -32,26 +32,33 @@ export function isKeyCursor(bytes: Uint8Array): boolean {
 
 /** What a watch of a prefix has shown. */
 export interface Progress {
-  /** See `settingsOf`. */
-  settings: number
+  rules: ReadRules
   /** By member: all its changes up to here were shown. A member that is not named starts at its beginning. */
   readonly marks: Map<string, LogPosition>
   /** While the first listing goes on: its last key so far, or empty. */
   scannedTo: Uint8Array | undefined
 }
 
-/**
- * What changes the result of a read without a write that a present member could tell of. `formerMembers` counts those
- * that are gone: one may have joined, deleted keys and left again without any cursor naming it.
- */
-export function settingsOf(copies: number, newest: boolean, formerMembers: number): number {
-  return formerMembers * FORMER_MEMBER + copies * 2 + (newest ? 1 : 0)
+/** What can change the result of a read without a write that a present member could tell of. */
+export interface ReadRules {
+  readonly copies: number
+  /** The bucket shows only the newest value. */
+  readonly newest: boolean
+  /** The members that are gone. One may have joined, deleted keys and left again without any cursor naming it. */
+  readonly formerMembers: number
 }
 
-export function encodeProgress({ settings, marks, scannedTo }: Progress): Buffer {
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + marks.size * MEMBER_BYTES + 1 + (scannedTo?.length ?? 0))
+export function sameRules(one: ReadRules, other: ReadRules): boolean {
+  return (
+    one.copies === other.copies && one.newest === other.newest && one.formerMembers === other.formerMembers
+  )
+}
+
+export function encodeProgress({ rules, marks, scannedTo }: Progress): Buffer {
+  const bytes = Buffer.alloc(HEAD_BYTES + marks.size * MEMBER_BYTES + 1 + (scannedTo?.length ?? 0))
   bytes[0] = OF_PREFIX
-  bytes.writeUInt32BE(settings, 1)
+  bytes.writeUIntBE(rules.formerMembers, 1, 3)
+  bytes[4] = rules.copies * 2 + (rules.newest ? 1 : 0)
   let at = bytes.writeUInt16BE(marks.size, 5)
   for (const [member, { log, seq }] of marks)
     for (const number of [tagOf(member), log, seq]) at = bytes.writeUIntBE(number, at, NUMBER_BYTES)
@@ -75,7 +82,7 @@ export function decodeProgress(cursor: Uint8Array, members: readonly string[]): 
     marks.set(member, { log: number(1), seq: number(2) })
   }
   return {
-    settings: bytes.readUInt32BE(1),
+    rules: { formerMembers: bytes.readUIntBE(1, 3), copies: bytes[4]! >> 1, newest: (bytes[4]! & 1) === 1 },
     marks,
     scannedTo: bytes[end] === 0 ? undefined : bytes.subarray(end + 1),
   }

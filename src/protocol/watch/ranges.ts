@@ -26,6 +26,18 @@ export function bucketSlot(bytes: Uint8Array, at: number): number {
   return (hash >>> 16) % BUCKET_SLOTS
 }
 
+export function slotOfRange({ bucket }: KeyRange): number {
+  return bucketSlot(Uint8Array.of(bucket.length, ...bucket), 0)
+}
+
+/** A copy to keep. One from Buffer's pool would keep 8 KiB alive, and a view its whole frame. */
+export function keptRange({ bucket, prefix, exact }: KeyRange): KeyRange & { readonly bucket: Buffer } {
+  const [keptBucket, keptPrefix] = [Buffer.alloc(bucket.length), Buffer.alloc(prefix.length)]
+  keptBucket.set(bucket)
+  keptPrefix.set(prefix)
+  return { bucket: keptBucket, prefix: keptPrefix, exact }
+}
+
 /** A lookup costs one step for each distinct length of prefixes, however many items there are. */
 export class RangeIndex<Item extends { readonly range: KeyRange }> {
   readonly #exact = new Map<string, Set<Item>>()
@@ -39,7 +51,7 @@ export class RangeIndex<Item extends { readonly range: KeyRange }> {
     const table = item.range.exact ? this.#exact : (this.#prefixes.get(name.length) ?? new Map())
     if (!item.range.exact) this.#prefixes.set(name.length, table)
     table.set(name, (table.get(name) ?? new Set()).add(item))
-    this.#counts[bucketSlot(Buffer.from(name, 'latin1'), 0)]!++
+    this.#counts[slotOfRange(item.range)]!++
   }
 
   /** The item must have been added. */
@@ -50,7 +62,7 @@ export class RangeIndex<Item extends { readonly range: KeyRange }> {
     items.delete(item)
     if (items.size === 0) table.delete(name)
     if (table.size === 0 && !item.range.exact) this.#prefixes.delete(name.length)
-    this.#counts[bucketSlot(Buffer.from(name, 'latin1'), 0)]!--
+    this.#counts[slotOfRange(item.range)]!--
   }
 
   /** Appends the items whose range contains this key. */

@@ -1,7 +1,8 @@
-/** Fuzzes the cursors of watches, and the change log that a clean stop saves. */
+/** Fuzzes the cursors of watches, the change log that a clean stop saves, and the history of logs. */
 import { makeRowKey } from '../../../src/kernel/index.js'
 import { BEGINNING, ChangeLog } from '../../../src/protocol/watch/change-log.js'
 import { decodeProgress, encodeProgress } from '../../../src/protocol/watch/cursor.js'
+import { decodeHistory, encodeHistory } from '../../../src/protocol/watch/log-history.js'
 import { ByteReader, ByteWriter, WireError } from '../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
@@ -14,7 +15,7 @@ const cursors: Target = {
   seeds: () =>
     [undefined, Buffer.from('key')].map((scannedTo) => {
       const marks = new Map(MEMBERS.map((member) => [member, { log: 5, seq: 77 }]))
-      return encodeProgress({ settings: 6, marks, scannedTo })
+      return encodeProgress({ rules: { copies: 3, newest: false, formerMembers: 1 }, marks, scannedTo })
     }),
   run(bytes) {
     const decode = (cursor: Uint8Array) => decodeProgress(cursor, MEMBERS)
@@ -38,4 +39,14 @@ const changeLogs: Target = {
   mostBytes: 12 * 1024,
 }
 
-export const WATCHES: readonly Target[] = [cursors, changeLogs]
+const histories: Target = {
+  name: 'log-histories',
+  seeds: () => [
+    encodeHistory({ boot: 4, ring: { high: 1, low: 2 }, logs: [BEGINNING, { log: 5, seq: 77 }] }),
+  ],
+  run(bytes) {
+    roundTrip(bytes, decodeHistory, (history) => encodeHistory(history!))
+  },
+}
+
+export const WATCHES: readonly Target[] = [cursors, changeLogs, histories]

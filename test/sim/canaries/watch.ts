@@ -22,8 +22,11 @@ const ONE_COPY: ConfigOverrides = { nodes: 2, n: 1 }
 const COLLECTS: ConfigOverrides = { gcEveryMs: 100, gcAfterMs: 0 }
 
 const CHANGE_LOG = 'src/protocol/watch/change-log.js'
+const CURSOR = 'src/protocol/watch/cursor.js'
 const PUBLISHER = 'src/node/watch/publisher.js'
-const READER = 'src/node/watch/quorum-reads.js'
+const READS = 'src/node/watch/quorum-reads.js'
+const PREFIX_WATCHER = 'src/node/watch/prefix-watcher.js'
+const GAPS = 'src/protocol/watch/gaps.js'
 const TOPIC = 'src/node/watch/topic.js'
 const WATCHER = 'src/node/watch/watcher.js'
 
@@ -55,8 +58,8 @@ export const WATCH_CANARIES: readonly Canary[] = [
       file: WATCHER,
       find: 'const change = this.backlog.take();',
       replace: `this.isAmid = !this.isAmid;
-      const change = this.isAmid || this.#afterBatch?.type !== 'cursor' ? this.backlog.take() : undefined;
-      if (change === undefined && this.#afterBatch === undefined) this.isAmid = false;`,
+      const change = this.isAmid || this.#batchEnd?.type !== 'cursor' ? this.backlog.take() : undefined;
+      if (change === undefined && this.#batchEnd === undefined) this.isAmid = false;`,
     },
   ),
   canary(
@@ -64,9 +67,9 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'A member that a cursor does not name is asked only for what it changes from now on.',
     { nodes: 1, n: 1, changes: 1, calmMs: 2_500 },
     {
-      file: WATCHER,
-      find: '[member, marks.get(member) ?? BEGINNING]',
-      replace: '[member, marks.get(member) ?? this.#liveAfter.get(member)]',
+      file: PREFIX_WATCHER,
+      find: 'const mark = marks.get(member) ?? BEGINNING;',
+      replace: 'const mark = marks.get(member) ?? this.#liveAfter.get(member);',
     },
   ),
   canary(
@@ -74,7 +77,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'A resumed watch shows only keys that have a row, so it misses a delete whose tombstone was removed.',
     COLLECTS,
     {
-      file: READER,
+      file: READS,
       find: 'items.push({ rowKey, object });',
       replace: 'if (object) items.push({ rowKey, object });',
     },
@@ -90,7 +93,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'A full page of a replay counts for the keys that it left out.',
     { watchPageBytes: 500 },
     {
-      file: READER,
+      file: READS,
       find: 'unread.has(nameOfRow(rowKey))',
       replace: 'false',
     },
@@ -100,7 +103,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'A listing goes on after the longest answer of a member.',
     { ...ONE_COPY, watchPageKeys: 3 },
     {
-      file: READER,
+      file: READS,
       find: '.sort(Buffer.compare)',
       replace: '.sort(Buffer.compare).reverse()',
     },
@@ -137,10 +140,10 @@ export const WATCH_CANARIES: readonly Canary[] = [
   ),
   canary(
     'slow-reader-loses-changes',
-    'A full queue is emptied without a restart.',
+    'A full queue is emptied, and the watch does not go back to its last cursor.',
     { watchQueueKeys: 2 },
     {
-      file: WATCHER,
+      file: PREFIX_WATCHER,
       find: 'if (isFull)',
       replace: 'if (isFull) backlog.clear(); else if (false)',
     },
@@ -150,7 +153,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'A page that was read slowly replaces a newer state.',
     { only: ['late-reads', 'clog'], calmMs: 400, nodes: 5, watchers: 20, watchPageKeys: 3 },
     {
-      file: WATCHER,
+      file: PREFIX_WATCHER,
       find: '!overtaken.has(change.name)',
       replace: 'true',
     },
@@ -161,7 +164,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     { sessions: true },
     {
       file: PUBLISHER,
-      find: 'this.#changed(rowKey, undefined)',
+      find: 'this.#expired(rowKey, expiry)',
       replace: '{}',
     },
   ),
@@ -175,12 +178,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'resolve-changes-unnoticed',
     'A watch goes on when its bucket begins to show only the newest value.',
     { resolveChanges: 1 },
-    {
-      file: WATCHER,
-      find: 'this.#progress.settings !== settings',
-      replace: 'false',
-    },
-    { file: WATCHER, find: 'this.#progress?.settings !== topic.settings', replace: '!this.#progress' },
+    { file: CURSOR, find: 'one.newest === other.newest', replace: 'true' },
   ),
   canary(
     'key-is-not-read-again',
@@ -196,12 +194,45 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'change-before-ready',
     'A watch without `initial` shows a change before it has a cursor.',
     { only: ['clog'] },
-    { file: WATCHER, find: 'cursor === undefined && !initial', replace: 'false' },
+    {
+      file: WATCHER,
+      find: "initial ? 'restarting' : 'opening'",
+      replace: "initial ? 'restarting' : 'catching-up'",
+    },
   ),
   canary(
     'former-members-are-forgotten',
     'A cursor does not notice a member that has joined, deleted a key and left.',
     { nodes: 1, n: 1, changes: 2, calmMs: 2_500, ...COLLECTS },
-    { file: 'src/protocol/watch/cursor.js', find: 'formerMembers * FORMER_MEMBER', replace: '0' },
+    { file: CURSOR, find: 'one.formerMembers === other.formerMembers', replace: 'true' },
+  ),
+  canary(
+    'gaps-of-a-majority',
+    'A watch goes on although most owners of a key have lost their logs.',
+    { ...ONE_COPY, only: ['kill'], calmMs: 6_000 },
+    { file: GAPS, find: '< quorum(list.length)', replace: '<= list.length' },
+  ),
+  canary(
+    'gap-closes-at-once',
+    'A watch forgets a gap before the other owners have what was written in it.',
+    {
+      nodes: 2,
+      n: 2,
+      only: ['kill', 'partition-single'],
+      calmMs: 1_000,
+      exchangeEveryMs: 10_000,
+      sloppiness: 1,
+    },
+    {
+      file: GAPS,
+      find: "gap.stage.name === 'closing' && this.#hasReached(gap.stage.heads, marks)",
+      replace: "gap.stage.name !== 'found'",
+    },
+  ),
+  canary(
+    'gap-hides-lost-rows',
+    'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
+    { only: ['wipe', 'partition-single'], sloppiness: 1 },
+    { file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' },
   ),
 ]

@@ -1,0 +1,74 @@
+/** Keeps this member's history of change logs (protocol/watch/log-history.ts) up to date and on disk. */
+import type { Membership } from '../../protocol/membership/membership.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
+import {
+  decodeHistory,
+  encodeHistory,
+  isSteady,
+  type LogHistory,
+  withLog,
+} from '../../protocol/watch/log-history.js'
+import type { LogPosition } from '../../wire/messages.js'
+import { RECORDS } from '../records.js'
+import type { Started } from '../startup.js'
+import type { StorageGuard } from '../storage/index.js'
+
+export interface HistoryKeeperDeps {
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  /** False if the next start will not read the record. */
+  readonly resumesChangeLog: boolean
+}
+
+const RETRY_MS = 10_000
+
+/** A record that is missing or out of date costs watches a restart and nothing else, so no request waits for it. */
+export class HistoryKeeper {
+  readonly #deps: HistoryKeeperDeps
+  #history: LogHistory
+  /** When to write the record; never if it is up to date. */
+  #saveDueMs = 0
+
+  constructor(deps: HistoryKeeperDeps, { report, logHistory }: Started, head: LogPosition) {
+    const saved = logHistory && decodeHistory(logHistory)
+    const isIntact = saved?.boot === report.boot - 1 && report.lost === 'nothing'
+    this.#deps = deps
+    this.#history = isIntact ? saved : { ring: deps.membership.ring.digest, logs: [] }
+    this.update(head)
+  }
+
+  get logs(): readonly LogPosition[] {
+    return this.#history.logs
+  }
+
+  /** The first position of the present log that the history covers. */
+  get firstSeq(): number {
+    return this.logs.at(-1)?.seq ?? 0
+  }
+
+  /** Call it when the membership or the log may have changed. */
+  update(head: LogPosition): void {
+    const { membership } = this.#deps
+    const steady = isSteady(membership)
+    if (!steady || !sameDigest(this.#history.ring, membership.ring.digest)) this.forget()
+    if (!steady || this.logs.at(-1)?.log === head.log) return
+    this.#history = withLog(this.#history, head)
+    this.#saveDueMs = 0
+  }
+
+  forget(): void {
+    if (this.logs.length > 0) this.#saveDueMs = 0
+    this.#history = { ring: this.#deps.membership.ring.digest, logs: [] }
+  }
+
+  tick(nowMs: number): void {
+    const { guard, membership, resumesChangeLog } = this.#deps
+    const isOfUse = resumesChangeLog && membership.ring.members.length > 1
+    if (nowMs < this.#saveDueMs || !isOfUse || guard.state !== 'open') return
+    this.#saveDueMs = Number.POSITIVE_INFINITY
+    const value = encodeHistory({ ...this.#history, boot: guard.boot })
+    guard.write([{ type: 'system', name: RECORDS.logHistory, value }], (fault) => {
+      if (fault !== undefined) this.#saveDueMs = Math.min(this.#saveDueMs, nowMs + RETRY_MS)
+    })
+  }
+}

@@ -1,0 +1,253 @@
+/**
+ * Watches the keys with a prefix. Its cursor has a *mark* in the change log of each member. It catches up in this order:
+ *
+ *     1. replay each log from its mark to where the member's feed began
+ *     2. scan the keys, if it began with `restart`
+ *
+ * A client that falls too far behind keeps its progress. The watch goes back to its last cursor and takes no more states
+ * from the topic. It finishes the two steps at the client's pace, then joins the topic again and replays the rest.
+ *
+ *     live ── the backlog is full ──▶ paused ── both steps are done ──▶ rejoined ── the replay is done ──▶ live
+ */
+import { limits } from '../../limits.js'
+import { BEGINNING } from '../../protocol/watch/change-log.js'
+import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../protocol/watch/cursor.js'
+import { Gaps } from '../../protocol/watch/gaps.js'
+import type { LogPosition } from '../../wire/messages.js'
+import type { WatchRequest } from '../requests.js'
+import { sizeOf } from './backlog.js'
+import { type Change, isFound, type Topic } from './topic.js'
+import { type GoodPage, type RestartReason, type Standing, Watcher, type WatcherHost } from './watcher.js'
+
+type Intake = 'live' | 'paused' | 'rejoined'
+
+const FIRST_KEY = new Uint8Array(0)
+const NO_ALLOWANCE = { keys: 0, bytes: 0 }
+
+export class PrefixWatcher extends Watcher {
+  /** Undefined until the members have answered the subscription. */
+  #progress: Progress | undefined
+  /** The first progress as a cursor, to go back to while the client has no later one. */
+  #origin: Uint8Array | undefined
+  #showsAll = false
+  #intake: Intake = 'live'
+  /** By member with a live feed: the position after which its changes come through the topic. */
+  #liveAfter: Map<string, LogPosition>
+  /** The topic's `moment` since which it has given this watch every state. Pages read after it can be shared. */
+  #liveSince: number | undefined
+  /** Undefined while no member's log has one. */
+  #gaps: Gaps | undefined
+  /** True while a member is unreachable, so its changes are missing. Checked on every tick. */
+  #awaitsMember = false
+  /** What a page has added to the backlog, which does not count against a slow client. */
+  #allowance = NO_ALLOWANCE
+
+  constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
+    super(host, topic, request, wake)
+    this.#liveAfter = topic.positions()
+    if (request.cursor === undefined) return
+    topic.resumed()
+    this.#origin = new Uint8Array(request.cursor)
+    this.#goBackTo(this.#origin, 'cursor')
+  }
+
+  override feedChanged(member: string, position: LogPosition | undefined): void {
+    if (position === undefined) this.#liveAfter.delete(member)
+    else this.#liveAfter.set(member, position)
+    // They were read before this position.
+    if (position !== undefined) this.backlog.forgetNoted()
+    this.advance()
+  }
+
+  override checkpoint(positions: ReadonlyMap<string, LogPosition>): void {
+    const marks = this.#progress?.marks
+    if (marks === undefined || this.isRestarting || this.#intake === 'paused') return
+    for (const [member, position] of positions) {
+      const mark = marks.get(member)
+      if (mark?.log !== position.log || mark.seq >= position.seq || !this.#follows(member, mark)) continue
+      marks.set(member, position)
+      this.moved()
+    }
+  }
+
+  override left(member: string): void {
+    const progress = this.#progress
+    if (progress === undefined || this.#intake === 'paused' || this.#gaps !== undefined) return
+    if (!this.#follows(member, progress.marks.get(member) ?? BEGINNING)) return
+    progress.marks.delete(member)
+    progress.rules = { ...progress.rules, formerMembers: progress.rules.formerMembers + 1 }
+    this.moved()
+  }
+
+  /** No member can tell what any other one that is gone had changed last, or what only it held. */
+  override adopted(): void {
+    const { feeds, rules } = this.topic
+    for (const member of this.#liveAfter.keys()) if (!feeds.has(member)) this.#liveAfter.delete(member)
+    if (this.#progress === undefined) return
+    const lacksMember = [...this.#progress.marks.keys()].some((member) => !feeds.has(member))
+    if (lacksMember || !sameRules(this.#progress.rules, rules)) this.restart('members')
+  }
+
+  protected override get isWaiting(): boolean {
+    return super.isWaiting || this.#awaitsMember || this.#gaps !== undefined
+  }
+
+  protected reset(): void {
+    this.#progress = undefined
+    this.#origin = undefined
+    this.#gaps = undefined
+    this.#showsAll = true
+    this.#intake = 'live'
+    this.#liveAfter = this.topic.positions()
+  }
+
+  protected rewind(cursor = this.#origin): void {
+    this.#intake = 'paused'
+    this.#liveSince = undefined
+    if (cursor !== undefined) this.#goBackTo(cursor, 'members')
+  }
+
+  protected catchUp(): Standing {
+    if (!this.isReady && !this.topic.isSubscribed) return 'blocked'
+    const progress = this.#progress ?? this.#begin()
+    if (!this.#reviewGaps(progress)) return 'blocked'
+    const behind = this.#behind(progress)
+    if (behind.size > 0) return this.#replay(progress, behind)
+    if (progress.scannedTo !== undefined) return this.#scan(progress, progress.scannedTo)
+    if (this.#intake === 'paused' && this.isReady) return this.#rejoin()
+    if (this.#intake === 'rejoined') this.#intake = 'live'
+    this.backlog.forgetNoted()
+    return 'caught-up'
+  }
+
+  protected cursor(): Uint8Array | undefined {
+    const progress = this.#progress
+    return (
+      progress && encodeProgress({ ...progress, marks: this.#gaps?.before(progress.marks) ?? progress.marks })
+    )
+  }
+
+  protected show(change: Change): void {
+    if (this.#intake === 'paused') return
+    const { backlog, host } = this
+    const isFull =
+      backlog.waiting >= host.maxKeys + this.#allowance.keys ||
+      backlog.bytes + sizeOf(change) > limits.watchQueueBytes + this.#allowance.bytes
+    if (isFull) return this.dropWaiting()
+    backlog.add(change)
+    this.wake()
+  }
+
+  #begin(): Progress {
+    const { topic } = this
+    this.#progress = {
+      rules: topic.rules,
+      marks: new Map([...topic.awayMarks(), ...this.#liveAfter]),
+      scannedTo: this.#showsAll ? FIRST_KEY : undefined,
+    }
+    this.#origin = encodeProgress(this.#progress)
+    this.#liveSince = this.#intake === 'live' ? topic.moment() : undefined
+    return this.#progress
+  }
+
+  /** Restarts for this reason if the cursor is of no use. */
+  #goBackTo(cursor: Uint8Array, reason: RestartReason): void {
+    const { feeds, rules } = this.topic
+    this.#gaps = undefined
+    this.#progress = decodeProgress(cursor, [...feeds.keys()])
+    if (this.#progress === undefined || !sameRules(this.#progress.rules, rules)) this.restart(reason)
+  }
+
+  #rejoin(): Standing {
+    this.topic.resumed()
+    this.backlog.forgetNoted()
+    this.#intake = 'rejoined'
+    this.#liveAfter = this.topic.positions()
+    return this.catchUp()
+  }
+
+  /** The marks of the members that answer, and whose logs have changes that the topic will not bring. */
+  #behind({ marks }: Progress): Map<string, LogPosition> {
+    const behind = new Map<string, LogPosition>()
+    this.#awaitsMember = false
+    for (const member of this.#liveAfter.keys()) {
+      const mark = marks.get(member) ?? BEGINNING
+      const closesGap = this.#intake === 'live' && this.#gaps?.waitFor(member, mark, this.host.tickedMs)
+      if (this.#follows(member, mark) && !closesGap) continue
+      if (this.topic.isUp(member)) behind.set(member, mark)
+      else this.#awaitsMember = true
+    }
+    return behind
+  }
+
+  /** True if the member's live feed goes on where this mark ends. */
+  #follows(member: string, mark: LogPosition): boolean {
+    const after = this.#liveAfter.get(member)
+    return after?.log === mark.log && after.seq <= mark.seq
+  }
+
+  /** After a pause each key is read once, however often the logs name it. Otherwise a slow client might never get through. */
+  #replay(progress: Progress, from: ReadonlyMap<string, LogPosition>): Standing {
+    const once =
+      this.#intake !== 'live' ? { until: new Map(this.#liveAfter), read: this.backlog.noted } : undefined
+    return this.readPage(
+      (done) => this.topic.replay({ from, once }, done),
+      ({ items, upTo = [], lost = [] }, overtaken) => {
+        this.#addPage(items, overtaken)
+        if (once !== undefined) this.backlog.note(once.read, items, this.host.maxKeys)
+        for (const [member, position] of upTo) progress.marks.set(member, position)
+        // A page that was read before this one may have older states of its keys.
+        if (this.#liveSince !== undefined) this.#liveSince = this.topic.moment()
+        if (lost.length > 0) this.#skipGaps(progress, lost)
+      },
+    )
+  }
+
+  #scan(progress: Progress, after: Uint8Array): Standing {
+    if (this.#intake === 'live') this.#liveSince ??= this.topic.moment()
+    return this.readPage(
+      (done) => this.topic.scan(after, this.#liveSince, done),
+      ({ items, next }, overtaken) => {
+        this.#addPage(items.filter(isFound), overtaken)
+        progress.scannedTo = next
+      },
+    )
+  }
+
+  #addPage(changes: GoodPage['items'], overtaken: ReadonlySet<string>): void {
+    const before = this.backlog.bytes
+    for (const change of changes) if (!overtaken.has(change.name)) this.backlog.add(change)
+    // The page before it may not be used up yet.
+    this.#allowance = { keys: changes.length, bytes: 2 * Math.max(0, this.backlog.bytes - before) }
+  }
+
+  /** These members cannot replay their logs. Their marks move to their feeds, while cursors keep the old ones. */
+  #skipGaps({ marks }: Progress, members: readonly string[]): void {
+    for (const member of members) {
+      const feedStart = this.#liveAfter.get(member)
+      if (feedStart === undefined) continue
+      this.#gaps ??= new Gaps()
+      this.#gaps.found(member, marks.get(member) ?? BEGINNING, this.host.clock.monotonicMs())
+      marks.set(member, feedStart)
+    }
+    if (this.#gaps?.areMinority(this.topic.owners) === false) this.restart(this.#reasonOfLoss)
+  }
+
+  /** False if the watch cannot go on yet, or has restarted. */
+  #reviewGaps({ marks }: Progress): boolean {
+    const gaps = this.#gaps
+    if (gaps === undefined) return true
+    const open = gaps.size
+    if (!gaps.review((member) => this.host.gapReportOn(member), marks, this.host.clock.monotonicMs())) {
+      this.restart(this.#reasonOfLoss)
+      return false
+    }
+    if (gaps.size < open) this.moved()
+    if (gaps.size === 0) this.#gaps = undefined
+    return this.isReady || !gaps.areInDoubt
+  }
+
+  get #reasonOfLoss(): RestartReason {
+    return this.#intake !== 'live' ? 'slow' : this.isReady ? 'members' : 'cursor'
+  }
+}

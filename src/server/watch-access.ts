@@ -1,0 +1,82 @@
+/** Ends watches whose callers may no longer read their bucket, also watches that show nothing. */
+import { RotundaError } from '../errors.js'
+import { clearInterval, setInterval } from '../real-timers.js'
+import type { Access, Caller } from './access.js'
+
+/** The right by which some watches run. It is checked once for all of them. */
+export interface Permit {
+  readonly caller: Caller
+  readonly bucket: Buffer
+  /** No tokens existed when they began. Otherwise they end with their token, even if that was the last one. */
+  readonly beganOpen: boolean
+  readonly holders: Set<PermitHolder>
+}
+
+export interface PermitHolder {
+  refused(error: RotundaError): void
+}
+
+const CHECK_EVERY_MS = 500
+
+export class WatchAccess {
+  readonly #access: Access
+  /** By caller and `nameOf`. */
+  readonly #permits = new Map<Caller, Map<string, Permit>>()
+  /** Runs only while there are permits. */
+  #timer: ReturnType<typeof setInterval> | undefined
+
+  constructor(access: Access) {
+    this.#access = access
+  }
+
+  /** The caller must be authorized, and `bucket` must not change. */
+  add(holder: PermitHolder, caller: Caller, bucket: Buffer): Permit {
+    const fresh = {
+      caller,
+      bucket,
+      beganOpen: this.#access.isOpenTo(caller.certificate),
+      holders: new Set([holder]),
+    }
+    if (caller.isOwner) return fresh
+    const permits = this.#permits.get(caller) ?? new Map<string, Permit>()
+    const permit = permits.get(nameOf(fresh)) ?? fresh
+    permit.holders.add(holder)
+    this.#permits.set(caller, permits.set(nameOf(permit), permit))
+    this.#timer ??= setInterval(() => this.#checkAll(), CHECK_EVERY_MS).unref()
+    return permit
+  }
+
+  delete(holder: PermitHolder, permit: Permit): void {
+    if (!permit.holders.delete(holder) || permit.holders.size > 0) return
+    const permits = this.#permits.get(permit.caller)
+    permits?.delete(nameOf(permit))
+    if (permits?.size === 0) this.#permits.delete(permit.caller)
+  }
+
+  /** Why the permit holds no longer; undefined if it does. */
+  refusalOf({ caller, bucket, beganOpen }: Permit): RotundaError | undefined {
+    if (beganOpen && this.#access.isOpenTo(caller.certificate)) return undefined
+    try {
+      this.#access.authorize(caller, 'read', bucket)
+      return undefined
+    } catch (error) {
+      if (error instanceof RotundaError) return error
+      throw error
+    }
+  }
+
+  #checkAll(): void {
+    for (const permits of this.#permits.values())
+      for (const permit of permits.values()) {
+        const refusal = this.refusalOf(permit)
+        if (refusal !== undefined) for (const holder of permit.holders) holder.refused(refusal)
+      }
+    if (this.#permits.size > 0) return
+    clearInterval(this.#timer)
+    this.#timer = undefined
+  }
+}
+
+function nameOf({ bucket, beganOpen }: Permit): string {
+  return `${beganOpen} ${bucket.toString('latin1')}`
+}
