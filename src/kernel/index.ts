@@ -51,6 +51,7 @@ export {
   fingerprintBytes,
   hasConflict,
   isExtended,
+  joinObjects,
   liveCount,
   liveCovered,
   mergeObjects,

@@ -131,6 +131,13 @@ export function mergeObjects(a: Uint8Array, b: Uint8Array, out: Uint8Array): num
   return outcome(binding.mergeObjects(a, b, out))
 }
 
+/** The join of two objects, in new bytes. Undefined if one of them is malformed. */
+export function joinObjects(a: Uint8Array, b: Uint8Array): Uint8Array | undefined {
+  const out = Buffer.allocUnsafe(mergeObjectsBound(a, b))
+  const length = mergeObjects(a, b, out)
+  return length > 0 ? out.subarray(0, length) : undefined
+}
+
 /** Bytes that mergeObjects may need. */
 export function mergeObjectsBound(a: Uint8Array, b: Uint8Array): number {
   return a.length + b.length

@@ -7,7 +7,7 @@
  * it takes the key out of every round that this member has not yet confirmed. If the owners were read, their object is
  * merged into the write, so versions that they had removed stay removed.
  */
-import { decodeObject, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import { decodeObject, joinObjects, liveCount } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -126,7 +126,7 @@ export class Restorer {
       if (outcome.status === 'error') done('failed')
       else {
         const { object } = outcome
-        const joined = object === undefined ? row.object : join(object, row.object)
+        const joined = object === undefined ? row.object : joinObjects(object, row.object)
         if (joined === undefined) done('failed')
         else if (object !== undefined && Buffer.compare(joined, object) === 0) done('known')
         else if (addsValue(object, joined)) done('held')
@@ -160,12 +160,6 @@ export class Restorer {
       else scheduler.after(RETRY_MS, () => this.#row(row, request, done))
     })
   }
-}
-
-function join(one: Uint8Array, other: Uint8Array): Uint8Array | undefined {
-  const bytes = Buffer.allocUnsafe(mergeObjectsBound(one, other))
-  const length = mergeObjects(one, other, bytes)
-  return length > 0 ? bytes.subarray(0, length) : undefined
 }
 
 /** Is there a value in `joined` that `before` does not hold? */

@@ -4,7 +4,7 @@
  */
 
 import { empty } from '../../fifo.js'
-import { mergeObjects, mergeObjectsBound, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { joinObjects, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import { limits } from '../../limits.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -309,9 +309,7 @@ function merged(row: LocalRow, kept: RecordRead): LocalRow {
   if (kept === undefined) return row
   if (kept === 'unreadable' || kept === 'damaged') return { ...row, known: false }
   if (row.object === undefined) return { ...row, object: kept }
-  const bytes = Buffer.allocUnsafe(mergeObjectsBound(row.object, kept))
-  const length = mergeObjects(row.object, kept, bytes)
-  return length > 0 ? { ...row, object: bytes.subarray(0, length) } : row
+  return { ...row, object: joinObjects(row.object, kept) ?? row.object }
 }
 
 const FIRST_ROWS = 4

@@ -20,14 +20,7 @@
  * for a row that cannot be trusted.
  */
 import type { Failure } from '../../errors.js'
-import {
-  checkObject,
-  compareMetadata,
-  digestOf,
-  mergeObjects,
-  mergeObjectsBound,
-  RELATION,
-} from '../../kernel/index.js'
+import { checkObject, compareMetadata, digestOf, joinObjects, RELATION } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
@@ -294,10 +287,9 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       this.#merged = object
       return true
     }
-    const out = Buffer.allocUnsafe(mergeObjectsBound(this.#merged, object))
-    const length = mergeObjects(this.#merged, object, out)
-    if (length > 0) this.#merged = out.subarray(0, length)
-    return length > 0
+    const merged = joinObjects(this.#merged, object)
+    this.#merged = merged ?? this.#merged
+    return merged !== undefined
   }
 
   /** Only the new owners count from now on. Asks those that have not answered. */

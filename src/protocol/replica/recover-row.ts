@@ -3,7 +3,7 @@
  * lost versions. It is unknown or marked incomplete, and does not count towards R, until it has been merged with a
  * majority of the other owners.
  */
-import { checkObject, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import { checkObject, joinObjects } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
@@ -99,13 +99,7 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     if (status === ReplicaStatus.ok && checkObject(object) !== 0) return
     this.#heard++
     if (status === ReplicaStatus.missing) return
-    if (this.#merged === undefined) {
-      this.#merged = object
-      return
-    }
-    const bytes = Buffer.allocUnsafe(mergeObjectsBound(this.#merged, object))
-    const length = mergeObjects(this.#merged, object, bytes)
-    if (length > 0) this.#merged = bytes.subarray(0, length)
+    this.#merged = this.#merged === undefined ? object : (joinObjects(this.#merged, object) ?? this.#merged)
   }
 
   #finish(out: Effects): void {

@@ -14,7 +14,7 @@
  * A key is remembered until all its holders have told the state that was shown, or for a second. That keeps the
  * notice of the last replica from showing it again.
  */
-import { checkObject, digestOf, liveCount, mergeObjects, mergeObjectsBound } from '../../kernel/index.js'
+import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/index.js'
 import type { ChangeNotice } from '../../wire/messages.js'
 import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
@@ -323,7 +323,5 @@ function isMissing(shown: Uint8Array | undefined): boolean {
 export function joined(one: Uint8Array | undefined, other: Uint8Array | undefined): Uint8Array | undefined {
   if (one === undefined || other === undefined) return one ?? other
   if (Buffer.compare(one, other) === 0) return one
-  const out = Buffer.allocUnsafe(mergeObjectsBound(one, other))
-  const length = mergeObjects(one, other, out)
-  return length > 0 ? out.subarray(0, length) : one
+  return joinObjects(one, other) ?? one
 }

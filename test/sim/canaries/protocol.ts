@@ -123,8 +123,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/read.js`,
-        find: 'const length = mergeObjects(this.#merged, object, out);',
-        replace: 'const length = 0; this.#merged = object;',
+        find: 'const merged = joinObjects(this.#merged, object);',
+        replace: 'const merged = undefined; this.#merged = object;',
       },
     ],
   },

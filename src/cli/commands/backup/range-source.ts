@@ -10,7 +10,7 @@
  * the newer ring.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { digestOf, mergeObjects, mergeObjectsBound } from '../../../kernel/index.js'
+import { digestOf, joinObjects } from '../../../kernel/index.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
 import { Fault } from '../../errors.js'
@@ -208,10 +208,9 @@ function joined(rows: readonly CopiedRow[], further: readonly CopiedRow[]): Copi
 }
 
 export function join(one: Uint8Array, other: Uint8Array): Uint8Array {
-  const bytes = Buffer.allocUnsafe(mergeObjectsBound(one, other))
-  const length = mergeObjects(one, other, bytes)
-  if (length <= 0) throw new RetryLater('an owner showed a damaged object')
-  return bytes.subarray(0, length)
+  const joined = joinObjects(one, other)
+  if (joined === undefined) throw new RetryLater('an owner showed a damaged object')
+  return joined
 }
 
 function partitionOf(rowKey: Uint8Array, q: number): number {
