@@ -28,9 +28,13 @@ export const limits = {
   maxTimeoutMs: 60_000,
   listPageKeys: 1_000,
   listPageKeysDefault: 100,
-  /** A member reads the row of each key that it lists. After this many bytes and this long, it ends the page early. */
+  /**
+   * A member reads the row of each key that it lists, about `listStepBytes` at a time. After `listPageBytes` it ends a
+   * page early that would otherwise miss `defaultTimeoutMs`.
+   */
+  listStepBytes: 4 * MiB,
   listPageBytes: 64 * MiB,
-  listPageMs: 1_000,
+  listPageMs: 3_000,
   /** Concurrent quorum reads of one page, for keys whose replicas differ. Each brings a whole value. */
   listPageReads: 32,
   /** Each bucket of a page costs every member a seek and a short listing. */

@@ -318,6 +318,8 @@ const BYTES_AT_ONCE = 256 * 1024
 
 interface RowVisitor {
   readonly kind: SliceKind
+  /** Default: 256 KiB. */
+  readonly bytesAtOnce?: number
   /** Called in the order of the keys. Return false to stop. */
   each(row: LocalRow, index: number): boolean | undefined
   done(): void
@@ -334,6 +336,7 @@ interface ReadEachDeps {
  */
 export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
   const { guard, replica } = deps
+  const { bytesAtOnce = BYTES_AT_ONCE } = visitor
   let read = 0
   const next = (count: number): void => {
     const first = read
@@ -347,7 +350,7 @@ export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], vis
         }),
       )
       if (!goesOn || read === rowKeys.length) guard.slices.run(visitor.kind, visitor.done)
-      else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(BYTES_AT_ONCE / largest))))
+      else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(bytesAtOnce / largest))))
     })
   }
   next(FIRST_ROWS)

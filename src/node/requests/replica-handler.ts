@@ -262,6 +262,7 @@ export class ReplicaHandler {
     let bytes = 0
     readEach(this.#deps, rowKeys, {
       kind: 'scan',
+      bytesAtOnce: limits.listStepBytes,
       each: (row, index) => {
         keys.push({ key: page.keys[index]!, ...summary(row, wallMs, newest) })
         bytes += row.object?.length ?? 0
