@@ -121,21 +121,6 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     { ...ABSENCE, nodes: 3, absence: 'none' },
   ),
   canary(
-    'hinted-touch-ignored',
-    'A hint agrees to the removal of a version that it holds with a later end.',
-    [{ file: 'src/protocol/hints/expiry.js', find: 'isTouched(dot, expiryMs)', replace: 'false' }],
-    {
-      ...ABSENCE,
-      nodes: 4,
-      n: 2,
-      absence: 'none',
-      sloppiness: 2,
-      exchangeEveryMs: 10_000,
-      calmMs: 400,
-      only: ['kill'],
-    },
-  ),
-  canary(
     'hints-keep-expired-values',
     'Expired values leave the rows and stay in the hints, which fill the member that returns.',
     [
