@@ -11,6 +11,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   overload: ['overload/main', 'more clients than the nodes can serve'],
   slow: ['slow/main', 'a thousand slow clients beside normal ones'],
   soak: ['soak/main', 'an hour of load and restarts: errors, and memory that grows'],
+  absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],
   expiry: ['expiry/main', 'a million values that expire within a minute'],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
   start: ['start', 'the time to the first put, and the cost of idle nodes'],

@@ -1,41 +1,41 @@
 /**
- * `node dist/bench/expiry/absence.js [--nodes 3] [--keys 20000] [--writes 1]`: what a key whose value has expired leaves on the
- * disks while one member is away, after compaction, and how long its removal takes once the member is back. Keys have 20 random
- * bytes. The nodes run in this process, with a grace period of a second.
+ * What a key whose value has expired leaves on the disks while one member is away, after compaction, and how long its removal
+ * takes once the member is back. Keys have 20 random bytes. The nodes run in this process, with a grace period of a second.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { connect } from '../../src/client/node.js'
 import { type StartedNode, startNode } from '../../src/embedded/start-node.js'
 import { systemClock } from '../../src/io/clock.js'
 import { loadRocksdb } from '../../src/io/engines/rocksdb.js'
 import { RotundaNode } from '../../src/node/node.js'
-import { freshDirectory } from '../harness/run.js'
+import * as option from '../harness/options.js'
+import { freshDirectory, options } from '../harness/run.js'
 import { metricsOf, sum } from '../overload/metrics.js'
 
 const TTL_MS = 600_000
-const { values } = parseArgs({
-  options: {
-    nodes: { type: 'string', default: '3' },
-    keys: { type: 'string', default: '20000' },
-    writes: { type: 'string', default: '1' },
-    /** A small table of tombstones overflows, as the real one does after 131,072 keys. */
-    'tombstone-bytes': { type: 'string', default: '500000' },
-  },
+const given = options({
+  nodes: option.whole(3, 'members, of which one is away'),
+  keys: option.whole(20_000, 'values that expire'),
+  writes: option.whole(1, 'how often each key is written'),
+  tombstoneBytes: option.whole(
+    500_000,
+    'a small table of tombstones overflows, as the real one does after 131,072 keys',
+  ),
 })
-const KEYS = Number(values.keys)
+const KEYS = given.keys
 const directory = freshDirectory()
 const secretFile = join(directory, 'secret')
-const names = Array.from({ length: Number(values.nodes) }, (_, index) => `n${index + 1}`)
+const names = Array.from({ length: given.nodes }, (_, index) => `n${index + 1}`)
 const nodes: StartedNode[] = []
 const quick = {
   expiryGraceMs: 1_000,
   gcEveryMs: 500,
   gcAfterMs: 500,
-  tombstoneBytes: Number(values['tombstone-bytes']),
+  tombstoneBytes: given.tombstoneBytes,
 }
 
 async function startAll(): Promise<void> {
@@ -105,7 +105,7 @@ try {
   await startAll()
   await nodes.pop()!.stop()
   const db = await connect(nodes[0]!.url, { timeoutMs: 60_000 })
-  for (let write = 0; write < Number(values.writes); write++)
+  for (let write = 0; write < given.writes; write++)
     await db.bucket('sessions', { codec: 'bytes' }).setMany(entries(), { ttlMs: TTL_MS })
   await db.close()
   systemClock.wallMs = () => Date.now() + TTL_MS
@@ -121,5 +121,4 @@ try {
   )
 } finally {
   await stopAll()
-  rmSync(directory, { recursive: true, force: true })
 }
