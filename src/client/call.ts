@@ -41,6 +41,8 @@ const MAX_REPORTED_ATTEMPTS = 32
 /** A node gets this share of the time that is left, so that another one can still be asked. */
 const SHARE_OF_TIME = 0.45
 const SHORTEST_TRY_MS = 100
+/** Nodes refuse a longer timeout. */
+const LONGEST_TRY_MS = 60_000
 /** Late reads are hedged and silent nodes probed after this share of the timeout, at most MAX_HEDGE_MS. */
 const HEDGE_SHARE = 0.1
 const MAX_HEDGE_MS = 250
@@ -147,7 +149,10 @@ export class Call {
 
   #send(target: Target): void {
     const leftMs = this.#leftMs
-    const timeout = Math.max(leftMs * SHARE_OF_TIME, Math.min(leftMs, SHORTEST_TRY_MS))
+    const timeout = Math.max(
+      Math.min(leftMs * SHARE_OF_TIME, LONGEST_TRY_MS),
+      Math.min(leftMs, SHORTEST_TRY_MS),
+    )
     const one: Try = { target, sinceMs: this.#platform.monotonicMs(), forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
