@@ -162,7 +162,10 @@ export class Bucket<Value> {
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
     const deadline = this.#caller.deadline(options)
-    return this.#toRead(key, await this.#versions(key, await this.#read(key, options.r, deadline), deadline))
+    return this.#toRead(
+      key,
+      await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline),
+    )
   }
 
   /** Reads any number of keys within one timeout. Results are in the order of the keys. Rejects if any read does. */
@@ -178,7 +181,7 @@ export class Bucket<Value> {
         const key = all[index]!
         reads[index] = this.#toRead(
           key,
-          await this.#versions(key, await this.#read(key, options.r, deadline), deadline),
+          await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline),
         )
       }
     }
@@ -197,7 +200,7 @@ export class Bucket<Value> {
   /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
-    return await this.#versions(key, await this.#read(key, options.r, deadline), deadline)
+    return await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline)
   }
 
   /** Replaces the current value. Concurrent sets by two clients become siblings. */
@@ -205,18 +208,7 @@ export class Bucket<Value> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
     const how = { replace: true, w, ...ttlField(ttlMs) }
-    const context = await this.#admitted(key, deadline, () => {
-      const group = `overwrite ${w}`
-      const bytes = this.#encoded(key, value, deadline)
-      if (!isPromise(bytes))
-        return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
-      // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
-      const written = this.#queueOf(key).add(group, deadline, async () =>
-        this.#put(key, await bytes, how, deadline),
-      )
-      return Promise.all([written, bytes]).then(() => written)
-    })
-    return { context }
+    return { context: await this.#putInTurn(`overwrite ${w}`, key, value, how, deadline) }
   }
 
   /** Replaces what `context` has seen, and nothing else. */
@@ -228,10 +220,7 @@ export class Bucket<Value> {
       )
     const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)
-    // Its context says what it replaces, so it needs no place in the key's queue.
-    const write = async (): Promise<string> =>
-      this.#put(key, await this.#encoded(key, value, deadline), how, deadline)
-    return { context: await this.#admitted(key, deadline, write) }
+    return { context: await this.#putInTurn('put', key, value, how, deadline) }
   }
 
   /**
@@ -282,11 +271,7 @@ export class Bucket<Value> {
     const { ttlMs, w, ...rest } = options ?? {}
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
     const deadline = this.#caller.deadline(rest)
-    const reply = await this.#admitted(key, deadline, async () => {
-      // A touch waits for earlier writes. It makes no sibling, so later writes need not wait for it.
-      await this.#queueOf(key).add('touch', deadline, async () => undefined)
-      return this.#caller.call(fields, true, deadline)
-    })
+    const reply = await this.#callInTurn(key, fields, deadline)
     return reply.status === 'written'
   }
 
@@ -378,13 +363,13 @@ export class Bucket<Value> {
     return clearKeys(this.#caller, this, this.#name, options)
   }
 
-  /** Runs a write as one call of the client, however long it waits and however many requests it makes. */
-  async #admitted<Result>(key: Key, deadline: Deadline, write: () => Promise<Result>): Promise<Result> {
+  /** Runs `work` as one call of the client, however long it waits and however many requests it makes. */
+  async #admitted<Result>(key: Key, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
     checkFields({ bucket: this.#name, key })
     if (deadline.signal?.aborted) throw deadline.signal.reason
     this.#caller.admit(deadline)
     try {
-      return await write()
+      return await work()
     } catch (error) {
       // The error was created in the queue, so its stack lacks the caller.
       if (error instanceof RotundaError)
@@ -398,6 +383,45 @@ export class Bucket<Value> {
   #queueOf(key: Key): KeyQueue {
     const bucket = idOf(this.#name)
     return this.#caller.queueOf(`${bucket.length} ${bucket}${idOf(key)}`)
+  }
+
+  /** Reads after the client's earlier writes of the key. */
+  async #readInTurn(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {
+    checkFields({ bucket: this.#name, key })
+    const queue = this.#queueOf(key)
+    if (!queue.isIdle) return await this.#callInTurn(key, { op: 'get', bucket: this.#name, key, r }, deadline)
+    const read = queue.track(this.#read(key, r, deadline))
+    try {
+      return await read
+    } finally {
+      queue.untrack(read)
+    }
+  }
+
+  /** Queues a `get` or a `touch`. */
+  async #callInTurn(key: Key, fields: Fields, deadline: Deadline): Promise<Reply> {
+    let reply!: Reply
+    const send = async (): Promise<undefined> => {
+      reply = await this.#caller.call(fields, fields.op !== 'get', deadline)
+    }
+    const add = (): Promise<unknown> => this.#queueOf(key).add(fields.op as string, deadline, send)
+    // The reads of `getMany` are admitted as one call.
+    await (deadline.heldBytes > 0 ? add() : this.#admitted(key, deadline, add))
+    return reply
+  }
+
+  /** Queues a `set` or a `put`, with the value as it is now. */
+  #putInTurn(group: string, key: Key, value: Value, how: Fields, deadline: Deadline): Promise<string> {
+    return this.#admitted(key, deadline, () => {
+      const bytes = this.#encoded(key, value, deadline)
+      if (!isPromise(bytes))
+        return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
+      // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
+      const written = this.#queueOf(key).add(group, deadline, async () =>
+        this.#put(key, await bytes, how, deadline),
+      )
+      return Promise.all([written, bytes]).then(() => written)
+    })
   }
 
   #read(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {

@@ -66,7 +66,7 @@ export interface Caller {
   charge(deadline: Deadline, bytes: number): void
   /** Must follow an `admit` that did not throw. */
   release(deadline: Deadline): void
-  /** The queue of a key's writes. A job must be added at once. */
+  /** The queue of a key's calls. A job or a read must be added at once. */
   queueOf(id: string): KeyQueue
 }
 
@@ -194,9 +194,8 @@ export class Client implements Caller {
   }
 
   queueOf(id: string): KeyQueue {
+    if (this.#platform.isolatesRequests) return new KeyQueue(this.#platform, () => {})
     let queue = this.#queues.get(id)
-    // A write from within an update of the same key would wait for itself.
-    if (queue?.isChanging || this.#platform.isolatesRequests) return new KeyQueue(this.#platform, () => {})
     if (queue === undefined) {
       queue = new KeyQueue(this.#platform, () => this.#queues.delete(id))
       this.#queues.set(id, queue)

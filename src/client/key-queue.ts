@@ -1,5 +1,5 @@
 /**
- * One client's writes of one key, in the order of their calls. Sent at once they would all become siblings, and the node
+ * One client's calls of one key, in the order in which they were made. Sent at once, writes would all become siblings, and the node
  * would refuse them at its sibling cap. So one write is under way at a time, and the calls that gather behind it share the next:
  *
  *   set 1, set 2, delete, set 3   →   put 1, put 3            each replaces the one before, so the last stands for all
@@ -7,10 +7,17 @@
  *
  * A call whose value was replaced within a shared write resolves with an older context. The context of the shared write
  * would let its caller overwrite changes that it has never seen.
+ *
+ * A read waits for the writes before it, and a write for the reads before it. Reads do not wait for each other.
+ * Alternating reads and writes cost a round trip each, so in a backlog the writes share one, and the reads among them follow it:
+ *
+ *   set 1, get, set 2, get, … set 99, get   →   put 1, get, put 99, all other gets
  */
+import { isPromise } from '../realms.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'
+import { beginChange, endChange, isInChange } from './running-changes.js'
 import type { Fields, Reply } from './target.js'
 
 /** The result of an update, not written yet. */
@@ -21,8 +28,8 @@ export interface Draft {
   readonly expiry: Fields
 }
 
-/** A write that does not depend on the value before it. Resolves with its context. */
-export type Overwrite = () => Promise<string | undefined>
+/** A single request. Resolves with its context, if it writes a version. */
+export type Send = () => Promise<string | undefined>
 
 export interface Update {
   read(): Promise<Reply>
@@ -31,10 +38,12 @@ export interface Update {
   write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
 }
 
-interface Job<Work = Overwrite | Update> {
+interface Job<Work = Send | Update> {
   readonly work: Work
-  /** Adjacent jobs of the same group may share a write. */
+  /** Adjacent jobs of the same group may share a write, or are sent together: `get`, `put`, `touch`. */
   readonly group: string
+  /** A `get` or `put` by the function of an update. It waits for no such function. */
+  readonly isNested: boolean
   readonly deadline: Deadline
   readonly resolve: (context: string) => void
   readonly reject: (error: unknown) => void
@@ -51,6 +60,10 @@ interface Drafted extends Draft {
 const MAX_JOBS = 4_096
 const MAX_DRAFT_BYTES = 32 * 1024 * 1024
 const GATHER_MS = 50
+/** More waiting calls than this are a backlog. */
+const BACKLOG_JOBS = 32
+/** A write waits for earlier reads for this share of its time. A read that cannot get its quorum must not fail the write. */
+const READ_WAIT_SHARE = 0.25
 
 /** A promise callback runs in the async context in which it was attached, so `change` sees its own caller's AsyncLocalStorage. */
 function inCallersContext(update: Update): Update {
@@ -73,85 +86,134 @@ export class KeyQueue {
   readonly #whenEmpty: () => void
   /** The unfinished jobs. Bounded by the client's limit on pending calls. */
   readonly #jobs = new Set<Job>()
+  readonly #nested = new Set<Job>()
+  /** The reads that are under way. They are no longer jobs. */
+  readonly #reads = new Set<Promise<unknown>>()
   #isRunning = false
   /** The context of the last read or write. */
   #context: string | undefined
   /** Called on each abort while a shared update is being written. */
   #aborted: (() => void) | undefined
-  /**
-   * True while an update's callback runs, up to its first await, and again once it is stuck. New calls then bypass the
-   * queue.
-   */
-  isChanging = false
+  /** True while an update's function runs, up to its first await, and again once it is stuck. All new calls then pass it. */
+  #isChanging = false
   /** The jobs that were added while the function of an update has been pending: it may be waiting for them. */
   #duringChange: Job[] | undefined
   #endChange: (() => void) | undefined
+  /** The queue of the calls that pass the function of an update. */
+  #beside: KeyQueue | undefined
+  /** Writes the drafts that the running function builds on. Absent if there are none. */
+  #writeEarlier: (() => Promise<boolean>) | undefined
 
   constructor(platform: Platform, whenEmpty: () => void) {
     this.#platform = platform
     this.#whenEmpty = whenEmpty
   }
 
+  /** True if a read has no write to wait for. */
+  get isIdle(): boolean {
+    return !this.#isRunning
+  }
+
+  /** Makes later writes wait for a read that has been sent. */
+  track<Result>(read: Promise<Result>): Promise<Result> {
+    this.#reads.add(read)
+    return read
+  }
+
+  /** Must follow `track` once the read has settled. */
+  untrack(read: Promise<unknown>): void {
+    if (this.#reads.delete(read) && this.#reads.size === 0 && !this.#isRunning) this.#whenEmpty()
+  }
+
   /** Resolves with the context for the caller. */
-  add(group: string, deadline: Deadline, work: Overwrite | Update): Promise<string> {
-    return new Promise((resolve, reject) => {
-      const job: Job = {
+  add(group: string, deadline: Deadline, work: Send | Update): Promise<string> {
+    return new Promise((resolve, reject) =>
+      this.#add({
         work: typeof work === 'function' ? work : inCallersContext(work),
         group,
+        isNested: (group === 'get' || group === 'put') && isInChange(this.#platform),
         deadline,
         resolve,
         reject,
-      }
-      const { signal } = deadline
-      job.stopListening = onAbort(signal, () => {
-        this.#reject(job, signal!.reason)
-        this.#aborted?.()
-      })
-      this.#jobs.add(job)
-      this.#duringChange?.push(job)
-      if (!this.#isRunning) void this.#run()
-      else job.timer = this.#platform.later(Math.max(0, Math.ceil(deadline.leftMs)), () => this.#expire(job))
+      }),
+    )
+  }
+
+  #add(job: Job): void {
+    if (this.#isChanging || (job.isNested && this.#duringChange)) {
+      this.#pass(job)
+      return
+    }
+    const { signal, leftMs } = job.deadline
+    job.stopListening = onAbort(signal, () => {
+      this.#reject(job, signal!.reason)
+      this.#aborted?.()
     })
+    this.#jobs.add(job)
+    if (job.isNested) this.#nested.add(job)
+    this.#duringChange?.push(job)
+    if (!this.#isRunning) void this.#run()
+    else job.timer = this.#platform.later(Math.max(0, Math.ceil(leftMs)), () => this.#expire(job))
+  }
+
+  /** Lets a job pass the running function of an update. It still follows the updates before that one. */
+  #pass({ work, group, isNested, deadline, resolve, reject }: Job): void {
+    if (this.#beside === undefined) {
+      this.#beside = new KeyQueue(this.#platform, () => {})
+      const earlier = this.#writeEarlier?.().then(() => undefined)
+      if (earlier) this.#beside.add('', deadline, () => earlier).catch(() => {})
+    }
+    this.#beside.#add({ work, group, isNested, deadline, resolve, reject })
+  }
+
+  #passAll(jobs: readonly Job[]): void {
+    for (const job of jobs) {
+      if (!this.#jobs.has(job)) continue
+      this.#remove(job)
+      this.#pass(job)
+    }
   }
 
   /** Calls the program's function of an update. */
   runChange<Result>(change: () => Result, timeoutMs: number): Result {
-    this.isChanging = true
+    const token = {}
+    let timer: Timer | undefined
+    this.#endChange = () => {
+      endChange(this.#platform, token)
+      timer?.cancel()
+      this.#duringChange = this.#endChange = this.#beside = undefined
+      this.#isChanging = false
+    }
+    this.#isChanging = true
     try {
-      const result = change()
-      if (result instanceof Promise) this.#preventDeadlock(timeoutMs / 2)
+      const result = beginChange(this.#platform, token, change)
+      if (isPromise(result)) timer = this.#preventDeadlock(timeoutMs / 2)
       return result
     } finally {
-      this.isChanging = false
+      this.#isChanging = false
+      if (timer === undefined) this.#endChange()
     }
   }
 
-  /** A function that awaits a write of its own key would wait for itself. After `ms` such writes go ahead, as concurrent ones. */
-  #preventDeadlock(ms: number): void {
+  /** A function that awaits a call of its own key would wait for itself. Nested calls go ahead now, and the others after `ms`. */
+  #preventDeadlock(ms: number): Timer {
     const jobs: Job[] = []
     this.#duringChange = jobs
-    const timer = this.#platform.later(ms, () => {
-      this.isChanging = true
-      const beside = new KeyQueue(this.#platform, () => {})
-      for (const job of jobs.filter((one) => this.#jobs.has(one))) {
-        this.#remove(job)
-        beside.add(job.group, job.deadline, job.work).then(job.resolve, job.reject)
-      }
+    this.#passAll([...this.#nested])
+    return this.#platform.later(ms, () => {
+      this.#isChanging = true
+      this.#passAll(jobs)
     })
-    this.#endChange = () => {
-      timer.cancel()
-      this.#duringChange = this.#endChange = undefined
-      this.isChanging = false
-    }
   }
 
   #expire(job: Job): void {
-    const message = `earlier writes of this key by this client took all of ${job.deadline.timeoutMs} ms; nothing was sent`
+    const message = `earlier calls of this key by this client took all of ${job.deadline.timeoutMs} ms; nothing was sent`
     this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
   }
 
   #remove(job: Job): void {
     this.#jobs.delete(job)
+    this.#nested.delete(job)
     job.timer?.cancel()
     job.stopListening?.()
   }
@@ -179,17 +241,52 @@ export class KeyQueue {
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#jobs.size > 0) {
-      const batch: Job[] = []
-      for (const job of this.#jobs)
-        if (job.group !== (batch[0] ?? job).group || batch.push(job) === MAX_JOBS) break
-      if (typeof batch[0]!.work === 'function') await this.#overwrite(batch as Job<Overwrite>[])
-      else await this.#update(batch as Job<Update>[])
+      const batch = this.#nextBatch()
+      const { group, work, deadline } = batch[0]!
+      if (group === 'get') for (const job of batch) void this.#read(job as Job<Send>)
+      else if (this.#reads.size > 0) await this.#awaitReads(deadline.leftMs * READ_WAIT_SHARE)
+      else if (typeof work !== 'function') await this.#update(batch as Job<Update>[])
+      else if (group !== 'put' && group !== 'touch') await this.#overwrite(batch as Job<Send>[])
+      else await Promise.all(batch.map((job) => this.#overwrite([job as Job<Send>])))
     }
-    this.#whenEmpty()
+    this.#isRunning = false
+    if (this.#reads.size === 0) this.#whenEmpty()
+  }
+
+  /** The first job, and those after it that can go with it. */
+  #nextBatch(): Job[] {
+    const isBacklog = this.#jobs.size > BACKLOG_JOBS
+    const batch: Job[] = []
+    for (const job of this.#jobs) {
+      if (job.group !== (batch[0] ?? job).group) {
+        if (isBacklog && job.group === 'get') continue
+        break
+      }
+      // The order of two puts matters only in a bucket with `resolve: newest`.
+      if (batch.push(job) === MAX_JOBS || (job.group === 'put' && !isBacklog)) break
+    }
+    return batch
+  }
+
+  async #read(job: Job<Send>): Promise<void> {
+    this.#remove(job)
+    const read = this.track(job.work())
+    await read.then(() => job.resolve(''), job.reject)
+    this.untrack(read)
+  }
+
+  async #awaitReads(ms: number): Promise<void> {
+    let timer!: Timer
+    await new Promise<unknown>((resolve) => {
+      timer = this.#platform.later(Math.max(0, ms), () => resolve(undefined))
+      void Promise.allSettled(this.#reads).then(resolve)
+    })
+    timer.cancel()
+    this.#reads.clear()
   }
 
   /** Sends the last one. If that fails, it fails alone, and the one before it is sent. */
-  async #overwrite(batch: Job<Overwrite>[]): Promise<void> {
+  async #overwrite(batch: Job<Send>[]): Promise<void> {
     if (this.#context === undefined) batch.length = 1
     for (let last = batch.at(-1); last !== undefined; batch.pop(), last = batch.at(-1)) {
       try {
@@ -228,10 +325,9 @@ export class KeyQueue {
   /** Adds the job's draft and returns its size. If that takes longer than `waitMs`, the earlier drafts are written meanwhile. */
   async #draft(job: Job<Update>, read: Reply, drafts: Drafted[], waitMs: number): Promise<number> {
     let writing: Promise<boolean> | undefined
-    const writeEarlier = (): void => {
-      writing = this.#write(drafts.splice(0), true)
-    }
-    const timer = drafts.length > 0 ? this.#platform.later(waitMs, writeEarlier) : undefined
+    const writeEarlier = (): Promise<boolean> => (writing ??= this.#write(drafts.splice(0), true))
+    this.#writeEarlier = drafts.length > 0 ? writeEarlier : undefined
+    const timer = this.#writeEarlier && this.#platform.later(waitMs, writeEarlier)
     const draft = await job.work.change(read, drafts.at(-1), this).catch((error) => this.#reject(job, error))
     this.#endChange?.()
     timer?.cancel()

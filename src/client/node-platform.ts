@@ -150,6 +150,8 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
 /** For tracing: `diagnostics_channel.subscribe('rotunda:call', …)`. */
 const channel = process.getBuiltinModule('node:diagnostics_channel').channel('rotunda:call')
 
+const { AsyncLocalStorage } = process.getBuiltinModule('node:async_hooks')
+
 export const nodePlatform: Platform = {
   openSocket: (url, protocol) => openSocket(url, protocol),
   later(ms, work, inBackground = false) {
@@ -162,6 +164,7 @@ export const nodePlatform: Platform = {
   wallMs: () => Date.now(),
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
+  asyncContext: new AsyncLocalStorage(),
   traced({ op, bucket, key }, outcome, failedAttempts, startMs) {
     if (!channel.hasSubscribers) return
     channel.publish({

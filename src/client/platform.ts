@@ -37,6 +37,12 @@ export interface Platform {
   fetch(url: string, request: RequestInit): Promise<Response>
   /** One request of the program must not wait for I/O that another began (Cloudflare Workers): calls share no queue. */
   readonly isolatesRequests?: boolean
+  /** An AsyncLocalStorage, on platforms that have one. */
+  readonly asyncContext?: {
+    run<Result>(store: unknown, work: () => Result): Result
+    getStore(): unknown
+    disable(): void
+  }
   /** Publishes each finished call, on platforms with node:diagnostics_channel. */
   readonly traced?: (fields: Fields, outcome: Outcome, failedAttempts: number, startMs: number) => void
 }

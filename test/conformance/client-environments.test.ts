@@ -123,7 +123,7 @@ for (const transport of ['websocket', 'http'] as const) {
     const { server, clock, bucket, warm } = await behindProxies(t, 1, transport)
     await warm()
     server.database.paused = true
-    const calls = Promise.all([bucket.set('k', 1), bucket.get('k')])
+    const calls = Promise.all([bucket.set('k', 1), bucket.get('other')])
     await until(() => server.database.waiting === 2)
     server.database.resume()
     clock.pass(6_000)

@@ -10,7 +10,7 @@ import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { startNode } from '../../src/index.js'
 import { limits } from '../../src/limits.js'
 import { TestServer } from '../model/test-server.js'
-import { connected, opened, rejection, until } from './client-world.js'
+import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 const times = <T>(length: number, make: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => make(index))
@@ -83,6 +83,90 @@ test.serial('sets, updates and deletes of a key keep the order of their calls', 
   )
 })
 
+for (const transport of ['websocket', 'http'] as const)
+  test.serial(`${transport}: a read sees the writes before it, and none after it`, async (t) => {
+    const bucket = (await opened(t, { transport })).db.bucket<number>('b')
+    const writes = {
+      set: (key: string) => bucket.set(key, 1),
+      put: (key: string) => bucket.put(key, 1, { context: null }),
+      update: (key: string) => bucket.update(key, increment),
+      slow: (key: string) => bucket.update(key, () => bucket.get('other').then(() => 1)),
+    }
+    for (const [key, write] of Object.entries(writes)) {
+      const [before, , read, [many], { versions }, , after] = await Promise.all([
+        bucket.get(key),
+        write(key),
+        bucket.get(key),
+        bucket.getMany([key]),
+        bucket.versions(key),
+        bucket.delete(key),
+        bucket.get(key),
+      ])
+      t.deepEqual(
+        [before, read, many, versions[0], after].map((one) => one?.value),
+        [undefined, 1, 1, 1, undefined],
+        key,
+      )
+    }
+  })
+
+test.serial('reads among a backlog of writes see their writes, which still share requests', async (t) => {
+  const { server, db } = await opened(t, { transport: 'in-process' })
+  const bucket = db.bucket<number>('b')
+  const pairs = await Promise.all(
+    times(300, () => Promise.all([bucket.update('k', increment), bucket.get('k')])),
+  )
+  t.true(pairs.every(([written, read], index) => written.value === index + 1 && read.value! > index))
+  t.true(server.database.seen.length < 300 + 150)
+})
+
+test.serial('reads do not wait for each other, and a stuck one does not fail a write', async (t) => {
+  const server = await TestServer.during(t)
+  const targets = new LocalTargets(
+    (fields, answer) => fields.r === 'all' || server.api.perform(fields, answer),
+  )
+  const bucket = new Client(nodePlatform, targets, { timeoutMs: 60_000 }).bucket('b')
+  const aborter = new AbortController()
+  const stuck = rejection(bucket.get('k', { r: 'all', signal: aborter.signal }))
+  t.false((await bucket.get('k')).found)
+  await bucket.set('k', 1, { timeoutMs: 4_000 })
+  aborter.abort()
+  t.is((await stuck).name, 'AbortError')
+})
+
+test.serial('a read from outside waits for the function of an update, within its own limits', async (t) => {
+  const bucket = (await opened(t, { maxPending: 3 })).db.bucket<number>('b')
+  let finish: ((value: number) => void) | undefined
+  const update = bucket.update('k', () => new Promise((resolve) => (finish = resolve)))
+  await until(() => finish !== undefined)
+  const read = bucket.get('k')
+  const refused = [bucket.get('k', { timeoutMs: 20 }), bucket.get('k')]
+  t.deepEqual(await outcomes(refused), ['TIMEOUT', 'OVERLOADED'])
+  finish!(7)
+  await update
+  t.is((await read).value, 7)
+})
+
+for (const [name, platform] of Object.entries({
+  Node: {},
+  'a browser': { asyncContext: undefined as never },
+}))
+  test.serial(`in ${name}, a read by the function of an update waits for no such function`, async (t) => {
+    const server = await TestServer.during(t)
+    // Longer than the test may take, so the guard against deadlocks cannot help.
+    const bucket = openedOn(t, platform, urlOf(server), { timeoutMs: 600_000 }).bucket<number>('b')
+    const reading = (key: string) => async () => {
+      await null
+      return increment((await bucket.get(key)).value)
+    }
+    const own = await Promise.all(times(5, () => bucket.update('k', reading('k'))))
+    t.deepEqual(
+      own.map(({ value }) => value),
+      [1, 2, 3, 4, 5],
+    )
+    await t.notThrowsAsync(Promise.all([bucket.update('a', reading('z')), bucket.update('z', reading('a'))]))
+  })
+
 test.serial('parallel sets share a write, unless they ask for different quorums', async (t) => {
   const sent: unknown[] = []
   const db = await refusing(t, ({ value, w }) => {
@@ -119,6 +203,10 @@ test.serial('shared writes end with the expiry that single ones would give', asy
   t.is(await daysAfter(update(), update(9), update(3), update()), 3)
   t.is(await daysAfter(update(), update(Number.POSITIVE_INFINITY), update()), undefined)
   t.is(await daysAfter(set(1), set(1), bucket.touch('k', { ttlMs: 5 * DAY_MS })), 5)
+  const touch = (days: number) => bucket.touch('k', { ttlMs: days * DAY_MS })
+  t.is(await daysAfter(touch(7), update()), 7)
+  t.is(await daysAfter(touch(9), set(1)), 1)
+  t.true((await Promise.all([touch(2), bucket.delete('k')]))[0])
   t.is(await daysAfter(set(1), set(1), set()), undefined)
 })
 

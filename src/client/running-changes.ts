@@ -1,0 +1,25 @@
+/**
+ * Tells whether a call was made by the function of an `update`. Such a call must not wait for that function, nor for
+ * that of another key's update, which may be waiting for this one.
+ */
+import type { Platform } from './platform.js'
+
+/** One token for each function that has not returned or settled. Bounded by the clients' limits on pending calls. */
+const running = new Set<unknown>()
+
+/** Calls `change`, which counts as running until `endChange` gets the same token. */
+export function beginChange<Result>({ asyncContext }: Platform, token: object, change: () => Result): Result {
+  running.add(token)
+  return asyncContext ? asyncContext.run(token, change) : change()
+}
+
+export function endChange({ asyncContext }: Platform, token: object): void {
+  running.delete(token)
+  // Before Node 24, an enabled AsyncLocalStorage slows down every promise of the process.
+  if (running.size === 0) asyncContext?.disable()
+}
+
+/** Without an async context, any call made while such a function is running may be its own. */
+export function isInChange({ asyncContext }: Platform): boolean {
+  return running.size > 0 && (asyncContext === undefined || running.has(asyncContext.getStore()))
+}
