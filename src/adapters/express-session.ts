@@ -1,4 +1,4 @@
-/** `rotunda/express-session`: sessions of Express applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
+/** `rotunda/express-session`: sessions of Express and Fastify applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
 import { type SessionData, Store } from 'express-session'
 import type { Client } from '../client/client.js'
 import type { Merge } from '../client/merges.js'
@@ -29,16 +29,20 @@ interface Change {
   readonly endMs: number
   /** Absent for a new session. */
   readonly origin: Origin | undefined
+  /** True if it may begin a session under the id of a destroyed one. */
+  readonly mayReuseId: boolean
 }
 
-/** Changes of one session that are written together. Resolves with the revision that was written. */
+/** Changes of one session that are written together, or its logout. Resolves with the revision that was written. */
 interface Batch {
-  readonly changes: Change[]
+  /** Further changes can join these until the write begins. */
+  gathering: Change[] | undefined
   readonly written: Promise<number>
-  hasBegun: boolean
 }
 
 type Callback<Result> = (error: unknown, result?: Result) => void
+type Done = (error?: unknown) => void
+type ListedSession = SessionData & { id: string }
 
 const MINUTE_MS = 60 * 1_000
 const DAY_MS = 24 * 60 * MINUTE_MS
@@ -47,11 +51,25 @@ const DRIFT_MS = 100
 /** A handler sees at least this much of `cookie.maxAge` left: its request is about to extend the session. */
 const LEAST_MAX_AGE_MS = 1_000
 
-function toCallback<Result>(work: Promise<Result>, done: Callback<Result> | undefined): void {
+/** Gives the result to `done`, or returns it as a promise if there is no callback. */
+function answer<Result>(
+  work: Promise<Result>,
+  done: Callback<Result> | undefined,
+): Promise<Result> | undefined {
+  // This also handles the rejection for a caller that neither awaits nor gives a callback.
   work.then(
     (result) => done?.(null, result),
     (error: unknown) => done?.(error),
   )
+  return done ? undefined : work
+}
+
+/**
+ * @fastify/session copies what `get` gave it into an object of its own, so a session that was loaded looks like a new one.
+ * Its ids are random: under a destroyed id, it is a request that was under way.
+ */
+function isFastifySession(id: string, session: SessionData): boolean {
+  return 'save' in session && 'sessionId' in session && session.sessionId === id
 }
 
 function milliseconds(name: string, given: number): number {
@@ -74,6 +92,7 @@ function withPresentExpiry({ data, endMs }: StoredSession): SessionData {
   }
 }
 
+/** Each method takes a callback, or returns a promise without one. */
 export class RotundaStore extends Store {
   readonly #records: SessionRecords
   readonly #ttlMs: number
@@ -95,46 +114,70 @@ export class RotundaStore extends Store {
     this.#records = new SessionRecords(db, bucket, merge)
   }
 
-  override get(id: string, done: Callback<SessionData | null>): void {
-    toCallback(this.#get(id), done)
+  /** Waits for this store's earlier saves of the session: the middleware sends a redirect before it has saved. */
+  override get(id: string): Promise<SessionData | null>
+  override get(id: string, done: Callback<SessionData | null>): void
+  override get(id: string, done?: Callback<SessionData | null>): unknown {
+    return answer(this.#get(id), done)
   }
 
   /** Does nothing if the session was read from this store and has since been destroyed or has expired. */
-  override set(id: string, session: SessionData, done?: (error?: unknown) => void): void {
-    toCallback(this.#set(id, session), done)
+  override set(id: string, session: SessionData): Promise<void>
+  override set(id: string, session: SessionData, done: Done | undefined): void
+  override set(id: string, session: SessionData, done?: Done): unknown {
+    return answer(this.#set(id, session), done)
   }
 
   /** Requests that are under way cannot bring the session back, in this process or another. */
-  override destroy(id: string, done?: (error?: unknown) => void): void {
-    toCallback(this.#destroy(id), done)
+  override destroy(id: string): Promise<void>
+  override destroy(id: string, done: Done | undefined): void
+  override destroy(id: string, done?: Done): unknown {
+    return answer(this.#destroy(id), done)
   }
 
   /** Extends a live session. What other requests have changed meanwhile stays. */
-  override touch(id: string, session: SessionData, done?: (error?: unknown) => void): void {
-    toCallback(this.#touch(id, session), done)
+  override touch(id: string, session: SessionData): Promise<void>
+  override touch(id: string, session: SessionData, done: Done | undefined): void
+  override touch(id: string, session: SessionData, done?: Done): unknown {
+    return answer(this.#touch(id, session), done)
   }
 
   /** All live sessions, each with its `id`. */
-  override all(done: Callback<(SessionData & { id: string })[]>): void {
-    const all: (SessionData & { id: string })[] = []
-    toCallback(
-      this.#forEach((session, id) => all.push({ ...session, id })).then(() => all),
+  override all(): Promise<ListedSession[]>
+  override all(done: Callback<ListedSession[]>): void
+  override all(done?: Callback<ListedSession[]>): unknown {
+    return answer(
+      this.#map((session, id) => ({ ...session, id })),
+      done,
+    )
+  }
+
+  /** The ids of the live sessions. It reads them all. */
+  ids(): Promise<string[]>
+  ids(done: Callback<string[]>): void
+  ids(done?: Callback<string[]>): unknown {
+    return answer(
+      this.#map((_, id) => id),
       done,
     )
   }
 
   /** The number of live sessions. It reads them all. */
-  override length(done: Callback<number>): void {
+  override length(): Promise<number>
+  override length(done: Callback<number>): void
+  override length(done?: Callback<number>): unknown {
     let length = 0
-    toCallback(
+    return answer(
       this.#forEach(() => length++).then(() => length),
       done,
     )
   }
 
   /** Destroys every session. */
-  override clear(done?: (error?: unknown) => void): void {
-    toCallback(this.#clear(), done)
+  override clear(): Promise<void>
+  override clear(done: Done | undefined): void
+  override clear(done?: Done): unknown {
+    return answer(this.#clear(), done)
   }
 
   /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
@@ -153,6 +196,8 @@ export class RotundaStore extends Store {
   }
 
   async #get(id: string): Promise<SessionData | null> {
+    // A save that fails is reported to its own caller.
+    await this.#batches.get(id)?.written.catch(() => {})
     const { session } = await this.#records.read(id)
     if (session === undefined) return null
     const data = withPresentExpiry(session)
@@ -187,46 +232,69 @@ export class RotundaStore extends Store {
   }
 
   async #destroy(id: string): Promise<void> {
-    // Saves that were called before come first. Neither their failure nor an unreadable session stops a logout.
-    const [read] = await Promise.allSettled([this.#records.read(id), this.#batches.get(id)?.written])
-    const stored = read.status === 'fulfilled' ? read.value.session : undefined
-    await this.#records.destroy(
-      id,
-      stored === undefined ? this.#ttlMs : Math.max(0, this.#lifeOf(stored.data)),
-    )
+    const logOut = async (): Promise<number> => {
+      // An unreadable session does not stop a logout.
+      const stored = (await this.#records.read(id).catch(() => undefined))?.session
+      await this.#records.destroy(
+        id,
+        stored === undefined ? this.#ttlMs : Math.max(0, this.#lifeOf(stored.data)),
+      )
+      return 0
+    }
+    await this.#addBatch(id, undefined, logOut)
+  }
+
+  /** The stored ids in pages, with those of the sessions that this store is saving now. */
+  async *#ids(): AsyncGenerator<string[]> {
+    await Promise.allSettled([...this.#batches.values()].map(({ written }) => written))
+    yield* this.#records.ids()
   }
 
   /** Not the cluster's `clear`: its deletes would lose against concurrent saves. */
   async #clear(): Promise<void> {
-    for await (const ids of this.#records.ids()) await Promise.all(ids.map((id) => this.#destroy(id)))
+    for await (const ids of this.#ids()) await Promise.all(ids.map((id) => this.#destroy(id)))
   }
 
   async #forEach(visit: (session: SessionData, id: string) => void): Promise<void> {
-    for await (const ids of this.#records.ids()) {
+    for await (const ids of this.#ids()) {
       const sessions = await Promise.all(ids.map((id) => this.#get(id)))
       for (const [index, session] of sessions.entries()) if (session !== null) visit(session, ids[index]!)
     }
+  }
+
+  async #map<Item>(itemOf: (session: SessionData, id: string) => Item): Promise<Item[]> {
+    const items: Item[] = []
+    await this.#forEach((session, id) => items.push(itemOf(session, id)))
+    return items
   }
 
   /** One write of a session at a time, for all changes that have gathered: parallel requests make no siblings. */
   #enqueue(id: string, session: SessionData, isSave: boolean): Promise<number> {
     // The cookie has methods. The middleware rebuilds it from its JSON form.
     const data = JSON.parse(JSON.stringify(session))
-    const change = { isSave, data, endMs: this.#endOf(session), origin: this.#originOf(id, session) }
+    const origin = this.#originOf(id, session)
+    const mayReuseId = !isFastifySession(id, session)
+    const change = { isSave, data, endMs: this.#endOf(session), origin, mayReuseId }
     const last = this.#batches.get(id)
-    if (last?.hasBegun === false) {
-      last.changes.push(change)
-      return last.written
+    if (last?.gathering === undefined) {
+      const changes = [change]
+      return this.#addBatch(id, changes, () => this.#write(id, changes))
     }
-    const written = Promise.allSettled([last?.written])
+    last.gathering.push(change)
+    return last.written
+  }
+
+  /** Runs `write` after the session's earlier batches, whether they fail or not. */
+  #addBatch(id: string, gathering: Change[] | undefined, write: () => Promise<number>): Promise<number> {
+    const written = Promise.allSettled([this.#batches.get(id)?.written])
       .then(() => {
-        batch.hasBegun = true
-        return this.#write(id, batch.changes)
+        batch.gathering = undefined
+        return write()
       })
       .finally(() => {
         if (this.#batches.get(id) === batch) this.#batches.delete(id)
       })
-    const batch: Batch = { changes: [change], written, hasBegun: false }
+    const batch: Batch = { gathering, written }
     this.#batches.set(id, batch)
     return written
   }
@@ -236,7 +304,9 @@ export class RotundaStore extends Store {
     const read = await (mayBeNew ? this.#records.read(id) : this.#records.readForChange(id))
     const stored = read.session
     const saves = changes.filter(
-      ({ isSave, origin }) => isSave && (stored !== undefined || origin === undefined),
+      ({ isSave, origin, mayReuseId }) =>
+        isSave &&
+        (stored !== undefined || (origin === undefined && (mayReuseId || read.logout === undefined))),
     )
     const next = saves.length > 0 ? this.#saved(saves, stored) : stored && this.#touched(changes, stored)
     if (next === undefined) return 0

@@ -1,8 +1,17 @@
 /**
- * `rotunda/keyv`: a store for Keyv (https://keyv.org), which many caches use: `new Keyv({ store: new KeyvRotunda(db)
- * })`.
+ * `rotunda/keyv`: a store for Keyv (https://keyv.org), which many caches use: `new Keyv({ store: new KeyvRotunda(db) })`.
+ *
+ * Keyv 5 and 6 call the same methods with other meanings, so the store notes which of them takes it:
+ *
+ *                    Keyv 5                                       Keyv 6
+ *   keys             with the namespace, unless `useKeyPrefix`    without it
+ *                    is false
+ *   stored as        namespace:key                                namespace::key
+ *   `set` gets       a time to live                               the time of expiry
+ *   `deleteMany`     one result                                   one for each key
+ *   failed reads     the store emits the error                    Keyv emits it
  */
-import type { Bucket } from '../client/bucket.js'
+import type { Bucket, Read } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
 import { limits } from '../limits.js'
@@ -11,16 +20,44 @@ import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
   readonly bucket?: string
-  /** `getMany` and `has` reject when the cluster fails, and do not report a miss. Keyv's option of this name does not reach these two. */
+  /** `getMany` and `has` reject when the cluster fails, and do not report a miss. Keyv 5's option of this name does not reach these two. */
   readonly throwOnErrors?: boolean
+  /** With Keyv 6: what stands between namespace and key. Default `::`; with `:` it finds the values of Keyv 5. */
+  readonly namespaceSeparator?: string
 }
 
 interface Entry extends Expiring<string> {
   /** The whole key, if it is stored under a hash. */
   readonly key?: string
+  /** True if Keyv 5 gave the key without its namespace. Absent in the values of older stores. */
+  readonly isBare?: boolean
 }
 
+interface SetEntry {
+  readonly key: string
+  readonly value: unknown
+  /** From Keyv 6. */
+  readonly expires?: number | undefined
+  readonly ttl?: number | undefined
+}
+
+/** Where a key of Keyv is in the bucket. */
+interface Place {
+  /** The key with its namespace. */
+  readonly whole: string
+  readonly stored: string
+  /** Where older stores kept the key, if they left out its namespace. */
+  readonly former: string | undefined
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the types of Keyv 5 and 6 demand results that exclude each other
+type ByVersion = any
+
 const MAX_LISTENERS = 100
+/** Writes of one bulk call that are under way at a time. */
+const AT_ONCE = 100
+const YEAR_MS = 365 * 24 * 60 * 60 * 1_000
+const METHODS = 'get getMany has hasMany set setMany delete deleteMany clear iterator disconnect'.split(' ')
 
 const encoder = new TextEncoder()
 
@@ -41,20 +78,44 @@ function ttlMsOf(ttl: unknown): number | undefined {
   return (typeof ttl === 'number' || typeof ttl === 'string' ? Number(ttl) : 0) || undefined
 }
 
-function prefixOf(namespace: string | undefined): { prefix?: string } {
-  return namespace ? { prefix: `${namespace}:` } : {}
+/** Calls `work` for all items, a bounded number at a time. The results are in the order of the items. */
+async function settleAll<Item, Result>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<Result>,
+): Promise<PromiseSettledResult<Result>[]> {
+  const results: PromiseSettledResult<Result>[] = []
+  for (let at = 0; at < items.length; at += AT_ONCE) {
+    const page = await Promise.allSettled(items.slice(at, at + AT_ONCE).map(work))
+    // With the cluster away, each further page would take a whole timeout to fail.
+    if (page.every(isFailure) && at + AT_ONCE < items.length)
+      return results.concat(items.slice(at).map((_, index) => page[index] ?? page[0]!))
+    results.push(...page)
+  }
+  return results
+}
+
+function isFailure(result: PromiseSettledResult<unknown>): result is PromiseRejectedResult {
+  return result.status === 'rejected'
+}
+
+/** The entry, if an older store wrote it. A newer one at the same key belongs to another cache. */
+function formerEntry(read: Read<Entry> | undefined): Entry | undefined {
+  return read?.value?.isBare === undefined ? read?.value : undefined
 }
 
 export class KeyvRotunda {
-  /** Keyv offers iteration only for dialects that it knows, and uses the dialect for nothing else. */
+  /** Keyv 5 offers iteration only for dialects that it knows, and uses the dialect for nothing else. */
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
   readonly #bucket: Bucket<Entry>
   readonly #expiry = new ExpirySupport()
   readonly #errorListeners: ((error: unknown) => void)[] = []
   #namespace: string | undefined
-  /** A Keyv that takes this store calls `on`, and sets the namespace right after. */
+  /** The major version of the Keyv that has taken the store. */
+  #version: 5 | 6 | undefined
+  /** Keyv 6 reads `capabilities` when it takes a store, and calls `on` right after. */
+  #wasAskedForCapabilities = false
+  /** A Keyv 5 that takes this store calls `on`, and sets the namespace right after. */
   #isAttaching = false
-  #isAttached = false
   /** The namespaces of the Keyv instances that took this store before the last one. */
   readonly #earlierNamespaces = new Set<string | undefined>()
 
@@ -64,32 +125,45 @@ export class KeyvRotunda {
     this.#bucket = db.bucket<Entry>(options.bucket ?? 'keyv', { merge: newest })
   }
 
-  /** Keyv sets it, and puts it before each key. */
+  /** `expires` makes Keyv 6 use the store directly, with its bulk calls. */
+  get capabilities() {
+    this.#wasAskedForCapabilities = true
+    queueMicrotask(() => {
+      this.#wasAskedForCapabilities = false
+    })
+    const methods: ByVersion = Object.fromEntries(
+      METHODS.map((name) => [name, { exists: name in this, methodType: name in this ? 'async' : 'none' }]),
+    )
+    return { compatible: true, store: 'keyvStorage', methods, expires: true } as const
+  }
+
+  /** Keyv sets it. */
   get namespace(): string | undefined {
     return this.#namespace
   }
 
   set namespace(namespace: string | undefined) {
-    if (this.#isAttaching && this.#isAttached) this.#earlierNamespaces.add(this.#namespace)
-    this.#isAttached ||= this.#isAttaching
+    if (this.#isAttaching) this.#attach(this.#version ?? 5)
     this.#isAttaching = false
     this.#namespace = namespace
   }
 
-  /** `error`: a read failed. Failed writes reject, and Keyv reports them itself. */
+  /** `error`: a read failed, or a part of a bulk call. Other failures reject, and Keyv reports them itself. */
   on(event?: string, listener?: (error: unknown) => void): this {
     if (event !== 'error' || listener === undefined) return this
     // A program may make a Keyv for each request, and none ever removes its listener.
     if (this.#errorListeners.length === MAX_LISTENERS) this.#errorListeners.pop()
     this.#errorListeners.push(listener)
-    this.#isAttaching = true
+    if (this.#wasAskedForCapabilities) this.#attach(6)
+    this.#wasAskedForCapabilities = false
+    this.#isAttaching = this.#version !== 6
     queueMicrotask(() => {
       this.#isAttaching = false
     })
     return this
   }
 
-  /** Keyv turns a rejection into a miss, unless it has `throwOnErrors`. */
+  /** Keyv turns a rejection into a miss, unless it is to throw. */
   async get(key: string): Promise<string | undefined> {
     return (await this.#read([key], true))[0]
   }
@@ -106,41 +180,51 @@ export class KeyvRotunda {
     return (await this.#read(keys)).map((value) => value !== undefined)
   }
 
-  /** Without a `ttl`, in milliseconds, the bucket's default applies. */
-  async set(key: string, value: string, ttl?: number | string): Promise<void> {
-    const stored = await storedKey(key)
-    const content = stored === key ? { value } : { value, key }
-    const ttlMs = ttlMsOf(ttl)
-    if (ttlMs === undefined) await this.#bucket.set(stored, { ...content, until: null })
-    else if (ttlMs < 0) await this.#bucket.delete(stored)
-    else await this.#expiry.set(this.#bucket, stored, content, ttlMs)
+  /** `time`, in milliseconds: to live from Keyv 5, since 1970 from Keyv 6. Without it, the bucket's default applies. */
+  set(key: string, value: unknown, time?: number | string): Promise<boolean> {
+    // A caller that is no Keyv may follow either contract, and no time to live is as long as the time since 1970.
+    const isExpiry =
+      this.#version === 6 || (this.#version === undefined && Number(time) > Date.now() - YEAR_MS)
+    return this.#set(isExpiry ? { key, value, expires: time as number } : { key, value, ttl: time as number })
   }
 
+  /** Resolves with whether each entry was written. Keyv 5 does not get it, because it would skip its own hooks. */
+  get setMany(): (entries: readonly SetEntry[]) => Promise<ByVersion> {
+    const setMany = async (entries: readonly SetEntry[]) =>
+      this.#outcomes(await settleAll(entries, (entry) => this.#set(entry)))
+    return (this.#version === 5 ? undefined : setMany)!
+  }
+
+  /** True if the key had a live value. */
   async delete(key: string): Promise<boolean> {
-    const stored = await storedKey(key)
-    const read = await this.#bucket.get(stored)
-    if (!read.found) return false
-    await this.#bucket.delete(stored, { context: read.context })
-    return !isExpired(read.value)
+    const place = await this.#placeOf(key)
+    // The client keeps these in order, so a later call of the key sees the delete.
+    const [read, , former] = await Promise.all([
+      this.#bucket.get(place.stored),
+      this.#bucket.delete(place.stored),
+      this.#deleteFormer(place),
+    ])
+    const entry = read.value ?? former
+    return entry !== undefined && !isExpired(entry)
   }
 
-  /** True if any of the keys existed. */
-  async deleteMany(keys: readonly string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).includes(true)
+  /** For Keyv 6, whether each key existed; else whether any did. */
+  async deleteMany(keys: readonly string[]): Promise<ByVersion> {
+    const results = await settleAll(keys, (key) => this.delete(key))
+    return this.#version === 6 ? this.#outcomes(results) : this.#outcomes(results, true).includes(true)
   }
 
-  /** Iterates over live entries, within the namespace if one is given. Keys keep their namespace prefix. */
+  /** Iterates over the live entries of the namespace. Keys are as Keyv gives them to `set`. */
   get iterator(): (namespace?: string) => AsyncGenerator<[key: string, value: string]> {
-    // Each Keyv takes this function once, but calls it with the namespace of the last Keyv that took the store.
+    // Each Keyv 5 takes this function once, but calls it with the namespace of the last Keyv that took the store.
     const takenBy = this.#namespace
-    return (namespace) => this.#entries(takenBy, namespace)
+    return (namespace) => this.#entries(takenBy, namespace ?? this.#namespace)
   }
 
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
-    for (const other of this.#earlierNamespaces)
-      if (other !== this.#namespace) throw this.#sharedError('clear', other)
-    await this.#bucket.clear(prefixOf(this.namespace))
+    this.#refuseIfShared('clear()')
+    await this.#bucket.clear({ prefix: this.#prefixOf(this.#namespace) || undefined })
   }
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
@@ -148,11 +232,78 @@ export class KeyvRotunda {
     return purge(this.#bucket)
   }
 
+  #attach(version: 5 | 6): void {
+    if (this.#version !== undefined) this.#earlierNamespaces.add(this.#namespace)
+    this.#version = version
+  }
+
+  #prefixOf(namespace: string | undefined): string {
+    return namespace ? namespace + (this.#version === 6 ? (this.opts.namespaceSeparator ?? '::') : ':') : ''
+  }
+
+  /** True if Keyv 5 has put its namespace before the key. Like Keyv itself, this goes by how the key begins. */
+  #hasNamespace(key: string): boolean {
+    // Any key may be one of an earlier cache without a namespace.
+    if (!this.#namespace || this.#earlierNamespaces.has(undefined) || this.#earlierNamespaces.has(''))
+      return true
+    if (key.startsWith(`${this.#namespace}:`)) return true
+    for (let at = key.indexOf(':'); at >= 0; at = key.indexOf(':', at + 1))
+      if (this.#earlierNamespaces.has(key.slice(0, at))) return true
+    return false
+  }
+
+  async #placeOf(key: string): Promise<Place> {
+    const isWhole = this.#version !== 6 && this.#hasNamespace(key)
+    if (!isWhole) this.#refuseIfShared('a key without its namespace')
+    const whole = isWhole ? key : this.#prefixOf(this.#namespace) + key
+    const former = isWhole || this.#version === 6 || key === '' ? undefined : await storedKey(key)
+    return { whole, stored: await storedKey(whole), former }
+  }
+
+  async #set({ key, value, expires, ttl }: SetEntry): Promise<boolean> {
+    const place = await this.#placeOf(key)
+    const { whole, stored, former } = place
+    const isBare = former !== undefined
+    const content = { value: value as string, isBare, ...(stored !== whole && { key: whole }) }
+    const ttlMs = typeof expires === 'number' ? expires - Date.now() : ttlMsOf(ttl)
+    if (ttlMs === undefined) await this.#bucket.set(stored, { ...content, until: null })
+    else if (ttlMs <= 0) await this.#bucket.delete(stored)
+    else await this.#expiry.set(this.#bucket, stored, content, ttlMs)
+    // It would show again once the new value has expired.
+    await this.#deleteFormer(place)
+    return true
+  }
+
+  /** Resolves with the entry that it deleted. */
+  async #deleteFormer({ former }: Place): Promise<Entry | undefined> {
+    if (former === undefined) return undefined
+    const read = await this.#bucket.get(former)
+    const entry = formerEntry(read)
+    if (entry !== undefined) await this.#bucket.delete(former, { context: read.context! })
+    return entry
+  }
+
+  /** A failed item is `false`, and one error is reported for all. Throws it if `throws`, or if there is no listener. */
+  #outcomes(results: readonly PromiseSettledResult<boolean>[], throws = this.opts.throwOnErrors): boolean[] {
+    const failure = results.find(isFailure)
+    if (failure !== undefined && (throws || this.#errorListeners.length === 0)) throw failure.reason
+    if (failure !== undefined) this.#report(failure.reason)
+    return results.map((result) => !isFailure(result) && result.value)
+  }
+
   async #read(keys: readonly string[], throws = this.opts.throwOnErrors): Promise<(string | undefined)[]> {
     try {
-      const found = await this.#bucket.getMany(await Promise.all(keys.map(storedKey)))
-      return found.map((read) => (read.found && !isExpired(read.value) ? read.value.value : undefined))
+      const places = await Promise.all(keys.map((key) => this.#placeOf(key)))
+      const formerKeys = places.flatMap(({ former }) => former ?? [])
+      const reads = await this.#bucket.getMany([...places.map(({ stored }) => stored), ...formerKeys])
+      let formerAt = places.length
+      return places.map((place, index) => {
+        const former = place.former === undefined ? undefined : formerEntry(reads[formerAt++])
+        const entry = reads[index]!.value ?? former
+        return entry === undefined || isExpired(entry) ? undefined : entry.value
+      })
     } catch (error) {
+      if (this.#version === 6) throw error
       this.#report(error)
       if (throws || this.#errorListeners.length === 0) throw error
       return keys.map(() => undefined)
@@ -163,10 +314,19 @@ export class KeyvRotunda {
     takenBy: string | undefined,
     namespace: string | undefined,
   ): AsyncGenerator<[string, string]> {
+    if (this.#version === 6) this.#refuseIfShared('iterator()')
     if (takenBy !== this.#namespace && this.#earlierNamespaces.has(takenBy))
-      return this.#report(this.#sharedError('iterator', takenBy))
-    for await (const [key, entry] of this.#bucket.entries(prefixOf(namespace)))
-      if (!isExpired(entry)) yield [entry.key ?? key, entry.value]
+      return this.#report(this.#sharedError('iterator()', takenBy))
+    const prefix = this.#prefixOf(namespace)
+    for await (const [stored, entry] of this.#bucket.entries(prefix ? { prefix } : {})) {
+      const isBare = this.#version === 6 || entry.isBare
+      if (!isExpired(entry)) yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]
+    }
+  }
+
+  #refuseIfShared(what: string): void {
+    for (const other of this.#earlierNamespaces)
+      if (other !== this.#namespace) throw this.#sharedError(what, other)
   }
 
   #report(error: unknown): void {
@@ -174,9 +334,9 @@ export class KeyvRotunda {
   }
 
   /** Keyv does not tell a store which instance is calling. A guess would delete or show another cache's values. */
-  #sharedError(call: string, other: string | undefined): Error {
+  #sharedError(what: string, other: string | undefined): Error {
     return new Error(
-      `${call}() cannot tell which cache is meant, because "${other}" and "${this.#namespace}" share one store: give each Keyv its own new KeyvRotunda(db)`,
+      `the store cannot tell which cache ${what} is meant for, because "${other}" and "${this.#namespace}" share one store: give each Keyv its own new KeyvRotunda(db)`,
     )
   }
 }

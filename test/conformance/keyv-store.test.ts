@@ -1,9 +1,10 @@
-/** The store for Keyv, used through Keyv. Keyv's own suite runs beside this: test/adapters/keyv-suite.mjs. */
+/** The store for Keyv, used through Keyv. Keyv's own suite and the tests of Keyv 6 run beside this: test/adapters. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import Keyv from 'keyv'
 import { KeyvRotunda } from '../../src/adapters/keyv.js'
 import { open } from '../../src/client/node.js'
+import { all } from './client-world.js'
 import { db, HOUR_MS, hoursLeft, newBucket, node, withoutExpiry } from './expiry-world.js'
 
 async function opened(client = db) {
@@ -78,4 +79,47 @@ test('a failed read is a miss and one error event, or rejects on request', async
   const strict = new Keyv({ store: new KeyvRotunda(closed, { throwOnErrors: true }), throwOnErrors: true })
   await t.throwsAsync(strict.get('a'), { code: 'CLOSED' })
   await t.throwsAsync(strict.has('a'), { code: 'CLOSED' })
+})
+
+const bareCache = (bucket: string, namespace: string) =>
+  new Keyv({ store: new KeyvRotunda(db, { bucket }), namespace, useKeyPrefix: false, throwOnErrors: true })
+
+test('with useKeyPrefix: false, the store keeps namespaces apart', async (t) => {
+  const bucket = await newBucket()
+  const [prices, users] = [bareCache(bucket, 'prices'), bareCache(bucket, 'users')]
+  const long = 'k'.repeat(2_000)
+  for (const key of ['42', long]) await Promise.all([prices.set(key, 'price'), users.set(key, 'user')])
+  t.deepEqual(await prices.get(['42', long, 'users:42']), ['price', 'price', undefined])
+  t.deepEqual(await all(prices.iterator!(undefined)), [
+    ['42', 'price'],
+    [long, 'price'],
+  ])
+  await prices.set('users:42', 'odd')
+  await prices.clear()
+  t.deepEqual([await prices.get('42'), await users.get('42')], [undefined, 'user'])
+  const sharing = new Keyv({
+    store: users.store,
+    namespace: 'other',
+    useKeyPrefix: false,
+    throwOnErrors: true,
+  })
+  await t.throwsAsync(sharing.get('42'), { message: /share one store/ })
+})
+
+test('with useKeyPrefix: false, values of older stores are read until they are replaced', async (t) => {
+  const { bucket, raw } = await opened()
+  const cache = bareCache(bucket, 'prices')
+  for (const key of ['a', 'b']) await raw.set(key, { value: '{"value":"old"}', until: null })
+  t.deepEqual(await cache.get(['a', 'missing', 'b']), ['old', undefined, 'old'])
+  await cache.set('a', 'new')
+  t.true(await cache.delete('b'))
+  t.deepEqual(await cache.get(['a', 'b']), ['new', undefined])
+  t.deepEqual(await all(raw.keys()), ['prices:a'])
+})
+
+test('Keyv 5 runs its hooks in setMany', async (t) => {
+  const { cache } = await opened()
+  cache.hooks.addHandler('preSet', (data: { value: number }) => data.value++)
+  t.deepEqual(await cache.setMany([{ key: 'k', value: 1 }]), [true])
+  t.is(await cache.get('k'), 2)
 })

@@ -185,3 +185,28 @@ test("the application's merge gets saves that did not see each other", async (t)
   await a.set('s', { ...read, cart: ['tea'] })
   t.deepEqual((await a.get('s'))?.cart, ['milk', 'eggs', 'tea'])
 })
+
+test('loads, saves and logouts of one store keep their order, awaited or not', async (t) => {
+  const store = new RotundaStore(db, { bucket: await newBucket() })
+  const [, saved, , ended, , again, ids] = await Promise.all([
+    store.set('s', sessionFor(HOUR_MS, 'milk')),
+    store.get('s'),
+    store.destroy('s'),
+    store.get('s'),
+    store.set('s', sessionFor(HOUR_MS, 'tea')),
+    store.get('s'),
+    store.ids(),
+  ])
+  t.deepEqual([saved?.cart, ended, again?.cart, ids], [['milk'], null, ['tea'], ['s']])
+})
+
+test('without a callback, methods return promises that need no handler', async (t) => {
+  const { a, raw } = await opened(db)
+  await raw.set('over', { value: { cookie: { originalMaxAge: 1 } }, until: 1 })
+  t.deepEqual([await a.store.ids(), await a.store.length(), (await a.store.all())[0]?.id], [['s'], 1, 's'])
+  t.deepEqual(await promisify(a.store.ids.bind(a.store))(), ['s'])
+  await a.store.clear()
+  t.is(await a.store.get('s'), null)
+  void a.store.destroy('')
+  await t.throwsAsync(a.store.get(''), { code: 'BAD_KEY' })
+})

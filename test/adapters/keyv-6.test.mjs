@@ -1,0 +1,80 @@
+import Keyv5 from 'keyv'
+import Keyv from 'keyv6'
+import { open } from 'rotunda/client'
+import { KeyvRotunda } from 'rotunda/keyv'
+import { expect, test } from 'vitest'
+import { startedNode } from './node.mjs'
+
+const HOUR_MS = 3_600_000
+const node = await startedNode()
+const cacheOn = (bucket, namespace, options) =>
+  new Keyv({ store: new KeyvRotunda(node, { bucket, ...options }), namespace })
+
+async function entriesOf(cache) {
+  const entries = []
+  for await (const entry of cache.iterator()) entries.push(entry)
+  return entries
+}
+
+test('Keyv uses the store directly, and the cluster expires its values', async () => {
+  const cache = cacheOn('expiry', 'a')
+  expect(cache.store).toBeInstanceOf(KeyvRotunda)
+  await cache.set('one', 1, HOUR_MS)
+  await cache.setMany([
+    { key: 'two', value: 2, ttl: 2 * HOUR_MS },
+    { key: 'never', value: 3 },
+  ])
+  await cache.set('over', 4)
+  await cache.setRaw('over', { value: 4, expires: Date.now() - 1 })
+  const reads = await node.bucket('expiry').getMany(['a::one', 'a::two', 'a::never', 'a::over'])
+  const hours = reads.map(({ found, expiresAt }) => found && Math.round((expiresAt - Date.now()) / HOUR_MS))
+  expect(hours).toEqual([1, 2, Number.NaN, false])
+})
+
+test('bulk calls give a result for each key', async () => {
+  const cache = cacheOn('bulk')
+  const errors = []
+  cache.on('error', ({ code }) => errors.push(code))
+  const entries = Array.from({ length: 250 }, (_, value) => ({ key: `k${value}`, value }))
+  entries[1].value = 'x'.repeat(2 ** 21)
+  expect(await cache.setMany(entries)).toEqual(entries.map((_, index) => index !== 1))
+  expect(errors).toEqual(['TOO_LARGE'])
+  expect(await cache.getMany(['k0', 'k1', 'k249'])).toEqual([0, undefined, 249])
+  expect(await cache.deleteMany(['k0', 'k1'])).toEqual([true, false])
+  expect(await cache.hasMany(['k0', 'k2'])).toEqual([false, true])
+})
+
+test('namespaces are kept apart, whatever the keys are', async () => {
+  const [prices, users] = [cacheOn('apart', 'prices'), cacheOn('apart', 'users')]
+  const keys = ['k', 'prices::k', 'x'.repeat(2_000)]
+  for (const [index, key] of keys.entries())
+    await Promise.all([prices.set(key, index), users.set(key, 'user')])
+  expect(await entriesOf(prices)).toEqual(keys.map((key, index) => [key, index]))
+  await prices.clear()
+  expect([await entriesOf(prices), await users.get('k')]).toEqual([[], 'user'])
+})
+
+test('two namespaces on one store are refused, not mixed', async () => {
+  const first = cacheOn('shared', 'prices')
+  await new Keyv({ store: first.store, namespace: 'prices' }).set('k', 1)
+  new Keyv({ store: first.store, namespace: 'users' })
+  await expect(first.set('k', 2)).rejects.toThrow(/share one store/)
+  await expect(first.clear()).rejects.toThrow(/share one store/)
+})
+
+test('values of older stores are found, and those of Keyv 5 with its separator', async () => {
+  await node.bucket('older').set('a::k', { value: '{"value":"bridged"}', until: null })
+  await new Keyv5({ store: new KeyvRotunda(node, { bucket: 'older' }), namespace: 'a' }).set('k', 'five')
+  expect(await cacheOn('older', 'a').get('k')).toBe('bridged')
+  expect(await cacheOn('older', 'a', { namespaceSeparator: ':' }).get('k')).toBe('five')
+})
+
+test('a failed call is one error event', async () => {
+  const closed = open(node.url)
+  await closed.close()
+  const cache = new Keyv(new KeyvRotunda(closed))
+  let errors = 0
+  cache.on('error', () => errors++)
+  const results = [cache.get('a'), cache.getMany(['a']), cache.set('a', 1), cache.deleteMany(['a', 'b'])]
+  expect([await Promise.all(results), errors]).toEqual([[undefined, [undefined], false, [false, false]], 4])
+})
