@@ -8,6 +8,7 @@ import { BlockList, isIP } from 'node:net'
 import { UsageError } from './cli/errors.js'
 import type { MysqlServer } from './io/engines/mysql-session.js'
 import { usableCores } from './io/resources.js'
+import { parseTime } from './iso-time.js'
 import { LABEL_PATTERN, limits } from './limits.js'
 import { parseScope } from './protocol/membership/tokens.js'
 
@@ -270,11 +271,9 @@ export function scopes(text: string): readonly string[] {
 
 /** Normalises an ISO 8601 time. A date alone means midnight UTC. */
 export function time(text: string): string {
-  const ms = /^\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/.test(text)
-    ? Date.parse(text)
-    : Number.NaN
-  return Number.isNaN(ms)
-    ? wants('a day such as 2030-01-31, or a time such as 2030-01-31T12:00Z', text)
+  const ms = parseTime(text)
+  return ms === undefined
+    ? wants('a day such as 2030-01-31, or a time with its zone such as 2030-01-31T12:00Z', text)
     : new Date(ms).toISOString()
 }
 

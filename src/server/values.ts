@@ -1,5 +1,7 @@
 /** Reading and writing values, for HTTP and WebSocket alike: contexts, the write request, versions and expiry. */
+
 import { RotundaError } from '../errors.js'
+import { LAST_TIME_MS, parseTime } from '../iso-time.js'
 import {
   type Attributes,
   CODES,
@@ -154,7 +156,7 @@ export const TTL_SECONDS = { type: 'number', minimum: 0.001, maximum: limits.ttl
 export const TTL_SYNTAX = `seconds from 0.001 to ${limits.ttlSeconds} (ten years)`
 export const TIME_SYNTAX = 'a time after 1970 in ISO 8601 with its zone, such as 2030-01-31T12:00:00Z'
 
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/
+const ISO_TIME = /^[+\d-]+T\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/
 
 /** Converts a TTL to milliseconds. Undefined if `seconds` is not a number in range. */
 export function ttlMsOf(seconds: unknown): number | undefined {
@@ -165,11 +167,8 @@ export function ttlMsOf(seconds: unknown): number | undefined {
 
 /** Parses an ISO 8601 time into wall milliseconds. Undefined if it is invalid. */
 export function timeMsOf(text: string): number | undefined {
-  const day = ISO_TIME.exec(text)?.[1]
-  const timeMs = Date.parse(text)
-  if (day === undefined || !(timeMs > 0)) return undefined
-  // Date.parse takes 30 February for a day in March.
-  return new Date(day).toISOString().startsWith(day) ? timeMs : undefined
+  const timeMs = ISO_TIME.test(text) ? parseTime(text) : undefined
+  return timeMs !== undefined && timeMs > 0 ? timeMs : undefined
 }
 
 /** `WriteRequest.expiryMs` for what a put names. Throws BAD_PARAM if it names both. */
@@ -184,9 +183,9 @@ export function expiryOf(
   return ttlMs === 'none' ? 0 : wallMs + ttlMs
 }
 
-/** Formats an expiry time for a response. */
+/** Formats an expiry time for a response. Earlier builds stored times after LAST_TIME_MS. */
 export function expiresAt(expiryMs: number | undefined): string | undefined {
-  return expiryMs === undefined ? undefined : new Date(expiryMs).toISOString()
+  return expiryMs === undefined ? undefined : new Date(Math.min(expiryMs, LAST_TIME_MS)).toISOString()
 }
 
 /** When the last live version expires. Undefined if one of them never does. */

@@ -2,7 +2,9 @@
  * Routes that create, list and revoke API tokens. A token appears in one response at most; the cluster stores its
  * hash.
  */
+
 import { RotundaError } from '../../../errors.js'
+import { beginsWithDay } from '../../../iso-time.js'
 import { limits } from '../../../limits.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
@@ -35,7 +37,7 @@ const SCOPES_FIELD = field<readonly string[]>(
 const ENDS: Field<number> = {
   schema: { ...TIME, description: 'From then on the token opens nothing. It has no end without it.' },
   read(value, name) {
-    const ms = typeof value === 'string' && /^\d{4}-\d\d-\d\d/.test(value) ? Date.parse(value) : Number.NaN
+    const ms = typeof value === 'string' && beginsWithDay(value) ? Date.parse(value) : Number.NaN
     if (ms > 0 && ms <= LATEST_MS) return ms
     throw badBody(`${name} is a time, such as 2030-01-31T00:00:00Z`)
   },
