@@ -7,6 +7,7 @@ import { fits, type Json, type NamedSchema } from '../../src/server/http/schema.
 import { TestServer } from '../model/test-server.js'
 
 interface Operation {
+  readonly parameters: { readonly name: string; readonly description: string; readonly schema: Json }[]
   readonly responses: Record<string, { readonly description: string }>
 }
 
@@ -64,4 +65,15 @@ test('every error of the table is an answer of some operation', (t) => {
     )
     t.true(found, code)
   }
+})
+
+test('parameters have names that can be sent, and no default for a generated client to send', (t) => {
+  const parameters = Object.values(openapi.paths)
+    .flatMap((operations) => Object.values(operations))
+    .flatMap(({ parameters }) => parameters)
+  t.regex(parameters.find(({ name }) => name === 'initial')!.description, /Default: true\.$/)
+  t.deepEqual(
+    parameters.filter(({ name, schema }) => !/^[\w-]+$/.test(name) || 'default' in schema),
+    [],
+  )
 })

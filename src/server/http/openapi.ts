@@ -98,7 +98,10 @@ function parametersOf({ path, query, headers = {} }: RouteAt): Json[] {
   return [
     ...[...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => pieceOf(name!, path)),
     ...Object.entries(query?.parameters ?? {}).map(([name, { description, schema, required = false }]) => {
-      return { name, in: 'query', required, description, schema }
+      // Generated clients send every default, which a request of another kind at the same route would refuse.
+      const { default: given, ...rest } = schema
+      const said = given === undefined ? description : `${description} Default: ${given}.`
+      return { name, in: 'query', required, description: said, schema: rest }
     }),
     ...Object.entries(headers).map(([name, header]) => {
       return { name, in: 'header', required: false, ...(header as Json) }
@@ -166,10 +169,6 @@ function errorHeaders(codes: readonly ErrorCode[]): Json {
   }
 }
 
-function errorSchema(codes: readonly ErrorCode[]): Json {
-  return { allOf: [ERROR, { properties: { error: { properties: { code: { enum: codes } } } } }] }
-}
-
 function describeCode(code: ErrorCode): string {
   const { retry, mayBeWritten, sentence } = ERRORS[code]
   const again = retry ? ' The same request may succeed later.' : ''
@@ -191,7 +190,8 @@ function errorAnswers(
   const answers: Record<string, unknown> = {}
   for (const [status, ofStatus] of byStatus) {
     const { headers, schema: more } = beside[status] ?? {}
-    const schema = more === undefined ? errorSchema(ofStatus) : { allOf: [errorSchema(ofStatus), more] }
+    // One schema for all: generators make classes for each, and the description names the codes.
+    const schema = more === undefined ? ERROR : { allOf: [ERROR, more] }
     answers[status] = {
       description: ofStatus.map(describeCode).join('\n\n'),
       headers: { ...errorHeaders(ofStatus), ...headers },

@@ -17,7 +17,18 @@ import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from
 import { type ListFormat, negotiateListFormat } from './accept.js'
 import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'
 import { asHeader, asText, httpDate } from './request.js'
-import { BASE64URL, closedObject, type Json, listOf, NamedSchema, object, TEXT, TIME } from './schema.js'
+import {
+  BASE64URL,
+  BYTES,
+  FLAG,
+  closedObject,
+  type Json,
+  listOf,
+  NamedSchema,
+  object,
+  TEXT,
+  TIME,
+} from './schema.js'
 import type { HeaderList } from './types.js'
 
 const END_OF_LIST = ']}'
@@ -84,9 +95,9 @@ const VERSION = new NamedSchema(
       contentEncoding: TEXT,
       expiresAt: { ...TIME, description: EXPIRES.description },
       value: { ...TEXT, contentEncoding: 'base64', description: 'Absent from a tombstone.' },
-      deleted: { const: true, description: 'A tombstone; listed only with versions=true.' },
+      deleted: { ...FLAG, description: 'A tombstone; listed only with versions=true.' },
       repeat: {
-        const: true,
+        ...FLAG,
         description: 'Equal to another version, which stands for both; listed only with versions=true.',
       },
     },
@@ -272,17 +283,24 @@ const LISTS = {
   'multipart/mixed': { schema: { ...TEXT, description: 'One part for each version, with its own headers.' } },
 }
 
+/** The content of a value. Generators of clients know no wildcard, and take the first type that they know. */
+export const ANY_BYTES: Json = { 'application/octet-stream': { schema: BYTES }, '*/*': { schema: BYTES } }
+
 /** For the OpenAPI document. */
 export const VALUE_RESPONSES: Readonly<Record<number, Json>> = {
   200: {
-    description: 'One version: its bytes; with versions=true a list.',
+    description:
+      'One version: its bytes, with the Content-Type and the Rotunda-Meta- headers of its put. With versions=true a list.',
     headers: {
       ...LIST_HEADERS,
       'Rotunda-Expires': EXPIRES,
       'Content-Encoding': AS_PUT,
-      'Rotunda-Meta-{name}': AS_PUT,
     },
-    content: { '*/*': { schema: { description: 'The bytes as they were put.' } }, ...LISTS },
+    content: {
+      ...ANY_BYTES,
+      ...LISTS,
+      'application/json': { schema: { anyOf: [{ description: 'A value that was put as JSON.' }, VERSIONS] } },
+    },
   },
   300: {
     description: 'Several siblings. The context covers all of them.',
@@ -298,10 +316,11 @@ export const NOT_MODIFIED_RESPONSE: Json = {
 
 export const NOT_FOUND_RESPONSE = {
   headers: { 'Rotunda-Context': CONTEXT, Vary: VARY },
-  schema: {
+  schema: new NamedSchema('Tombstones', {
+    type: 'object',
     description: 'With versions=true the tombstones of a deleted key are listed beside the error.',
     properties: { versions: VERSION_LIST },
-  },
+  }),
 }
 
 const OK = 200

@@ -27,6 +27,7 @@ export const COUNT = { type: 'integer', minimum: 0 } as const
 /** null: not known. */
 export const AMOUNT = { type: ['number', 'null'], minimum: 0 } as const
 export const BASE64URL = { type: 'string', pattern: '^[A-Za-z0-9_-]+$' } as const
+export const BYTES = { type: 'string', format: 'binary' } as const
 export const TIME = { type: 'string', format: 'date-time' } as const
 
 /** An object with required and optional properties. */

@@ -25,7 +25,7 @@ const DOTTED = new NamedSchema(
       contentType: TEXT,
       valueBytes: COUNT,
       expiresAt: { ...TIME, description: 'An expired version is listed until it has left the disk.' },
-      repeat: { const: true, description: 'Readers see it as one with an equal version.' },
+      repeat: { ...FLAG, description: 'Readers see it as one with an equal version.' },
     },
   ),
 )

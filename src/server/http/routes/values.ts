@@ -7,6 +7,7 @@ import type { GetRequest, Written } from '../../../node/requests.js'
 import { contextOf, TTL_SYNTAX } from '../../values.js'
 import { canBuffer, type Exchange, readBody, refuseBody } from '../exchange.js'
 import {
+  ANY_BYTES,
   answerVersions,
   CONTEXT,
   EXPIRES,
@@ -47,13 +48,7 @@ const WRITE_HEADERS = {
   },
 }
 
-const ATTRIBUTE_HEADERS = {
-  'Content-Encoding': { description: 'Kept with the value and given back with it.', schema: TEXT },
-  'Rotunda-Meta-{name}': {
-    description: `Any number of headers with this prefix: kept with the value and given back with it. Together with Content-Type and Content-Encoding at most ${limits.attributesBytes} bytes.`,
-    schema: TEXT,
-  },
-}
+const CONTENT_ENCODING = { description: 'Kept with the value and given back with it.', schema: TEXT }
 
 function refuseHeader(name: string, why: string): never {
   throw new RotundaError('BAD_PARAM', `The header ${name} ${why}`)
@@ -260,10 +255,11 @@ export const putValue: Route = {
   description:
     'Conditional headers are a 400: what a write replaces is said by its context. The body may be chunked.',
   query: PUT_QUERY,
-  headers: { ...WRITE_HEADERS, ...ATTRIBUTE_HEADERS, Accept: ACCEPT },
+  headers: { ...WRITE_HEADERS, 'Content-Encoding': CONTENT_ENCODING, Accept: ACCEPT },
   body: {
-    description: 'The value, with its content type.',
-    content: { '*/*': { schema: { description: 'Any bytes.' } } },
+    // OpenAPI cannot declare headers by a prefix.
+    description: `The value: any bytes. Content-Type, Content-Encoding and any headers that begin with Rotunda-Meta- are kept with it and given back, up to ${limits.attributesBytes} bytes together.`,
+    content: ANY_BYTES,
   },
   answers: {
     ...VALUE_RESPONSES,

@@ -1,0 +1,107 @@
+"""Uses the client that generated-client.ts has generated, through its own functions and models only."""
+
+import base64
+import io
+import os
+import time
+import unittest
+from datetime import datetime, timedelta, timezone
+
+import httpx
+from generated import Client
+from generated.api.default import (
+    delete_v1_kv_bucket_key as delete_value,
+    get_health_ready,
+    get_v1_buckets,
+    get_v1_buckets_bucket,
+    get_v1_cluster,
+    get_v1_cluster_ring,
+    get_v1_explain_bucket_key as explain,
+    get_v1_kv_bucket as list_keys,
+    get_v1_kv_bucket_key as get_value,
+    patch_v1_kv_bucket_key as touch_value,
+    put_v1_kv_bucket_key as put_value,
+)
+from generated.models import Error
+from generated.types import File
+
+URL = os.environ["ROTUNDA_URL"]
+client = Client(URL, raise_on_unexpected_status=True, timeout=httpx.Timeout(60))
+
+
+class GeneratedClient(unittest.TestCase):
+    def put(self, bucket, key, value, **options):
+        answer = put_value.sync_detailed(bucket, key, client=client, body=File(io.BytesIO(value)), **options)
+        self.assertEqual(answer.status_code, 204, answer.content)
+        return answer
+
+    def get(self, bucket, key):
+        return get_value.sync_detailed(bucket, key, client=client)
+
+    def test_put_get_delete(self):
+        for key, value in {"a/b ü?": bytes(range(256)), "empty": b""}.items():
+            self.put("values", key, value)
+            self.assertEqual(self.get("values", key).parsed.payload.read(), value)
+            delete_value.sync_detailed("values", key, client=client)
+            self.assertEqual(self.get("values", key).parsed.error.code, "NOT_FOUND")
+
+    def test_json_of_another_client_is_read_as_it_is(self):
+        httpx.put(f"{URL}/v1/kv/values/json", json=[1]).raise_for_status()
+        self.assertEqual(self.get("values", "json").parsed.payload.read(), b"[1]")
+
+    def test_conflict(self):
+        self.put("carts", "k", b"milk")
+        self.put("carts", "k", b"eggs")
+        conflict = self.get("carts", "k")
+        self.assertEqual(conflict.status_code, 300)
+        values = sorted(base64.b64decode(version.value) for version in conflict.parsed.versions)
+        self.put("carts", "k", b" ".join(values), rotunda_context=conflict.parsed.context)
+        self.assertEqual(self.get("carts", "k").parsed.payload.read(), b"eggs milk")
+
+    def test_expiry(self):
+        def expiry():
+            return datetime.fromisoformat(self.get("codes", "k").headers["Rotunda-Expires"])
+
+        end = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(hours=1)
+        self.put("codes", "k", b"1", expires_at=end)
+        self.assertEqual(expiry(), end)
+        touch_value.sync_detailed("codes", "k", client=client, ttl=7200.0)
+        self.assertGreater(expiry(), end + timedelta(minutes=30))
+        self.put("codes", "brief", b"1", ttl=0.05)
+        deadline = time.monotonic() + 30
+        while self.get("codes", "brief").status_code != 404:
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.02)
+
+    def test_listing(self):
+        keys = [f"a +{number}" for number in range(5)]
+        for key in [*keys, "b"]:
+            self.put("listed", key, b"1")
+        listed, options = [], {"prefix": "a +", "limit": 2}
+        while options.get("cursor", "") is not None:
+            page = list_keys.sync("listed", client=client, **options)
+            listed += page.keys
+            options["cursor"] = page.cursor
+        self.assertEqual(listed, keys)
+
+    def test_refusal(self):
+        error = put_value.sync("values", "k", client=client, body=File(io.BytesIO(b"1")), rotunda_context="bad")
+        self.assertIsInstance(error, Error)
+        self.assertEqual(error.error.code, "BAD_CONTEXT")
+
+    def test_other_answers_fit_their_models(self):
+        self.put("other", "k", b"1")
+        for operation, path in [
+            (get_health_ready, []),
+            (get_v1_buckets, []),
+            (get_v1_buckets_bucket, ["other"]),
+            (get_v1_cluster, []),
+            (get_v1_cluster_ring, []),
+            (explain, ["other", "k"]),
+        ]:
+            with self.subTest(operation.__name__):
+                self.assertEqual(operation.sync_detailed(*path, client=client).status_code, 200)
+
+
+if __name__ == "__main__":
+    unittest.main()
