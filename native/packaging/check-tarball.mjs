@@ -1,6 +1,6 @@
 /**
  * Packs the package and installs it into an empty folder, with no compiler on the PATH. Checks the contents, a quiet
- * install without scripts, the command, the import, and a put and a get.
+ * install without scripts, the command, the import, a put and a get, and the types.
  *
  *   node native/packaging/check-tarball.mjs [TARBALL]
  */
@@ -8,6 +8,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import os from 'node:os'
 import path from 'node:path'
 import { filesUnder, readIfThere, run, say } from '../prepare/run.mjs'
+import { typeChecks } from './check-types.mjs'
 import { npmScript } from './npm.mjs'
 import { freePorts, startNode } from './one-node.mjs'
 import { pack } from './pack.mjs'
@@ -201,7 +202,8 @@ async function oneNode() {
 try {
   const tarball = process.argv[2] ? path.resolve(process.argv[2]) : await pack(path.join(scratch, 'out'))
   if (await check('it installs with no compiler and without a warning', () => install(tarball))) {
-    for (const [name, body] of CHECKS) await check(name, body)
+    // The types come last: their tools could stand in for a dependency that is missing.
+    for (const [name, body] of [...CHECKS, ...typeChecks(tarball, folder)]) await check(name, body)
   }
 } catch (error) {
   failed += 1

@@ -3,21 +3,23 @@
  * check their arguments, because the core silently turns -1 into 0.
  */
 import { loadKernel } from '#native'
-import type * as Generated from '../../native/kernel/index.js'
 
 /** The core fills any Uint8Array where the generated types say Buffer. */
 type Widened<T> = T extends Buffer ? Uint8Array : T
 type Arguments<T extends unknown[]> = { [I in keyof T]: Widened<T[I]> }
-type Functions = typeof Generated
+type Functions = ReturnType<typeof loadKernel>
 
 /** The native functions as they are: positional arguments, numbers back, results into the caller's buffer. */
-export type Binding = {
+type Binding = {
   readonly [Name in keyof Functions]: (
     ...args: Arguments<Parameters<Functions[Name]>>
   ) => ReturnType<Functions[Name]>
 }
 
-/** Copied into a plain object: V8 keeps an addon's exports as a dictionary, which would cost a look-up for each call. */
+/**
+ * Copied into a plain object: V8 keeps an addon's exports as a dictionary, which would cost a look-up for each call.
+ * @internal The package's types must not import `#native`, which `moduleResolution: node10` cannot find.
+ */
 export const binding = { ...(loadKernel() as unknown as Binding) }
 
 /** Negative results. The first six are outcomes that a caller must expect; the others are mistakes and are thrown. */

@@ -103,6 +103,6 @@ test('every export can be required, and names its types for node10', (t) => {
   const { exports, types, typesVersions } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   for (const subpath of Object.keys(exports).filter((name) => !name.endsWith('.json'))) {
     t.regex(exports[subpath].require, /^\.\/dist\/src\/commonjs\/[\w-]+\.cjs$/, subpath)
-    t.is(subpath === '.' ? types : typesVersions['*'][subpath.slice(2)]?.[0], exports[subpath].types)
+    t.is(subpath === '.' ? types : typesVersions['*'][subpath.slice(2)]?.[0], exports[subpath].types.default)
   }
 })
