@@ -400,6 +400,7 @@ export class Bucket<Value> {
 
   /** Queues a `get` or a `touch`. */
   async #callInTurn(key: Key, fields: Fields, deadline: Deadline): Promise<Reply> {
+    if (deadline.signal?.aborted) throw deadline.signal.reason
     let reply!: Reply
     const send = async (): Promise<undefined> => {
       reply = await this.#caller.call(fields, fields.op !== 'get', deadline)
