@@ -387,7 +387,8 @@ export class Bucket<Value> {
 
   /** Reads after the client's earlier writes of the key. */
   async #readInTurn(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {
-    checkFields({ bucket: this.#name, key })
+    // `idOf` needs text or bytes. The request checks the rest.
+    if (typeof key !== 'string' || typeof this.#name !== 'string') checkFields({ bucket: this.#name, key })
     const queue = this.#queueOf(key)
     if (!queue.isIdle) return await this.#callInTurn(key, { op: 'get', bucket: this.#name, key, r }, deadline)
     const read = queue.track(this.#read(key, r, deadline))

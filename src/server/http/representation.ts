@@ -20,8 +20,8 @@ import { asHeader, asText, httpDate } from './request.js'
 import {
   BASE64URL,
   BYTES,
-  FLAG,
   closedObject,
+  FLAG,
   type Json,
   listOf,
   NamedSchema,
