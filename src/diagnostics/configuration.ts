@@ -53,7 +53,7 @@ export const builds: Check = ({ members }) => {
       urgency: 'later',
       members: [...byBuild.values()].flat(),
       problem: `Members run different builds: ${shown.join('; ')}`,
-      remedy: 'Finish the upgrade, one member after the other: docs/operations.md#upgrading',
+      remedy: 'Finish the upgrade, one member after the other: docs/upgrading.md',
     },
   ]
 }
@@ -139,6 +139,6 @@ export const refusedNodes: Check = ({ members }) => {
     urgency: 'soon',
     members: [member],
     problem: `${member} refuses a node: ${reason}`,
-    remedy: 'Give that node the build or the --join of its own cluster: docs/operations.md#upgrading',
+    remedy: 'Give that node the build or the --join of its own cluster: docs/upgrading.md',
   }))
 }

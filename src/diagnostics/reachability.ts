@@ -165,7 +165,7 @@ function entryNodeTooOld({ asked, members }: Survey): Finding {
     urgency: 'soon',
     members: [asked],
     problem: `${asked} runs an older build: how disks, clocks and memory are is not known of any member`,
-    remedy: `Upgrade it (docs/operations.md#upgrading)${instead}`,
+    remedy: `Upgrade it (docs/upgrading.md)${instead}`,
   }
 }
 
@@ -200,7 +200,7 @@ function missingReports({ members }: Survey): readonly Finding[] {
       urgency: 'later',
       members: older,
       problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: how disk, clock and memory are is not known`,
-      remedy: 'Upgrade, one member after the other: docs/operations.md#upgrading',
+      remedy: 'Upgrade, one member after the other: docs/upgrading.md',
     })
   return findings
 }

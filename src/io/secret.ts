@@ -66,7 +66,7 @@ export function readSecret(path: string): Secret {
   return { path, keys, warnings }
 }
 
-/** A lone CR ends a line, but to version 0.1.0 it was part of a key. A converted file that needs this begins with an empty line. */
+/** A lone CR ends a line, but to the first release it was part of a key. A converted file that needs this begins with an empty line. */
 function linesOf(text: string): string[] {
   const isConverted = /^\r?\n/.test(text) && text.includes('\ufffd')
   return text.split(isConverted ? '\n' : /[\r\n]+/)
@@ -86,7 +86,7 @@ function textOf(path: string): string {
     if (!(error instanceof TextFileError)) throw error
     if (isWideText(bytes)) throw new SecretError(`the secret file ${path} ${error.message}`)
   }
-  // Version 0.1.0 read any bytes as UTF-8, with U+FFFD for what is none. An editor would convert them to another key.
+  // The first release read any bytes as UTF-8, with U+FFFD for what is none. An editor would convert them to another key.
   throw new SecretError(
     `the secret file ${path} is not in UTF-8, but random bytes or in a code page. An editor would change its key. To keep the key, convert it and name the new file with --secret-file: ${conversionOf(path, bytes)}`,
   )

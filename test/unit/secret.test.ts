@@ -178,7 +178,7 @@ test('random bytes that begin like UTF-16 are not read as that, and text in any 
     t.deepEqual(readSecret(secretFile(Buffer.from(`\ufeff${key}`, 'utf16le'))).keys, [key])
 })
 
-onPosix('the command that is named for random bytes keeps the key that version 0.1.0 read', (t) => {
+onPosix('the command that is named for random bytes keeps the key that the first release read', (t) => {
   const bytes = Buffer.concat([Buffer.of(0xff, 0xfe), randomLooking(1), Buffer.from('\rend')])
   const path = join(root, "Ann's secret")
   writeFileSync(path, bytes, { mode: 0o600 })

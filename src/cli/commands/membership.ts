@@ -236,7 +236,7 @@ async function probe(member: MemberJson): Promise<'running' | 'silent' | 'gone'>
       withinMs: PROBE_MS,
     })
     if (status !== 200) return status === 503 ? 'silent' : 'gone'
-    // Version 0.1.0 does not say who answers.
+    // The first release does not say who answers.
     return (headers['rotunda-member'] ?? member.id) === member.id ? 'running' : 'gone'
   } catch (error) {
     if (!(error instanceof Fault)) throw error
