@@ -46,29 +46,13 @@ test('a whole cluster is well', async (t) => {
   t.is(code, 0)
 })
 
-test('one member is gone, one of an older build; then one has no room, and one a wrong clock', async (t) => {
+test('one member is gone; then one has no room, and one a wrong clock', async (t) => {
   const cluster = await TestCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
-  await n2.stop()
-  const older = as(t, n2, 'unconditioned')
-  older.launch()
-  await older.untilReady()
   await n3.kill()
-  const gone = [/^now {4}n3 has been away for \d+ s$/, /^ {7}Start it again .* rotunda replace n3 NEW/]
-  await says(t, n1, [
-    ...gone,
-    /^later {2}n2 runs an older build: how disk, clock and memory are is not known$/,
-    /^ {7}Upgrade/,
-  ])
-  // An older build still reports the members when it is asked directly.
-  await says(t, older, [
-    /^now {4}n3 has been away /,
-    gone[1]!,
-    /^soon {3}n2 runs an older build/,
-    /^ {7}Upgrade/,
-  ])
+  await says(t, n1, [/^now {4}n3 has been away for \d+ s$/, /^ {7}Start it again .* rotunda replace n3 NEW/])
 
-  await older.stop()
+  await n2.stop()
   const hurried = as(t, n2, 'hurried')
   hurried.launch()
   n3.launch('--free-space-floor', '100000GiB')

@@ -16,6 +16,8 @@ export interface NodeSetup {
   readonly directory: string
   readonly flags: readonly string[]
   readonly env?: Readonly<Record<string, string>>
+  /** The `rotunda` command of another release. Default: this checkout's. */
+  readonly launcher?: string
   /** How many files the process may have open, where that is not what this one may. Not on Windows. */
   readonly openFiles?: number
   /** The CA to trust if the node uses TLS. */
@@ -82,7 +84,7 @@ export class TestNode {
       ...extra,
     ]
     this.#scheme = schemeOf(args)
-    const child = this.#spawn([LAUNCHER, ...args])
+    const child = this.#spawn([this.setup.launcher ?? LAUNCHER, ...args])
     child.stdin.on('error', () => {})
     this.#child = child
     this.#spoken = false

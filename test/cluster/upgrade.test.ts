@@ -1,11 +1,17 @@
-/** Clusters of several builds: rolling upgrades and back, and those that have no version in common with the others. */
+/** Clusters of several builds: upgrades from real releases and back, and future builds with other versions. */
+import { once } from 'node:events'
+import { get } from 'node:http'
 import { join } from 'node:path'
-import test from 'ava'
+import { createInterface } from 'node:readline'
+import { isDeepStrictEqual } from 'node:util'
+import test, { type ExecutionContext } from 'ava'
 import { SPEAKS } from '../../src/wire/versions.js'
+import { buildRelease, launcherOf } from '../releases/build.js'
+import { FIRST, isInHistory, notRun, PREVIOUS, type Release } from '../releases/table.js'
 import { BUILD_VARIABLE } from './builds.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
-import { rotunda } from './run.js'
+import { LAUNCHER, rotunda } from './run.js'
 import { TestNode } from './test-node.js'
 import { until } from './until.js'
 
@@ -18,10 +24,31 @@ interface Cluster {
 const WIRE = SPEAKS.wire.max
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
+/** A release, or the name of a patched build in builds.ts. */
+type Build = Release | string
+
+test.before('build the releases', async (t) => {
+  t.timeout(30 * 60_000)
+  for (const release of [PREVIOUS, FIRST].filter(isInHistory)) await buildRelease(release)
+})
+
+/** Declares a test that runs a release. Where the history lacks that, it is skipped and its title says why. */
+function testWith(release: Release, title: string, run: (t: ExecutionContext) => Promise<void>): void {
+  const canRun = isInHistory(release)
+  const declare = canRun ? test.serial : test.serial.skip
+  declare(`with ${release.ref}: ${title}${canRun ? '' : ` (${notRun(release)})`}`, run)
+}
+
 /** The same node with another build's code; none: this one's. */
-function as(node: TestNode, build?: string): TestNode {
-  const env = build === undefined ? {} : { NODE_OPTIONS: `--import=${PLANTER}`, [BUILD_VARIABLE]: build }
-  return new TestNode({ ...node.setup, env })
+function as(node: TestNode, build?: Build): TestNode {
+  const env =
+    typeof build === 'string' ? { NODE_OPTIONS: `--import=${PLANTER}`, [BUILD_VARIABLE]: build } : {}
+  const launcher = typeof build === 'object' ? launcherOf(build) : LAUNCHER
+  return new TestNode({ ...node.setup, env, launcher })
+}
+
+async function doctor({ url }: TestNode): Promise<string> {
+  return (await rotunda(['doctor', '--url', url])).stdout.toString()
 }
 
 /** The nodes of a cluster, each with a build that can be exchanged. */
@@ -31,9 +58,12 @@ class MixedCluster {
   busy = -1
   /** Requests under way by node. */
   readonly asked = new Map<number, number>()
+  readonly #replaced: TestNode[] = []
 
-  constructor(cluster: TestCluster, build?: string) {
+  /** The nodes are killed when the test ends. */
+  constructor(t: ExecutionContext, cluster: TestCluster, build?: Build) {
     this.nodes = cluster.nodes.map((node) => as(node, build))
+    t.teardown(() => this.#end(t))
   }
 
   async start(): Promise<void> {
@@ -42,10 +72,11 @@ class MixedCluster {
   }
 
   /** Stops a node and starts it with another build; waits until all is well again. */
-  async exchange(index: number, build?: string): Promise<void> {
+  async exchange(index: number, build?: Build): Promise<void> {
     this.busy = index
     await this.untilUnasked(index)
     await this.nodes[index]!.stop()
+    this.#replaced.push(this.nodes[index]!)
     this.nodes[index] = as(this.nodes[index]!, build)
     this.nodes[index]!.launch()
     await this.untilWhole()
@@ -76,14 +107,24 @@ class MixedCluster {
       })
   }
 
-  async end(): Promise<void> {
+  /** Log lines, also of replaced builds, about a message that a node could not read or about a bug. */
+  get faults(): string[] {
+    const lines = [...this.#replaced, ...this.nodes].flatMap((node) => node.lines)
+    return lines.filter((line) => /bad-frame|"bug"/.test(line))
+  }
+
+  async #end(t: ExecutionContext): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()))
+    if (t.passed) return
+    for (const { setup, lines } of this.nodes) t.log(`${setup.name}:\n${lines.slice(-20).join('\n')}`)
   }
 }
 
 /** Writes and reads through the nodes that are not being exchanged, until told to stop; what failed. */
 function load(mixed: MixedCluster) {
   const failures: string[] = []
+  /** A sample of the keys that are written once, with their values. */
+  const written = new Map<string, string>()
   let going = true
   let done = 0
   const ask = async (
@@ -111,6 +152,7 @@ function load(mixed: MixedCluster) {
     for (let count = 0; going; count++) {
       const key = `${number}-${count}`
       await ask('PUT', 204, key, count)
+      if (count % 10 === 0) written.set(key, `value ${count} of ${key}`)
       await ask('GET', 200, key, count + 1)
     }
   }
@@ -132,44 +174,115 @@ function load(mixed: MixedCluster) {
       await Promise.all(clients)
       return failures
     },
+    /** The sampled keys that this node does not return as they were written. */
+    async missingAt({ url }: TestNode): Promise<readonly string[]> {
+      const missing: string[] = []
+      for (const [key, value] of written)
+        if ((await http('GET', kv(url, 'upgrade', key, '?r=all'))).body.toString() !== value)
+          missing.push(key)
+      return missing
+    },
   }
 }
 
-test.serial(
-  'a rolling upgrade under load, and back: no request fails, and the wire version follows',
-  async (t) => {
-    const prepared = await TestCluster.prepare(t)
-    const mixed = new MixedCluster(prepared, 'old')
-    t.teardown(() => mixed.end())
+/** The keys of a bucket, kept up to date by a watch at this very node. */
+async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: string): Promise<Set<string>> {
+  const request = get(`${url}/v1/kv/${bucket}`, { headers: { Accept: 'text/event-stream' } })
+  t.teardown(() => void request.destroy())
+  const [response] = await once(request, 'response')
+  t.is(response.statusCode, 200)
+  const keys = new Set<string>()
+  createInterface({ input: response })
+    // The stream is aborted when the test ends.
+    .on('error', () => {})
+    .on('line', (line) => {
+      if (!line.startsWith('data: ')) return
+      const { type, key, found } = JSON.parse(line.slice('data: '.length))
+      if (type === 'change') keys[found ? 'add' : 'delete'](key)
+    })
+  return keys
+}
+
+for (const release of [PREVIOUS, FIRST])
+  testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {
+    const mixed = new MixedCluster(t, await TestCluster.prepare(t), release)
     await mixed.start()
-    await mixed.untilInUse(1, 1)
     const running = load(mixed)
+    t.teardown(async () => void (await running.stop()))
+    const goesOn = async () => {
+      const before = running.done
+      await until('requests go on', () => running.done > before + 100)
+    }
+    await goesOn()
     for (const index of [0, 1, 2]) {
-      await mixed.untilInUse(1, 1)
+      await mixed.untilInUse(release.wire, release.storage)
       await mixed.exchange(index)
     }
     await mixed.untilInUse(WIRE, 1)
-    const between = running.done
-    await until(`requests go on with wire version ${WIRE}`, () => running.done > between + 100)
+    await goesOn()
     for (const index of [0, 1, 2]) {
-      await mixed.exchange(index, 'old')
-      await mixed.untilInUse(1, 1)
+      await mixed.exchange(index, release)
+      await mixed.untilInUse(release.wire, release.storage)
     }
+    await goesOn()
+    // A second attempt finds the records of the first, and starts that they do not list.
+    await mixed.exchange(0)
     t.deepEqual(await running.stop(), [])
-    t.true(running.done > 300)
-    for (const node of mixed.nodes)
-      t.deepEqual(
-        node.lines.filter((line) => /bad-frame|"bug"/.test(line)),
-        [],
+    t.deepEqual(await running.missingAt(mixed.nodes[1]!), [])
+    t.deepEqual(mixed.faults, [])
+  })
+
+testWith(
+  PREVIOUS,
+  'watches at either release see writes, expiry and deletes through the other',
+  async (t) => {
+    // With one copy per key, each watch depends on what the other release tells it.
+    const mixed = new MixedCluster(
+      t,
+      await TestCluster.prepare(t, { nodes: 2, flags: ['--n', '1'] }),
+      PREVIOUS,
+    )
+    await mixed.start()
+    await mixed.exchange(1)
+    await mixed.untilInUse(PREVIOUS.wire, PREVIOUS.storage)
+    const views = await Promise.all(mixed.nodes.map((node) => watchedKeys(t, node, 'b')))
+    const untilSeen = (keys: readonly string[]) =>
+      until(`both watches show [${keys}]`, () =>
+        views.every((view) => isDeepStrictEqual(view, new Set(keys))),
       )
+    const keys = Array.from({ length: 16 }, (_, number) => `k${number}`)
+    const through = (number: number) => mixed.nodes[number % 2]!.url
+    const [expiring, deleted] = [keys.slice(0, 8), keys.slice(8)]
+    for (const [number, key] of keys.entries())
+      t.is((await http('PUT', kv(through(number), 'b', key), { body: 'v' })).status, 204)
+    await untilSeen(keys)
+    for (const [number, key] of expiring.entries())
+      t.is(
+        (await http('PUT', kv(through(number), 'b', key, '?replace=true&ttl=1'), { body: 'w' })).status,
+        204,
+      )
+    await untilSeen(deleted)
+    for (const [number, key] of deleted.entries())
+      t.is((await http('DELETE', kv(through(number), 'b', key))).status, 204)
+    await untilSeen([])
+    t.deepEqual(mixed.faults, [])
   },
 )
 
-test.serial('a put that replaces, passed on to owners of a build that does not know of it', async (t) => {
+testWith(FIRST, 'the doctor names a member that cannot report its health', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, FIRST)
+  await mixed.start()
+  await mixed.untilInUse(FIRST.wire, FIRST.storage)
+  const [n1, n2] = mixed.nodes as [TestNode, TestNode]
+  t.regex(await doctor(n1), /^later +n2 runs an older build: .*\n +Upgrade.*docs\/upgrading\.md/m)
+  t.regex(await doctor(n2), /^soon +n2 runs an older build.*\n +Upgrade.*ask another one/m)
+})
+
+testWith(FIRST, 'a put that replaces is passed on to owners that do not know of it', async (t) => {
   // Of each key there is one copy: for two keys of three the present build passes it on.
   const prepared = await TestCluster.prepare(t, { flags: ['--n', '1', '--engine', 'memory'] })
-  const mixed = new MixedCluster(prepared, 'old')
-  t.teardown(() => mixed.end())
+  const mixed = new MixedCluster(t, prepared, FIRST)
   await mixed.start()
   await mixed.exchange(2)
   const { url } = mixed.nodes[2]!
@@ -179,7 +292,7 @@ test.serial('a put that replaces, passed on to owners of a build that does not k
     t.like(await http('GET', kv(url, 'b', key)), { status: 200, body: Buffer.from('two') })
   }
   t.true((await mixed.nodes[2]!.metric('requests_forwarded_total')) > 12)
-  for (const node of mixed.nodes) t.false(node.lines.some((line) => /bad-frame|"bug"/.test(line)))
+  t.deepEqual(mixed.faults, [])
 })
 
 test.serial(
@@ -228,8 +341,7 @@ test.serial(
   'a storage version is used when every member has recorded it, and from then on needs its builds',
   async (t) => {
     const prepared = await TestCluster.prepare(t)
-    const mixed = new MixedCluster(prepared)
-    t.teardown(() => mixed.end())
+    const mixed = new MixedCluster(t, prepared)
     await mixed.start()
     await mixed.exchange(0, 'next')
     await mixed.exchange(1, 'next')
@@ -273,16 +385,16 @@ test.serial(
   },
 )
 
-test.serial(
+testWith(
+  FIRST,
   'a backup while one member cannot be asked by name: at its own address, and not where that is another one’s',
   async (t) => {
     // With one copy per key, a skipped member shows as missing keys.
     const prepared = await TestCluster.prepare(t, { flags: ['--n', '1'] })
-    const mixed = new MixedCluster(prepared)
-    mixed.nodes[2] = as(mixed.nodes[2]!, 'unnamed')
-    t.teardown(() => mixed.end())
+    const mixed = new MixedCluster(t, prepared)
+    mixed.nodes[2] = as(mixed.nodes[2]!, FIRST)
     await mixed.start()
-    await mixed.untilInUse(2, 1)
+    await mixed.untilInUse(FIRST.wire, FIRST.storage)
     const [n1, n2, n3] = mixed.nodes as [TestNode, TestNode, TestNode]
     for (let index = 0; index < 50; index++)
       t.is((await http('PUT', kv(n1.url, 'b', `k${index}`), { body: 'v' })).status, 204)
