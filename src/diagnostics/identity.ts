@@ -37,6 +37,6 @@ export const clones: Check = (survey) =>
       urgency: 'soon',
       members: [name],
       problem: refusal.reason,
-      remedy: `${name} itself is unharmed. See that the copy has ended, and make staging clusters from backups: docs/backup.md#a-staging-cluster`,
+      remedy: `See that the second process has ended. If it was the original ${name}, frozen or cut off, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
     }
   })

@@ -49,6 +49,8 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
     case 'removed':
       throw new Fault(namingDirectory(end.message, config.dataDirectory))
     case 'clone':
+      // The primary process marks the directory for all of them.
+      if (config.core !== undefined) throw new Fault(end.message)
       throw new Fault(markAsClone(config.dataDirectory, end.message))
     case 'fault':
     case 'stuck':

@@ -186,7 +186,10 @@ export class IdentityService implements Service {
       case 'unlink':
         return network.drop(effect.peer, 'it knows a later start of this node')
       case 'is-clone':
-        return fatal({ kind: 'clone', message: cloneMessage(hostName(membership.own.name)) })
+        return fatal({
+          kind: 'clone',
+          message: cloneMessage(hostName(membership.own.name), effect.wasEstablished),
+        })
       case 'is-outdated':
         return this.#outdated(effect.boot)
       default:
@@ -197,8 +200,12 @@ export class IdentityService implements Service {
   #report({ nodeId: id, name, peerAddress, build }: Hello, why: 'clone' | 'split', reason: string): void {
     const { clock, log } = this.#deps
     const nowMs = clock.monotonicMs()
-    const before = this.#conflicts.get(id)
-    const isNew = before?.why !== why || before.untilMs <= nowMs
+    const known = this.conflicts
+    // A cluster of many processes would flood the log otherwise.
+    const isNew =
+      why === 'split'
+        ? !this.isSplit
+        : known.length < limits.refusedNodes && known.every((one) => one.id !== id)
     const untilMs = nowMs + (why === 'split' ? SPLIT_MS : limits.refusedNodeMs)
     this.#conflicts.delete(id)
     this.#conflicts.set(id, { id, name, peerAddress, build, why, reason, untilMs })
@@ -262,7 +269,9 @@ export class IdentityService implements Service {
   }
 }
 
-function cloneMessage(name: string): string {
+function cloneMessage(name: string, wasEstablished: boolean): string {
+  if (wasEstablished)
+    return `Another process runs as ${name}, and the members have admitted it in the place of this one. Keep this data directory, which may hold writes that the cluster lacks: "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them.`
   return `Another process runs as ${name}, so this data directory is a copy and serves nothing: for a staging cluster, run "rotunda backup --data DIR OUT", and "rotunda restore OUT" into new nodes with empty directories and a secret of their own.`
 }
 

@@ -130,6 +130,7 @@ export class Joiner {
 
   dialReached(address: string, peer: string): void {
     this.#untried.delete(address)
+    this.#seen.listed(peer)
     this.#bootstrap.reached(address, peer)
     // A worker's list starts with its own member, which has chosen already.
     const { request, addresses } = this.#deps
@@ -190,11 +191,11 @@ export class Joiner {
 
   /** The members that may be asked now. None while it is unclear which cluster is meant. */
   #sponsors(nowMs: number): readonly string[] {
-    if (this.#clusterId !== undefined)
-      return this.#up.filter((peer) => this.#seen.clusterOf(peer) === this.#clusterId)
-    if (this.#up.length === 0 || this.#conflict !== undefined) return []
+    if (this.#up.length === 0) return []
     this.#firstMemberMs ??= nowMs
-    return this.#untried.size > 0 && nowMs - this.#firstMemberMs < this.#deps.hearMs ? [] : this.#up
+    const mayHearMore = this.#untried.size > 0 && nowMs - this.#firstMemberMs < this.#deps.hearMs
+    const clusterId = this.#clusterId ?? (mayHearMore ? undefined : this.#seen.meant)
+    return clusterId === undefined ? [] : this.#up.filter((peer) => this.#seen.clusterOf(peer) === clusterId)
   }
 
   /** A load balancer may have connected this node to another new one, although a member is behind it too. */

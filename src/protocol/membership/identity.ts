@@ -60,7 +60,7 @@ export type IdentityEffect =
   | { readonly kind: 'refute'; readonly boot: number }
   | { readonly kind: 'unlink'; readonly peer: string }
   /** Another process of this member runs, and this one must end. */
-  | { readonly kind: 'is-clone' }
+  | { readonly kind: 'is-clone'; readonly wasEstablished: boolean }
   /** Members know a later start, whose process does not run: this directory is an old copy. */
   | { readonly kind: 'is-outdated'; readonly boot: number }
 
@@ -87,7 +87,8 @@ export class IdentityGuard {
   readonly #earlier: readonly Start[]
   readonly #hearMs: number
   readonly #startedMs: number
-  readonly #hasMoved: boolean
+  /** The address of this directory's last start, if this one has another. */
+  readonly #movedFrom: string | undefined
   readonly #objections = new Map<string, Objection>()
   /** By `startName`, the oldest first. */
   readonly #callers = new Map<string, Caller>()
@@ -119,7 +120,7 @@ export class IdentityGuard {
     this.#startedMs = nowMs
     const { state, self, own } = membership
     const before = factsOf(state, self) ?? own
-    this.#hasMoved = before.peerAddress !== own.peerAddress
+    this.#movedFrom = before.peerAddress === own.peerAddress ? undefined : before.peerAddress
     this.#displace(before.session)
   }
 
@@ -156,24 +157,35 @@ export class IdentityGuard {
     this.#establish(nowMs)
     if (removed(state).includes(id)) return this.#admitsRemoved(hello, isDialled, nowMs, out)
     if (this.#refusesClone(hello, facts, nowMs, out)) return false
-    if (view?.claim === 'removed') return isDialled && this.#acceptsRemoval(hello, nowMs)
+    if (view?.claim === 'removed') return isDialled && this.#acceptsRemoval(hello, nowMs, out)
     const { boot, session } = hello
     if (facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session })) {
       if (hello.isEstablished && view?.isApart) out.push({ kind: 'split', hello, cause: 'copy' })
       return false
     }
     if (view !== undefined && (view.claim !== 'none' || this.#isForeign(view))) {
-      // A very old copy knows none of the present members, and can only be dialled.
-      if (isDialled || facts === undefined)
-        this.#object(hello, view.claim === 'none' ? 'later' : view.claim, view.boot, nowMs)
-      else if (hello.isEstablished && this.#isEstablished) out.push({ kind: 'split', hello, cause: 'copy' })
+      const claim = view.claim === 'none' ? 'later' : view.claim
+      if (isDialled || this.#heedsCallers(nowMs)) this.#object(hello, claim, view.boot, nowMs, out)
+      else if (hello.isEstablished && (this.#isEstablished || !this.#hadCompany()))
+        out.push(splitBy(hello, claim))
       return false
     }
     if (isDialled) this.#objections.delete(id)
     if (view !== undefined && !this.#isEstablished) this.#displace(view.session)
-    // While copies call, an unknown node may have joined their cluster. A real new member is heard of by gossip.
-    if (facts === undefined) return nowMs - this.#cloneRefusedMs > OBJECTION_MS
+    // An unknown node may have joined the other cluster, if it does not know this one either, or while copies call.
+    // A real new member is heard of by gossip.
+    if (facts === undefined) return view?.boot !== 0 && nowMs - this.#cloneRefusedMs > OBJECTION_MS
     return isDialled || !this.#awaitsKnownAddress(hello, facts, nowMs)
+  }
+
+  /** A copy from before the first join knows no address to dial. Nor does a node that has lost its membership. */
+  #heedsCallers(nowMs: number): boolean {
+    return !this.#hadCompany() && (!this.#membership.confirmed || nowMs - this.#startedMs < OBJECTION_MS)
+  }
+
+  #hadCompany(): boolean {
+    const { state, self } = this.#membership
+    return state.facts.some(({ id }) => hostOf(state, id) !== hostOf(state, self))
   }
 
   /** True for a start of this member that did not happen in this directory. */
@@ -194,8 +206,9 @@ export class IdentityGuard {
   }
 
   /** True if this node links with a member that has removed it, and so learns of it and ends. */
-  #acceptsRemoval(hello: Hello, nowMs: number): boolean {
-    this.#object(hello, 'removed', 0, nowMs)
+  #acceptsRemoval(hello: Hello, nowMs: number, out: IdentityEffect[]): boolean {
+    this.#object(hello, 'removed', 0, nowMs, out)
+    this.#establish(nowMs)
     if (this.#apart.has(hello.nodeId) || nowMs - this.#mutualRemovalMs < OBJECTION_MS) return false
     if (this.#isEstablished && this.#hasMajority()) return false
     // The members that this node has removed are asked first: the removals may be mutual.
@@ -243,7 +256,8 @@ export class IdentityGuard {
     return caller
   }
 
-  #object(hello: Hello, claim: Objection['claim'], boot: number, nowMs: number): void {
+  #object(hello: Hello, claim: Objection['claim'], boot: number, nowMs: number, out: IdentityEffect[]): void {
+    if (this.#apart.has(hello.nodeId)) out.push(splitBy(hello, claim))
     const { firstMs = nowMs } = this.#objections.get(hello.nodeId) ?? {}
     this.#objections.set(hello.nodeId, { claim, hello, boot, firstMs, lastMs: nowMs })
   }
@@ -270,13 +284,16 @@ export class IdentityGuard {
   overtaken(from: string, rival: MemberFacts, nowMs: number, out: IdentityEffect[]): void {
     if (this.#refuting !== undefined) return
     const hello = this.#links.helloOf(from)
-    if (this.#displaced.has(rival.session) || this.#refuted.has(rival.session)) out.push({ kind: 'is-clone' })
+    // Two processes that refute each other would never end.
+    const isOriginal = this.#displaced.has(rival.session) || rival.peerAddress === this.#movedFrom
+    if ((isOriginal && this.#isEstablished) || this.#refuted.has(rival.session))
+      out.push({ kind: 'is-clone', wasEstablished: true })
     else if (!this.#isEstablished) out.push({ kind: 'is-outdated', boot: rival.boot })
     else if (this.#hasMajority()) {
       this.#refuting = rival.session
       out.push({ kind: 'refute', boot: rival.boot + 1 })
     } else if (hello !== undefined) {
-      this.#object(hello, 'later', rival.boot, nowMs)
+      this.#object(hello, 'later', rival.boot, nowMs, out)
       out.push({ kind: 'unlink', peer: from })
     }
   }
@@ -291,11 +308,15 @@ export class IdentityGuard {
     this.#establish(nowMs)
     for (const [id, { claim, hello, firstMs, lastMs }] of this.#objections) {
       if (nowMs - lastMs > OBJECTION_MS) this.#objections.delete(id)
-      else if (claim !== 'linked' && this.#isEstablished) {
-        // After a freeze the links look alive for a moment, so the majority must have been heard since.
-        if (this.#hasMajority(firstMs)) this.#apart.add(id)
-        if (this.#apart.has(id))
-          out.push({ kind: 'split', hello, cause: claim === 'removed' ? 'removal' : 'copy' })
+      // After a freeze the links look alive for a moment, so the majority must have been heard since.
+      else if (
+        claim !== 'linked' &&
+        this.#isEstablished &&
+        !this.#apart.has(id) &&
+        this.#hasMajority(firstMs)
+      ) {
+        this.#apart.add(id)
+        out.push(splitBy(hello, claim))
       }
     }
     this.#giveWay(nowMs, out)
@@ -310,7 +331,8 @@ export class IdentityGuard {
     if (this.#isEstablished) {
       if (this.#hasMajority() || !this.#isMajority(against.map(({ hello }) => hello.nodeId))) return
     } else if (nowMs - first.firstMs < this.#hearMs && !this.#hasTriedAll()) return
-    if (against.some(({ claim }) => claim === 'running')) out.push({ kind: 'is-clone' })
+    if (against.some(({ claim }) => claim === 'running'))
+      out.push({ kind: 'is-clone', wasEstablished: this.#isEstablished })
     else if (!all.some(({ claim }) => claim === 'linked')) out.push({ kind: 'is-outdated', boot: first.boot })
   }
 
@@ -325,7 +347,7 @@ export class IdentityGuard {
     const hearsOriginal = ({ claim, hello }: Objection) =>
       (claim === 'linked' || claim === 'running') &&
       factsOf(this.#membership.state, hello.nodeId)?.session === hello.session
-    this.#isEstablished = !(this.#hasMoved && objections.some(hearsOriginal))
+    this.#isEstablished = this.#movedFrom === undefined || !objections.some(hearsOriginal)
   }
 
   /** Builds that send no view admit any process, so they do not count. Nor does a founder that never had company. */
@@ -335,9 +357,7 @@ export class IdentityGuard {
       const claim = links.helloOf(id)?.view?.claim
       return claim === 'none' && links.isUp(id) && (links.heardMs(id) ?? heardAfterMs) > heardAfterMs
     })
-    const { state, self } = this.#membership
-    const hadCompany = state.facts.some(({ id }) => hostOf(state, id) !== hostOf(state, self))
-    return hadCompany && this.#isMajority(admitting)
+    return this.#hadCompany() && this.#isMajority(admitting)
   }
 
   /** True if these processes and this member are a majority of the members. */
@@ -353,6 +373,10 @@ export class IdentityGuard {
       this.#links.helloOf(id) !== undefined || this.#unreachable.has(id) || this.#objections.has(id)
     return presentMembers(state).every((facts) => facts.id === self || isAwaited(facts) || isTried(facts.id))
   }
+}
+
+function splitBy(hello: Hello, claim: Objection['claim']): IdentityEffect {
+  return { kind: 'split', hello, cause: claim === 'removed' ? 'removal' : 'copy' }
 }
 
 const NO_SESSION = '0'.repeat(16)

@@ -15,6 +15,8 @@ const NAMED = 3
 interface Sighting {
   readonly hello: Hello
   isLinked: boolean
+  /** An address that this node dialled leads to it. Others have only called. */
+  isListed: boolean
   forgetAtMs?: number
 }
 
@@ -25,7 +27,24 @@ export class SeenClusters {
   met(hello: Hello): void {
     this.#sightings.delete(hello.peerAddress)
     if (hello.clusterId !== '' && this.#sightings.size < limits.members)
-      this.#sightings.set(hello.peerAddress, { hello, isLinked: true })
+      this.#sightings.set(hello.peerAddress, { hello, isLinked: true, isListed: false })
+  }
+
+  listed(peer: string): void {
+    for (const sighting of this.#sightings.values())
+      if (sighting.hello.nodeId === peer) sighting.isListed = true
+  }
+
+  /** The members that tell which cluster is meant: those of the list, or else all. */
+  get #deciding(): readonly Hello[] {
+    const all = [...this.#sightings.values()]
+    const listed = all.filter(({ isListed }) => isListed)
+    return (listed.length > 0 ? listed : all).map(({ hello }) => hello)
+  }
+
+  /** The cluster to join. Undefined if there is none, or more than one. */
+  get meant(): string | undefined {
+    return this.conflict === undefined ? this.#deciding[0]?.clusterId : undefined
   }
 
   lost(peer: string): void {
@@ -47,7 +66,7 @@ export class SeenClusters {
 
   /** Names the clusters if there are several, as a sentence without a full stop. */
   get conflict(): string | undefined {
-    const all = [...this.#sightings.values()].map(({ hello }) => hello)
+    const all = this.#deciding
     // The sides of a split have one id, and tell their members instead.
     const sides = groupedBy(all, ({ summary }) => summary && `the side of ${summary.members}`)
     const clusters = groupedBy(all, ({ clusterId }) => `cluster ${clusterId}`)

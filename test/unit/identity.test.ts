@@ -1,0 +1,183 @@
+/** The rules that tell a member from its clone, case by case. */
+import test from 'ava'
+import type { Hello, PeerView } from '../../src/hello.js'
+import { type IdentityEffect, IdentityGuard } from '../../src/protocol/membership/identity.js'
+import { Membership } from '../../src/protocol/membership/membership.js'
+import { SeenClusters } from '../../src/protocol/membership/seen-clusters.js'
+import type { ClusterState, MemberFacts, Start } from '../../src/protocol/membership/state.js'
+
+const HEAR_MS = 2_000
+const CLUSTER = 'c'.repeat(32)
+const idOf = (member: number) => String(member).repeat(32)
+const sessionOf = (member: number, boot: number) => `${member}${boot}`.padEnd(16, '0')
+
+function factsOf(member: number, boot = 1): MemberFacts {
+  const name = `n${member}`
+  const where = { address: `${name}:1`, peerAddress: `${name}:2` }
+  const session = sessionOf(member, boot)
+  return {
+    id: idOf(member),
+    name,
+    ...where,
+    boot,
+    revision: 0,
+    incarnation: session,
+    session,
+    incomplete: false,
+  }
+}
+
+function helloOf(member: number, more: Partial<Hello> = {}, view: Partial<PeerView> = {}): Hello {
+  const { id: nodeId, name, peerAddress, boot, session, incarnation } = factsOf(member, more.boot)
+  return {
+    ...{ nodeId, clusterId: CLUSTER, name, peerAddress, boot, session, incarnation, isEstablished: true },
+    ...{ wireMin: 1, wireMax: 11, storageMin: 1, storageMax: 1, build: '' },
+    view: { boot: 1, session: sessionOf(1, 1), claim: 'none', isApart: false, ...view },
+    ...more,
+  }
+}
+
+/** n1 of three members, just restarted. */
+function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = []) {
+  const join = (member: number) =>
+    ({
+      stamp: member,
+      author: idOf(1),
+      kind: 'join',
+      member: idOf(member),
+      weight: 1,
+      zone: '',
+      atMs: 0,
+    }) as const
+  const state: ClusterState = {
+    birth: { clusterId: CLUSTER, n: 3, partitions: 8, bornMs: 0 },
+    changes: [1, 2, 3].map(join),
+    facts: [1, 2, 3].map((member) => factsOf(member)),
+    buckets: [],
+  }
+  const linked = new Map<string, Hello>()
+  const world = { nowMs: 0, answered: 0, out: [] as IdentityEffect[] }
+  const links = {
+    get ids() {
+      return [...linked.keys()]
+    },
+    helloOf: (id: string) => linked.get(id),
+    isUp: (id: string) => linked.has(id),
+    heardMs: () => world.nowMs,
+    challengeAnswered: () => world.answered,
+  }
+  const guard = new IdentityGuard(
+    new Membership(state, { ...factsOf(1, 2), ...own }),
+    links,
+    earlier,
+    HEAR_MS,
+    0,
+  )
+  return {
+    guard,
+    world,
+    linked,
+    link: (hello: Hello) => linked.set(hello.nodeId, hello),
+    admits: (hello: Hello, isDialled: boolean) => guard.admits(hello, isDialled, world.nowMs, world.out),
+    /** The kinds of all effects since the last call. */
+    after(ms: number) {
+      world.nowMs += ms
+      guard.tick(world.nowMs, world.out)
+      return world.out.splice(0).map(({ kind }) => kind)
+    },
+  }
+}
+
+const LATER = { boot: 9, session: 'f'.repeat(16) }
+
+test('a second process is called a clone only when the first has answered since', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(2))
+  const second = helloOf(2, { boot: 2 })
+  t.false(n1.admits(second, false))
+  t.is(n1.guard.viewOf(idOf(2), second).claim, 'linked')
+  n1.world.answered = 1
+  t.false(n1.admits(second, false))
+  t.is(n1.guard.viewOf(idOf(2), second).claim, 'running')
+  t.deepEqual(n1.after(0), ['challenge', 'clone-refused'])
+  n1.linked.clear()
+  t.false(n1.admits(second, false), 'it stays refused while the original restarts')
+  t.true(n1.admits(helloOf(2, { boot: 2, session: 'a'.repeat(16) }), false))
+})
+
+test('a restarted member is admitted once its half-open link is gone, at a new address after the old has failed', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(2))
+  const moved = helloOf(2, { boot: 2, peerAddress: 'new:2' })
+  t.false(n1.admits(moved, false))
+  n1.linked.clear()
+  t.false(n1.admits(moved, false))
+  n1.guard.unreachable(idOf(2))
+  t.true(n1.admits(moved, false))
+})
+
+test('a node without a majority gives way to a member that it dialled, and never to a caller', (t) => {
+  const n1 = restarted()
+  for (const caller of [2, 4]) t.false(n1.admits(helloOf(caller, {}, LATER), false))
+  t.deepEqual(n1.after(2 * HEAR_MS), [])
+  t.false(n1.admits(helloOf(2, {}, LATER), true))
+  t.deepEqual(n1.after(HEAR_MS), ['is-outdated'])
+})
+
+test('an old copy is noticed although it has been started more often than the member', (t) => {
+  const n1 = restarted({ boot: 7 }, [{ boot: 2, session: 'a'.repeat(16) }])
+  t.false(n1.admits(helloOf(2, {}, { boot: 2, session: sessionOf(1, 2) }), true))
+  t.deepEqual(n1.after(HEAR_MS), ['is-outdated'])
+})
+
+test('an objector that a majority has outlasted is reported once for each call, and never ends this one', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(3))
+  const twin = helloOf(2, { boot: 2 }, { ...LATER, claim: 'running' })
+  t.false(n1.admits(twin, true))
+  t.deepEqual([n1.after(100), n1.after(100)], [['split'], []])
+  n1.linked.clear()
+  n1.admits(twin, true)
+  t.deepEqual(n1.after(HEAR_MS), ['split'])
+})
+
+test('a restart does not end a node whose majority has outlasted its forced removal', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(3))
+  t.false(n1.admits(helloOf(2, {}, { claim: 'removed' }), true))
+  const alone = restarted()
+  alone.guard.unreachable(idOf(3))
+  t.true(alone.admits(helloOf(2, {}, { claim: 'removed' }), true), 'without one it learns of the removal')
+})
+
+test('two nodes that know nothing of each other do not link', (t) => {
+  const n1 = restarted()
+  t.false(n1.admits(helloOf(4, {}, { boot: 0 }), true))
+  t.true(n1.admits(helloOf(4), false), 'a new member knows the others')
+})
+
+test('of two processes with a majority each, the one that moved away from the other ends', (t) => {
+  const effects = (own: Partial<MemberFacts>, rivalAt: string) => {
+    const n1 = restarted(own)
+    n1.link(helloOf(2))
+    n1.after(HEAR_MS)
+    n1.guard.overtaken(idOf(2), { ...factsOf(1), ...LATER, peerAddress: rivalAt }, HEAR_MS, n1.world.out)
+    return n1.after(0)
+  }
+  t.deepEqual(effects({}, 'copy:2'), ['refute'])
+  t.deepEqual(effects({ peerAddress: 'copy:2' }, 'n1:2'), ['is-clone'])
+})
+
+test('a joining node goes by its list, and a restart of a listed node does not decide for it', (t) => {
+  const seen = new SeenClusters()
+  seen.met(helloOf(4, { clusterId: 'd'.repeat(32) }))
+  seen.met(helloOf(2))
+  seen.listed(idOf(2))
+  t.is(seen.meant, CLUSTER, 'the other cluster has only called')
+  seen.listed(idOf(4))
+  seen.lost(idOf(2))
+  seen.tick(0)
+  seen.tick(10_000)
+  t.is(seen.meant, undefined)
+  t.regex(seen.conflict!, /cluster c+ \(n2 at n2:2\) and cluster d+ \(n4 at n4:2\)/)
+})
