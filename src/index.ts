@@ -3,10 +3,10 @@ import { Client } from './client/client.js'
 import type { NodeSettings } from './embedded/settings.js'
 import type { StartedNode } from './embedded/start-node.js'
 
+export { ERRORS, type ErrorCode, type ErrorKind, type ErrorNumbers } from './common/errors.js'
+export { VERSION } from './common/version.js'
 export type { NodeSettings } from './embedded/settings.js'
 export type { StartedNode } from './embedded/start-node.js'
-export { ERRORS, type ErrorCode, type ErrorKind, type ErrorNumbers } from './errors.js'
-export { VERSION } from './version.js'
 
 /** Starts a node in this process. Resolves when it serves. Native code is loaded now, and not by the import. */
 export async function startNode(settings: NodeSettings): Promise<StartedNode> {

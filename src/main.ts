@@ -1,8 +1,8 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
-import { systemErrorText, UsageError } from './cli/errors.js'
-import { nearest } from './cli/nearest.js'
 import { print, printError } from './cli/terminal.js'
+import { systemErrorText, UsageError } from './config/errors.js'
+import { nearest } from './config/nearest.js'
 
 const DONE = 0
 const FAULT = 1
@@ -12,7 +12,7 @@ const LINGER_MS = 500
 async function main(args: readonly string[]): Promise<number> {
   const [first] = args
   if (first === '--version' || first === '-v') {
-    await print(`${(await import('./version.js')).VERSION}\n`)
+    await print(`${(await import('./common/version.js')).VERSION}\n`)
     return DONE
   }
   if (first === 'core') return (await import('./cli/commands/core.js')).core()

@@ -8,7 +8,7 @@ import { LmdbEngine } from '../../src/io/engines/lmdb.js'
 import { LogEngine } from '../../src/io/engines/log.js'
 import { MemoryEngine } from '../../src/io/engines/memory.js'
 import { MysqlEngine } from '../../src/io/engines/mysql.js'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import type { BatchOperation, Engine } from '../../src/ports/engine.js'
 import { MysqlServer } from '../../test/mysql-server.js'
 

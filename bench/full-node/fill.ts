@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { toPromise } from '../../src/io/engines/gate.js'
 import { LogEngine } from '../../src/io/engines/log.js'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { appendOperations, systemKey } from '../../src/node/storage/format.js'
 import type { BatchOperation, Engine } from '../../src/ports/engine.js'

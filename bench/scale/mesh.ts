@@ -3,7 +3,7 @@
  * TCP, a lost packet delays its frame and all later ones on that connection. The network of test/sim would be too slow
  * for half a million connections.
  */
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { Channel, Network, SendResult } from '../../src/ports/network.js'
 import type { Prng } from '../../test/sim/prng.js'
 import type { Timeline } from '../../test/sim/timeline.js'

@@ -35,7 +35,9 @@ export async function inlineWs() {
     format: 'esm',
     platform: 'node',
     define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
-    banner: { js: `${licence}\nimport { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'` },
+    banner: {
+      js: `${licence}\nimport { clearTimeout, setImmediate, setTimeout } from '../common/real-timers.js'`,
+    },
     plugins: [builtinsAtRunTime],
     logLevel: 'warning',
   })

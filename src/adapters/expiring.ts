@@ -4,7 +4,7 @@
  */
 import type { Bucket } from '../client/bucket.js'
 import type { RotundaError } from '../client/errors.js'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 
 /** `until`: milliseconds since 1970; null: never. */
 export interface Expiring<Value> {

@@ -14,7 +14,7 @@
 import type { Bucket, Read } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
 
 export interface KeyvRotundaOptions {

@@ -3,8 +3,9 @@
  * startup fast.
  */
 
-import type { Invocation, SettingKey } from '../config.js'
-import { cleanText, label, path } from '../config-parsers.js'
+import { NODE_SETTINGS, SHARED_NODE_SETTINGS } from '../config/node-settings.js'
+import { cleanText, label, path } from '../config/parsers.js'
+import type { Invocation, SettingKey } from '../config/settings.js'
 
 const BUCKET: Operand = { name: 'BUCKET' }
 const KEY: Operand = { name: 'KEY' }
@@ -266,52 +267,6 @@ export interface Command {
 
 const MEMBER: Operand = { name: 'MEMBER', check: cleanText }
 const DIRECTORY: Operand = { name: 'DIR', check: path }
-/** Node settings that `dev` passes on to all its nodes. */
-export const SHARED_NODE_SETTINGS = [
-  'engine',
-  'mysqlUrl',
-  'mysqlPasswordFile',
-  'mysqlCa',
-  'durability',
-  'n',
-  'partitions',
-  'valueBytes',
-  'peerLinks',
-  'allowHost',
-  'allowOrigin',
-  'keepAlive',
-] as const
-
-/** The settings of a node, standalone or embedded. */
-export const NODE_SETTINGS = [
-  'name',
-  'data',
-  'listen',
-  'peerListen',
-  'join',
-  'newCluster',
-  'replace',
-  'awaitMembers',
-  'advertise',
-  'peerAdvertise',
-  'zone',
-  'weight',
-  'secretFile',
-  'tlsCert',
-  'tlsKey',
-  'tlsClientCa',
-  'tlsClientAuth',
-  'requireAuth',
-  'auditLog',
-  ...SHARED_NODE_SETTINGS,
-  'cacheBytes',
-  'hintBytes',
-  'transferRate',
-  'transfers',
-  'freeSpaceFloor',
-  'cores',
-] as const
-
 const TABLE: readonly Command[] = [
   {
     name: 'dev',

@@ -1,6 +1,7 @@
 /** Generates --help and docs/config.md from the tables of commands and settings. */
-import { environmentVariable, type SettingKey, setting } from '../config.js'
-import { VERSION } from '../version.js'
+
+import { VERSION } from '../common/version.js'
+import { environmentVariable, type SettingKey, setting } from '../config/settings.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { operandText } from './resolve.js'
 import { wrapped } from './terminal.js'
@@ -106,7 +107,7 @@ function settingsTable(keys: readonly SettingKey[], withCommands = false): strin
 
 const PAGE = `# Settings
 
-<!-- Made from the table in src/config.ts by test/unit/config.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
+<!-- Made from the table in src/config/settings.ts by test/unit/config.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
 
 Every setting can be given in three ways. A flag overrides the environment, and the environment overrides the file:
 

@@ -4,19 +4,19 @@
  */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
+import { UsageError } from '../config/errors.js'
+import { type Given, givenValue, keyNamed, parsed, parseSettings, withOrigin } from '../config/given.js'
+import { nearest } from '../config/nearest.js'
 import {
   environmentVariable,
   type Invocation,
   type SettingKey,
-  type Settings,
   setting,
   settingKeys,
-} from '../config.js'
+} from '../config/settings.js'
 import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
 import { COMMANDS, type Command } from './command-table.js'
-import { UsageError } from './errors.js'
 import { type JsonMember, JsonSyntaxError, parseJsonObject } from './json-object.js'
-import { nearest } from './nearest.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
 import { type Clusters, clustersPath, load, SAVED_SETTINGS } from './saved-clusters.js'
 
@@ -44,47 +44,11 @@ export function resolve(command: Command, args: readonly string[], from = proces
   const loadClusters = () => load(clustersPath(from.env), from.readBytes)
   const all = command.settings.includes('cluster') ? withCluster(layers, loadClusters) : layers
   const given = new Map(all.toReversed().flatMap((layer) => [...layer]))
-  return { ...parseSettings(command, given), operands, warnings }
-}
-
-/** Every setting parsed, as given or by default. */
-export function parseSettings(
-  command: Pick<Command, 'settings'>,
-  given: ReadonlyMap<SettingKey, Given>,
-): Pick<Invocation, 'settings' | 'given'> {
-  const values = settingKeys.map((key) => [key, settingValue(command, key, given.get(key))] as const)
-  return { settings: Object.freeze(Object.fromEntries(values)) as Settings, given: new Set(given.keys()) }
+  return { ...parseSettings(command.settings, given), operands, warnings }
 }
 
 function pathOf(file: Given): string {
   return parsed('config', file)[0] as string
-}
-
-function settingValue(
-  command: Pick<Command, 'settings'>,
-  key: SettingKey,
-  given: Given | undefined,
-): unknown {
-  const { parse, fallback, repeats } = setting(key)
-  if (given === undefined || !command.settings.includes(key)) {
-    return fallback === undefined ? (repeats ? [] : undefined) : parse(fallback)
-  }
-  const values = parsed(key, given)
-  return repeats ? values.flat() : values[0]
-}
-
-function parsed(key: SettingKey, { origin, texts }: Given): unknown[] {
-  return withOrigin(origin, () => texts.map(setting(key).parse))
-}
-
-/** Prefixes a usage error with the origin of the value. */
-function withOrigin<T>(origin: string, parse: () => T): T {
-  try {
-    return parse()
-  } catch (error) {
-    if (!(error instanceof UsageError)) throw error
-    throw new UsageError(`${origin} ${error.message}`)
-  }
 }
 
 function readArguments(command: Command, args: readonly string[]) {
@@ -181,35 +145,6 @@ function surplus(name: string, wanted: Command['operands'], operand: string): st
 
 export function operandText(operands: Command['operands']): string {
   return operands.map(({ name, optional }) => (optional ? `[${name}]` : name)).join(' ')
-}
-
-/** The unparsed input for a setting. */
-export interface Given {
-  /** For error messages: "--data", "ROTUNDA_DATA", "data in rotunda.json (line 3, column 5)". */
-  readonly origin: string
-  readonly texts: readonly string[]
-}
-
-/** Finds a setting by its key (`peerListen`) or flag (`peer-listen`). */
-export function keyNamed(place: string, name: string, keys: readonly SettingKey[]): SettingKey {
-  const key = keys.find((each) => each === name || (setting(each).longName ?? setting(each).flag) === name)
-  if (key !== undefined) return key
-  throw new UsageError(
-    `unknown key ${JSON.stringify(name)} in ${place}; the nearest known one is "${nearest(name, keys)}"`,
-  )
-}
-
-/** Converts a JSON value to the text that a flag would have. */
-export function givenValue(where: string, key: SettingKey, value: unknown): readonly string[] {
-  const { repeats, shape } = setting(key)
-  const values = repeats && Array.isArray(value) ? value : [value]
-  return values.map((each: unknown) => {
-    const fits = shape === undefined ? typeof each === 'boolean' : ['string', 'number'].includes(typeof each)
-    if (fits) return String(each)
-    const wanted =
-      shape === undefined ? 'true or false' : repeats ? 'a string, or a list of them' : 'a string or a number'
-    throw new UsageError(`${where} wants ${wanted}, not ${JSON.stringify(each)}`)
-  })
 }
 
 type Environment = Readonly<Record<string, string | undefined>>

@@ -5,10 +5,10 @@
 import { randomBytes } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { UsageError } from '../config/errors.js'
 import { makeDirectory } from '../io/files.js'
 import { configurationDirectory } from '../io/secret.js'
 import { readTextFile, TextFileError } from '../io/text-file.js'
-import { UsageError } from './errors.js'
 
 /** Stored as the flags of the same names take them. */
 export const SAVED_SETTINGS = ['url', 'ca', 'cert', 'key', 'tokenFile'] as const

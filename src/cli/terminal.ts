@@ -1,7 +1,7 @@
 /** Command output. Results go to standard output, and one-line errors to standard error. */
 import { fstatSync, writeFileSync } from 'node:fs'
+import { systemErrorText, withPath } from '../config/errors.js'
 import { plainJson } from '../io/plain-json.js'
-import { systemErrorText, withPath } from './errors.js'
 
 export function isInteractive(): boolean {
   return process.stdout.isTTY === true

@@ -1,5 +1,5 @@
 /** Argument checks. They run before a call takes any resource. */
-import { isBytes } from '../realms.js'
+import { isBytes } from '../common/realms.js'
 import { RotundaError } from './errors.js'
 import type { Fields } from './target.js'
 

@@ -1,6 +1,6 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
-import { decoder } from '../msgpack.js'
-import { isPromise } from '../realms.js'
+import { decoder } from '../common/msgpack.js'
+import { isPromise } from '../common/realms.js'
 import { badArgument, checkFields, checkOption, checkOptions, WATCH_OPTIONS } from './arguments.js'
 import {
   type ClearOptions,

@@ -5,7 +5,7 @@
  * after the first attempt has failed or been abandoned. It keeps its operation id, value and context, so the cluster
  * treats all attempts as one write.
  */
-import type { ErrorCode } from '../errors.js'
+import type { ErrorCode } from '../common/errors.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'

@@ -1,6 +1,6 @@
 /** Timeouts and abort signals. A Deadline covers a whole call: queueing, all attempts, and the application's callbacks. */
 
-import { isPromise } from '../realms.js'
+import { isPromise } from '../common/realms.js'
 import { checkOption } from './arguments.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'

@@ -1,5 +1,5 @@
 /** The errors of client calls. `code` identifies each one, so callers need no `instanceof`. */
-import type { ErrorCode } from '../errors.js'
+import type { ErrorCode } from '../common/errors.js'
 
 /** The server's codes (docs/errors.md) and those that only a client knows. */
 export type ClientErrorCode =

@@ -2,9 +2,9 @@
  * The HTTP transport: one stateless `fetch` for each request. It is for runtimes that cannot keep a WebSocket, such as
  * workers and edge functions.
  */
-import { ERRORS, type ErrorCode } from '../errors.js'
-import { encoder } from '../msgpack.js'
-import { operationNamed } from '../operations.js'
+import { ERRORS, type ErrorCode } from '../common/errors.js'
+import { encoder } from '../common/msgpack.js'
+import { operationNamed } from '../common/operations.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import { md5Top32 } from './md5.js'

@@ -13,7 +13,7 @@
  *
  *   set 1, get, set 2, get, … set 99, get   →   put 1, get, put 99, all other gets
  */
-import { isPromise } from '../realms.js'
+import { isPromise } from '../common/realms.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'

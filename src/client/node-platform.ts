@@ -1,7 +1,7 @@
 /** The Platform for Node.js. A pending call keeps the process alive; sockets and background timers do not. */
 
-import { coreIn, coreProtocol } from '../core-address.js'
-import { clearTimeout, performance, setImmediate, setTimeout } from '../real-timers.js'
+import { coreIn, coreProtocol } from '../common/core-address.js'
+import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
 import { LONG_BODY_BYTES, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 import { WebSocket } from './ws.js'

@@ -1,5 +1,5 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
-import { encoder } from '../msgpack.js'
+import { encoder } from '../common/msgpack.js'
 import { md5Top32 } from './md5.js'
 
 export interface Member {

@@ -3,7 +3,7 @@
  * once confirmed. Progress is shown by rebalance-panel.ts.
  */
 
-import type { ClusterJson, LossForecastJson } from '../cluster-json.js'
+import type { ClusterJson, LossForecastJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { forecastText, lossText, wayBackText } from '../diagnostics/losses.js'
 import { ask } from './api.js'

@@ -1,6 +1,6 @@
 /** The table of members: this node's view of them, and each member's own report. */
 
-import type { MemberJson, RingJson } from '../cluster-json.js'
+import type { MemberJson, RingJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'

@@ -1,6 +1,6 @@
 /** Checks that members agree on clocks, builds, encryption and secrets, and have unique names and addresses. */
 
-import { hostName } from '../core-names.js'
+import { hostName } from '../common/core-names.js'
 import { type Check, perMember } from './finding.js'
 import { joinNames, processesByHost, sharedAddresses } from './members.js'
 

@@ -1,6 +1,6 @@
 /** The check of expired values that stay on the disks, and of the keys that they leave while a member is away. */
-import type { ConditionJson, ExpiryJson } from '../cluster-json.js'
-import { limits } from '../limits.js'
+import type { ConditionJson, ExpiryJson } from '../common/cluster-json.js'
+import { limits } from '../common/limits.js'
 import { bytesText, count, duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
 import { joinNames, processesByHost } from './members.js'

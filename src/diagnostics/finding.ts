@@ -1,4 +1,4 @@
-import type { ConditionJson } from '../cluster-json.js'
+import type { ConditionJson } from '../common/cluster-json.js'
 import { processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 

@@ -1,6 +1,6 @@
 /** Checks for clones of members, and for a second cluster with the same id. */
 
-import { hostName } from '../core-names.js'
+import { hostName } from '../common/core-names.js'
 import type { Check } from './finding.js'
 import type { Survey } from './survey.js'
 

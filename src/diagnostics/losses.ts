@@ -1,5 +1,5 @@
 /** Words the loss of partitions by a removal: before it, after it, and until it is acknowledged. */
-import type { LossForecastJson, LossJson } from '../cluster-json.js'
+import type { LossForecastJson, LossJson } from '../common/cluster-json.js'
 import { count } from './amounts.js'
 import type { Check } from './finding.js'
 import { joinNames } from './members.js'

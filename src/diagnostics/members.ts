@@ -2,7 +2,7 @@
  * Groups and names members. The API lists a multi-core member as one process per core (n1, n1/2, n1/3), but users mean
  * all of them by n1.
  */
-import { hostName, isCoreName } from '../core-names.js'
+import { hostName, isCoreName } from '../common/core-names.js'
 
 interface Process {
   readonly id: string

@@ -1,7 +1,7 @@
 /** Checks for members that are down, partly unreachable, not joined yet, or not reporting. */
 
-import type { MemberJson } from '../cluster-json.js'
-import { hostName, isCoreName } from '../core-names.js'
+import type { MemberJson } from '../common/cluster-json.js'
+import { hostName, isCoreName } from '../common/core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
 import { joinNames } from './members.js'

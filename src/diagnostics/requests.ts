@@ -1,6 +1,6 @@
 /** Checks of what requests get, which probes do not show: failures at clients, and members that do not answer peers. */
-import type { ClientsJson } from '../cluster-json.js'
-import { hostName } from '../core-names.js'
+import type { ClientsJson } from '../common/cluster-json.js'
+import { hostName } from '../common/core-names.js'
 import { count, duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
 import { joinNames, processesByHost } from './members.js'

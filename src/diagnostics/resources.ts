@@ -1,7 +1,7 @@
 /** Checks of each host: open files, network exposure, memory, CPU, disk and certificates. */
 
-import type { ConditionJson } from '../cluster-json.js'
-import { limits } from '../limits.js'
+import type { ConditionJson } from '../common/cluster-json.js'
+import { limits } from '../common/limits.js'
 import { bytesText, duration } from './amounts.js'
 import { fileBudget } from './file-budget.js'
 import { type Check, type Finding, perHost } from './finding.js'

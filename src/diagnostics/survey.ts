@@ -2,7 +2,7 @@
  * The input of the checks: one node's view of the cluster, and each member's report on itself, fetched through that
  * node. The caller supplies them: the command asks by HTTP, and the dashboard has them pushed.
  */
-import type { ConditionJson, GcBlocker, MemberJson, RefusedNode, ViewJson } from '../cluster-json.js'
+import type { ConditionJson, GcBlocker, MemberJson, RefusedNode, ViewJson } from '../common/cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 
 /** A member's report on itself. */

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { NODE_SETTINGS } from '../cli/command-table.js'
-import { type Given, givenValue, keyNamed, parseSettings } from '../cli/resolve.js'
-import { type NodeConfig, nodeConfig } from '../cli/startup/node-config.js'
-import type { SETTINGS, SettingKey } from '../config.js'
+import { type Given, givenValue, keyNamed, parseSettings } from '../config/given.js'
+import { type NodeConfig, nodeConfig } from '../config/node-config.js'
+import { NODE_SETTINGS } from '../config/node-settings.js'
+import type { SETTINGS, SettingKey } from '../config/settings.js'
 import type { Logger } from '../io/log.js'
 
 type Table = typeof SETTINGS
@@ -39,11 +39,11 @@ export function planOf({ log: _, signal: __, ...settings }: NodeSettings): Plan 
     given.set(key, { origin: key, texts: givenValue(key, key, value) })
   }
   if (given.has('data') || settings.engine !== 'memory')
-    return { config: nodeConfig(parseSettings({ settings: NODE_SETTINGS }, given)), temporary: undefined }
+    return { config: nodeConfig(parseSettings(NODE_SETTINGS, given)), temporary: undefined }
   const temporary = mkdtempSync(join(tmpdir(), 'rotunda-'))
   given.set('data', { origin: 'data', texts: [temporary] })
   try {
-    return { config: nodeConfig(parseSettings({ settings: NODE_SETTINGS }, given)), temporary }
+    return { config: nodeConfig(parseSettings(NODE_SETTINGS, given)), temporary }
   } catch (error) {
     rmSync(temporary, { recursive: true, force: true })
     throw error

@@ -7,10 +7,10 @@
  *   ones is limited.
  */
 import { appendFile } from 'node:fs/promises'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../common/real-timers.js'
 import type { Audit, AuditEntry } from '../ports/audit.js'
 import type { Log } from '../ports/log.js'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../real-timers.js'
 import { plainJson } from './plain-json.js'
 import { whyUnreadable } from './text-file.js'
 

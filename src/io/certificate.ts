@@ -5,9 +5,9 @@
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext, DEFAULT_MIN_VERSION, type SecureContextOptions } from 'node:tls'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
+import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Log } from '../ports/log.js'
-import { clearInterval, setInterval } from '../real-timers.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 
 export interface CertificateFiles {

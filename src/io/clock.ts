@@ -1,8 +1,8 @@
 /** The real clock and scheduler. */
 import { performance } from 'node:perf_hooks'
+import { clearTimeout, setImmediate, setTimeout } from '../common/real-timers.js'
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
-import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),

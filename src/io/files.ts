@@ -3,8 +3,8 @@ import { closeSync, fdatasync, fsync, fsyncSync, mkdirSync, openSync, statSync }
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { setImmediate } from '../common/real-timers.js'
 import { type Completion, EngineError, type EngineErrorKind } from '../ports/engine.js'
-import { setImmediate } from '../real-timers.js'
 
 /** Syncs a file by its descriptor. Yarn's Plug'n'Play replaces FileHandle by a class whose own `sync` and `datasync` throw. */
 export function syncFile({ fd }: FileHandle): Promise<void> {

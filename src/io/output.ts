@@ -3,8 +3,8 @@
  * disk, closed pipe) are dropped, and a later line says how many.
  */
 import { write, writeSync } from 'node:fs'
-import { limits } from '../limits.js'
-import { clearTimeout, setImmediate, setTimeout } from '../real-timers.js'
+import { limits } from '../common/limits.js'
+import { clearTimeout, setImmediate, setTimeout } from '../common/real-timers.js'
 
 /** The delay before a full pipe is tried again. */
 const RETRY_MS = 100

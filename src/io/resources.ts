@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import type { EngineName } from '../ports/engine.js'
 
 /**

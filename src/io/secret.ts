@@ -22,7 +22,7 @@ import {
 } from 'node:fs'
 import { homedir, tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import { makeDirectory, whyNotMade } from './files.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 

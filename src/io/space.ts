@@ -1,10 +1,10 @@
 import { randomFillSync } from 'node:crypto'
 import { type FileHandle, open, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { nextTurn } from '../common/real-timers.js'
 import { allocateBlocks, fragmentBytes } from '../kernel/index.js'
 import type { Space } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import { nextTurn } from '../real-timers.js'
 import { syncData, toCompletion } from './files.js'
 
 const CHUNK_BYTES = 1024 * 1024

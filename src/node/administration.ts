@@ -2,8 +2,8 @@
  * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
  * requests.ts, failures are values and `done` is called once.
  */
-import type { LossForecastJson } from '../cluster-json.js'
-import type { Failure } from '../errors.js'
+import type { LossForecastJson } from '../common/cluster-json.js'
+import type { Failure } from '../common/errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'

@@ -1,6 +1,12 @@
 /** Types for a node's view of itself, its cluster and its health. */
 
-import type { ClusterJson, ConditionJson, GcHistoryJson, MemberJson, MoveJson } from '../cluster-json.js'
+import type {
+  ClusterJson,
+  ConditionJson,
+  GcHistoryJson,
+  MemberJson,
+  MoveJson,
+} from '../common/cluster-json.js'
 import type { SupportedVersions } from '../wire/versions.js'
 
 /** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */

@@ -1,5 +1,5 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
 import { presentMembers } from '../protocol/membership/state.js'

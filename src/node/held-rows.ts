@@ -3,7 +3,7 @@
  * for the disk. A row's size is known only after the read. So a row that does not fit is dropped, and read again when
  * there is room for it.
  */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 
 interface Waiting {
   readonly bytes: number

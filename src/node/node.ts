@@ -1,8 +1,8 @@
 /** A node's life cycle (start, join, stop) and its entry points for the server. */
-import type { RequestKind } from '../cluster-json.js'
-import type { ErrorCode } from '../errors.js'
+import type { RequestKind } from '../common/cluster-json.js'
+import type { ErrorCode } from '../common/errors.js'
+import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
-import { limits } from '../limits.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { speaksOf } from '../protocol/membership/versions.js'

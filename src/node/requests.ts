@@ -4,8 +4,8 @@
  * never exceptions. `done` is called exactly once, possibly before the call returns.
  */
 
-import type { RequestKind } from '../cluster-json.js'
-import type { ErrorCode, Failure } from '../errors.js'
+import type { RequestKind } from '../common/cluster-json.js'
+import type { ErrorCode, Failure } from '../common/errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'

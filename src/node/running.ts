@@ -2,7 +2,7 @@
  * A node that has a cluster. It creates the request path and the background services, and passes them the events of
  * peers, storage and time.
  */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import type { Channel, Hello } from '../ports/network.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'

@@ -2,7 +2,7 @@
  * Opens the storage, reads the node's identity, and resumes, founds or joins a cluster. A directory that is unreadable
  * or has lost its identity never starts as if it were empty.
  */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import type { Trees } from '../protocol/anti-entropy/trees.js'
 import { removalMessage } from '../protocol/membership/replacement.js'
 import type { ClusterState, MemberFacts, Start } from '../protocol/membership/state.js'

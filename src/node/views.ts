@@ -1,6 +1,6 @@
 /** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
 import type { Membership } from '../protocol/membership/membership.js'

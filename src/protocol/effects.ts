@@ -2,7 +2,7 @@
  * The contract between state machines and the node. A state machine runs one conversation: it gets an input and the
  * time, and appends effects. The node performs them and feeds the results back as inputs. State machines do no I/O.
  */
-import type { Failure } from '../errors.js'
+import type { Failure } from '../common/errors.js'
 import type { Write } from '../kernel/index.js'
 import type { Digest64, Message } from '../wire/messages.js'
 

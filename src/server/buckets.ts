@@ -4,8 +4,8 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { RotundaError } from '../errors.js'
-import { limits } from '../limits.js'
+import { RotundaError } from '../common/errors.js'
+import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import type { Caller } from './access.js'

@@ -5,9 +5,9 @@
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
+import { setTimeout } from '../common/real-timers.js'
 import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
-import { setTimeout } from '../real-timers.js'
 import type { ClientSocket } from './http/types.js'
 
 /** How often to search for idle connections while at the limit, and how many to keep from one search. */

@@ -1,10 +1,10 @@
 /**
- * One handler for each operation of src/operations.ts. HTTP and WebSocket parse a request into its arguments, and
+ * One handler for each operation of src/common/operations.ts. HTTP and WebSocket parse a request into its arguments, and
  * encode its result. What lies between is here.
  */
-import { type Failure, RotundaError } from '../errors.js'
+import { type Failure, RotundaError } from '../common/errors.js'
+import type { RequestName } from '../common/operations.js'
 import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
-import type { RequestName } from '../operations.js'
 import type { Caller } from './access.js'
 import {
   afterCursor,

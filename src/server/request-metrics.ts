@@ -3,7 +3,7 @@
  * /metrics converts them at each scrape.
  */
 
-import { OPERATION_NAMES, OPERATIONS } from '../operations.js'
+import { OPERATION_NAMES, OPERATIONS } from '../common/operations.js'
 
 const LABELS = [
   ...OPERATION_NAMES.map((name) => OPERATIONS[name].label),

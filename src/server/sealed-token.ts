@@ -23,6 +23,7 @@
  * mixed builds.
  */
 import { hkdfSync } from 'node:crypto'
+import { limits } from '../common/limits.js'
 import {
   FINGERPRINT_BYTES,
   fingerprintBytes,
@@ -33,7 +34,6 @@ import {
   TOKEN_MAC_BYTES,
   WITH_FINGERPRINTS,
 } from '../kernel/index.js'
-import { limits } from '../limits.js'
 
 const VERSION = 1
 const FIXED_BYTES = 1 + KEY_ID_BYTES + 1

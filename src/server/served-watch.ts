@@ -1,5 +1,5 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
-import { type Failure, RotundaError } from '../errors.js'
+import { type Failure, RotundaError } from '../common/errors.js'
 import type { Watch, WatchEvent } from '../node/requests.js'
 import { keptRange } from '../protocol/watch/ranges.js'
 import type { KeyRange } from '../wire/messages.js'

@@ -1,7 +1,9 @@
 /** Reading and writing values, for HTTP and WebSocket alike: contexts, the write request, versions and expiry. */
 
-import { RotundaError } from '../errors.js'
-import { LAST_TIME_MS, parseTime } from '../iso-time.js'
+import { RotundaError } from '../common/errors.js'
+import { LAST_TIME_MS, parseTime } from '../common/iso-time.js'
+import { limits } from '../common/limits.js'
+import { OPERATIONS, type OperationEntry } from '../common/operations.js'
 import {
   type Attributes,
   CODES,
@@ -14,10 +16,8 @@ import {
   siblingVisibilities,
   VISIBILITY,
 } from '../kernel/index.js'
-import { limits } from '../limits.js'
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
-import { OPERATIONS, type OperationEntry } from '../operations.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 

@@ -1,6 +1,6 @@
 /** Ends watches whose callers may no longer read their bucket, also watches that show nothing. */
-import { RotundaError } from '../errors.js'
-import { clearInterval, setInterval } from '../real-timers.js'
+import { RotundaError } from '../common/errors.js'
+import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Access, Caller } from './access.js'
 
 /** The right by which some watches run. It is checked once for all of them. */

@@ -8,10 +8,10 @@
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { limits } from '../common/limits.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import { type StartedNode, startNode } from '../embedded/start-node.js'
 import { eventLoopScheduler } from '../io/clock.js'
-import { limits } from '../limits.js'
 import { RotundaNode } from '../node/node.js'
 import type {
   Channel,

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { sleep } from '../real-timers.js'
+import { sleep } from '../common/real-timers.js'
 import { FaultyNode } from './faulty-node.js'
 import type { NodeName, TestClusterSettings } from './test-cluster.js'
 

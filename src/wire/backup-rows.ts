@@ -7,7 +7,7 @@
  *             u16 length, row key to continue at (empty: the range is finished),
  *             u8 content of each row (0 = its object, 1 = the object's 16-byte digest), rows
  */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import { type ByteReader, ByteWriter, ByteReader as Reader, WireError } from './bytes.js'
 
 const VERSION = 1

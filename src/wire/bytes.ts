@@ -3,7 +3,7 @@
  * little endian. Readers throw only WireError, whatever the input.
  */
 
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 
 export class WireError extends Error {
   constructor(message: string) {

@@ -15,8 +15,8 @@
  * Each message opens with 'R' 'H', the handshake's version and its own type. Integers little endian.
  */
 
-import type { Hello, PeerView } from '../hello.js'
-import { limits } from '../limits.js'
+import type { Hello, PeerView } from '../common/hello.js'
+import { limits } from '../common/limits.js'
 import type { Channel } from '../ports/network.js'
 import { ByteReader, ByteWriter, readChoice, WireError } from './bytes.js'
 

@@ -8,7 +8,7 @@
  * another table answers `stale` with its membership state. Deadlines are sent as time left, never as clock readings.
  */
 
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import { decodeEntropy, type EntropyMessage, encodeEntropy } from './anti-entropy.js'
 import {
   asFlag,

@@ -1,5 +1,5 @@
 /** Messages that page through rows, keys and bucket names, with their codecs. */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import {
   asFlag,
   type ByteReader,

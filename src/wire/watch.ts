@@ -3,7 +3,7 @@
  * that serves a watch sends `watchSubscribe`, `watchCancel`, `watchReplay`, `watchScan` and `watchGap`; replicas send
  * the rest.
  */
-import { limits } from '../limits.js'
+import { limits } from '../common/limits.js'
 import {
   asFlag,
   type ByteReader,

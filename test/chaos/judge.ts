@@ -5,7 +5,7 @@
  * The judge assumes only what a client can see. The context returned by a put also covers the versions that its
  * coordinator had already replaced. The judge takes all versions superseded by then, which is a superset.
  */
-import { ERRORS, type ErrorCode } from '../../src/errors.js'
+import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { coverReplaced, HistoryCheck } from '../sim/check/history-check.js'
 import { Violations } from '../sim/check/violation.js'
 import { KNOWS_NOTHING, type Knowledge, Ledger, type WriteEntry } from '../sim/ledger.js'

@@ -1,6 +1,6 @@
 /** An HTTP client that records each request and its outcome in the history. */
 import { Agent } from 'node:http'
-import { ERRORS, type ErrorCode } from '../../src/errors.js'
+import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { http, kv, type Reply } from '../cluster/http.js'
 import { nameInValue, valueBytesOf } from '../sim/ledger.js'
 import { BUCKET } from './chaos-cluster.js'

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import test from 'ava'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import { rowObject } from '../../src/kernel/index.js'
 import type { ScanRow } from '../../src/ports/engine.js'
 import { TestCluster } from './cluster.js'

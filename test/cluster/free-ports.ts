@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
-import { isPortFree } from '../../src/cli/startup/listen.js'
+import { isPortFree } from '../../src/assembly/listen.js'
 
 /** Below the ephemeral range, so that a killed node finds its port free again. */
 const FIRST_PORT = 12_000

@@ -1,7 +1,7 @@
 /** The list of buckets, and of keys with conflicts. */
 import test from 'ava'
 import fc from 'fast-check'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { bucketInIndex, indexPrefix } from '../../src/node/storage/format.js'
 import { bucketScan } from '../../src/node/storage/scan-queue.js'
 import { parseScope, TokenSet } from '../../src/protocol/membership/tokens.js'

@@ -1,7 +1,7 @@
 /** The HTTP routes for backup and restore. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { type CopiedRow, decodePage, encodeRows } from '../../src/wire/backup-rows.js'
 import { rowsByRange } from '../model/backup-objects.js'
 import { AWAY } from '../model/memory-database.js'

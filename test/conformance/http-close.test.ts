@@ -1,6 +1,6 @@
 /** Shutdown: requests in flight or in transit finish, later ones get an error, connections close, and nothing hangs. */
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { codeOf, statusOf, TestServer } from '../model/test-server.js'
 
 const GET = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n'

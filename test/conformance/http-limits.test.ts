@@ -3,7 +3,7 @@
  * they use much memory.
  */
 import test, { type ExecutionContext } from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { ServerLimits } from '../../src/server/api.js'
 import { codeOf, type RawConnection, statusOf, TestServer } from '../model/test-server.js'
 

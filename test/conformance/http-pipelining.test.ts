@@ -1,6 +1,6 @@
 /** Pipelined requests are run and answered in order. */
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { TestServer } from '../model/test-server.js'
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\n'

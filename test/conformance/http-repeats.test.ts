@@ -1,7 +1,7 @@
 /** How responses show puts that a proxy or library retried, and puts with `replace`. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { encodeAttributes } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { objectOf } from '../model/objects.js'
 import { type Answer, TestServer } from '../model/test-server.js'
 

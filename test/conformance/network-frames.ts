@@ -1,5 +1,5 @@
 /** Scenarios of the network suite about frames: integrity, order, bounds. */
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { connect, helloOf, numberOf, pattern, type Scenario, u32 } from './network-node.js'
 
 export const frameScenarios: Record<string, Scenario> = {

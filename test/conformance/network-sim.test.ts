@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { Hello, Network } from '../../src/ports/network.js'
 import { Fabric } from '../sim/fabric.js'
 import { SimNetwork } from '../sim/network.js'

@@ -3,7 +3,7 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import type { BatchOperation } from '../../src/ports/engine.js'
 
 const ROWS = 100_000

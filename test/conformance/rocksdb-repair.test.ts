@@ -5,15 +5,15 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, write
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import {
   endOfRecord,
   LOG_BLOCK_BYTES,
   RECORD_HEAD_BYTES,
   recordsOf,
-} from '../../src/io/engines/rocksdb-log.js'
-import { RocksdbManifest } from '../../src/io/engines/rocksdb-manifest.js'
-import { rowsOfTable, verifyTable } from '../../src/io/engines/rocksdb-table.js'
+} from '../../src/io/engines/rocksdb/repair/log.js'
+import { RocksdbManifest } from '../../src/io/engines/rocksdb/repair/manifest.js'
+import { rowsOfTable, verifyTable } from '../../src/io/engines/rocksdb/repair/table.js'
 import type { BatchOperation, Completion, RepairReport } from '../../src/ports/engine.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-mending-'))

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { packed, type Said, SocketClient } from '../model/socket-client.js'
 import { TestServer } from '../model/test-server.js'
 

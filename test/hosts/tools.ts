@@ -5,8 +5,8 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { VERSION } from '../../src/common/version.js'
 import { startTestCluster } from '../../src/testing/index.js'
-import { VERSION } from '../../src/version.js'
 import { ROOT } from '../house/repository.js'
 import { TYPED_PROGRAM, withMaskedFrames } from './application.js'
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { ROOT } from './repository.js'
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')

@@ -200,11 +200,14 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'Any older copy is noticed',
+    words: 'Any older copy, and one that is started beside the running node',
     simulated: ['A7'],
     tests: {
       'cluster/membership.test.ts': [
         'a directory restored from an old copy is set aside, and the node filled again',
+      ],
+      'cluster/clones.test.ts': [
+        'snapshots that are started beside their originals end, stay ended, and can be read',
       ],
     },
   },

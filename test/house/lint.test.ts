@@ -33,7 +33,7 @@ function lint(files: readonly (readonly [path: string, code: string])[]): string
 
 /** The cases that Biome refuses. Each gets a file of its own, except those whose rule goes by the file's name. */
 function refused(cases: readonly (readonly [path: string, code: string])[]) {
-  const isNamed = (file: string) => /^src\/(main|limits|errors)\.ts$/.test(file)
+  const isNamed = (file: string) => /^src\/(main|common\/limits|common\/errors)\.ts$/.test(file)
   const found = lint(
     cases.map(([file, code], at) => [isNamed(file) ? file : file.replace('.ts', `${at}.ts`), code]),
   )
@@ -54,19 +54,21 @@ const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = 
   ['src/node/turn.ts', '../../native/load.cjs'],
   ['src/io/clock.ts', '../node/turn.js'],
   ['src/server/state.ts', '../io/log.js'],
-  ['src/server/state.ts', '../config.js'],
+  ['src/server/state.ts', '../config/settings.js'],
   ['src/ports/clock.ts', 'node:perf_hooks'],
   ['src/kernel/row.ts', '../wire/bytes.js'],
   ['src/client/connect.ts', 'node:http'],
   ['src/client/connect.ts', '../kernel/index.js'],
-  ['src/limits.ts', 'node:os'],
-  ['src/errors.ts', './cli/errors.js'],
+  ['src/common/limits.ts', 'node:os'],
+  ['src/common/errors.ts', '../config/errors.js'],
+  ['src/embedded/start-node.ts', '../cli/resolve.js'],
+  ['src/config/parsers.ts', '../cli/terminal.js'],
   ['src/cli/commands/put.ts', '../../main.js'],
   ['src/server/state.ts', '../../test/unit/x.js'],
   ['src/wire/frame.ts', '../ports/clock.js'],
   ['src/node/turn.ts', 'node:fs/promises'],
   ['src/node/turn.ts', '@scope/package'],
-  ['src/fifo.ts', './node/turn.js'],
+  ['src/common/fifo.ts', '../node/turn.js'],
 ]
 
 const REFUSED_CODE: readonly (readonly [path: string, code: string])[] = [
@@ -108,15 +110,15 @@ const ALLOWED: readonly (readonly [path: string, line: string])[] = [
   ['src/protocol/read.ts', `import x from '../kernel/index.js'`],
   ['src/wire/handshake.ts', `import type { Hello } from '../ports/network.js'`],
   ['src/io/log.ts', `import x from 'pino'`],
-  ['src/io/engines/rocksdb.ts', `import x from '#native'`],
+  ['src/io/engines/rocksdb/engine.ts', `import x from '#native'`],
   ['src/kernel/binding.ts', `import x from '#native'`],
   ['src/kernel/binding.ts', `import type * as G from '../../native/kernel/index.js'`],
-  ['src/client/connect.ts', `import x from '../limits.js'`],
+  ['src/client/connect.ts', `import x from '../common/limits.js'`],
   ['src/io/clock.ts', 'Date.now()'],
   ['src/protocol/read.ts', '// a Promise would need setTimeout\nconst what = "Date.now()"'],
   ['src/server/state.ts', 'new Date(wallMs).toUTCString()'],
   ['src/cli/commands/dev.ts', 'process.exit(0)'],
-  ['src/client/pool.ts', `import { setTimeout } from '../real-timers.js'\nsetTimeout(run, 5)`],
+  ['src/client/pool.ts', `import { setTimeout } from '../common/real-timers.js'\nsetTimeout(run, 5)`],
 ]
 
 test('imports against the direction and banned calls are errors, and their lookalikes are not', (t) => {

@@ -60,7 +60,7 @@ export function withoutComments(code: string): string {
   return code.replace(/(?<=^| )(?:\/\/.*|\/\*[\s*][\s\S]*?\*\/)/gm, (comment) => comment.replace(/./g, ' '))
 }
 
-/** Formats findings as `src/limits.ts:12 what`. */
+/** Formats findings as `src/common/limits.ts:12 what`. */
 export function printed(findings: readonly Finding[]): string[] {
   return findings.map(({ path: file, line, what }) => `${file}:${line} ${what}`)
 }

@@ -41,7 +41,7 @@ test('names: wrong case and empty words are found', (t) => {
     'src/node/hint-manager.ts',
     'test/unit/row.test.ts',
     'crates/kernel/src/exact_clock.rs',
-    'src/cli/startup/data-directory.ts',
+    'src/assembly/data-directory.ts',
   ]
   t.deepEqual(names(good.map((path) => file(path, ''))), [])
 })

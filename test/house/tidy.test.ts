@@ -11,7 +11,7 @@ test('the walk over the repository finds it', (t) => {
   for (const path of [
     'package.json',
     'native/load.cjs',
-    'src/limits.ts',
+    'src/common/limits.ts',
     'crates/kernel/src/lib.rs',
     'test/house/tidy.test.ts',
   ]) {

@@ -2,7 +2,8 @@
  * An in-memory `Database` for testing the server: one replica, real causality (the kernel's applyWrite), no network
  * and no disk. Like a node, it answers in a later turn, unless `immediate` is set.
  */
-import { ERRORS, type ErrorCode } from '../../src/errors.js'
+import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
+import { limits } from '../../src/common/limits.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -25,7 +26,6 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import type {
   BucketRequest,
   BucketSet,

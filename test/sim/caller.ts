@@ -1,6 +1,6 @@
 /** Sends client requests to simulated nodes. Each ends exactly once, with an answer or with silence. */
 
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { Failure, Found, Listed, QuorumChoice, WriteRequest, Written } from '../../src/node/requests.js'
 import type { AnswerCheck } from './check/answer-check.js'
 import type { RowBook } from './check/row-book.js'

@@ -2,7 +2,7 @@
  * A simulated client. It gets, puts, deletes, updates and retries through any node, keeps contexts (old ones too), and
  * records every answer in the ledger. Some of its puts are repeated without its knowledge, as by a proxy.
  */
-import { ERRORS } from '../../src/errors.js'
+import { ERRORS } from '../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../src/node/requests.js'
 import { Caller, type ClientWorld } from './caller.js'

@@ -1,6 +1,7 @@
 /** Flips a bit in a frame, and passes it through the wire format's pieces and checksums as a real connection would. */
+
+import { limits } from '../../src/common/limits.js'
 import { crc32c } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import {
   FIRST_PIECE,
   FrameError,

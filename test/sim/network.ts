@@ -1,5 +1,5 @@
 /** The network port of one simulated process. */
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type {
   Channel,
   Hello,

@@ -2,7 +2,7 @@
  * What one seed is about: sizes and faults, drawn at random, so that a thousand seeds are a thousand different tests and not one
  * test a thousand times (swarm testing: Groce et al., 2012). A fault that is off everywhere is a fault whose absence can matter.
  */
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { Durability } from '../../src/node/storage/index.js'
 import { Prng } from './prng.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { Admission } from '../../src/node/requests/admission.js'
 import {
   InFlightTracker,

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'ava'
-import { ERRORS } from '../../src/errors.js'
+import { ERRORS } from '../../src/common/errors.js'
 import { errorsPage } from './errors-page.js'
 
 const PAGE = 'docs/errors.md'

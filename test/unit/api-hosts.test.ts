@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { Hosts } from '../../src/server/access.js'
 
 test('localhost and addresses, in every spelling and with any port: no DNS is asked for them', (t) => {

@@ -1,6 +1,6 @@
 import { Validator } from '@seriousme/openapi-schema-validator'
 import test from 'ava'
-import { ERRORS } from '../../src/errors.js'
+import { ERRORS } from '../../src/common/errors.js'
 import { openapiDocument } from '../../src/server/http/openapi.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
 import { fits, type Json, type NamedSchema } from '../../src/server/http/schema.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { RotundaError } from '../../src/errors.js'
-import { limits } from '../../src/limits.js'
+import { RotundaError } from '../../src/common/errors.js'
+import { limits } from '../../src/common/limits.js'
 import { classify, number, Query, quorum, TIMEOUT, word } from '../../src/server/http/url.js'
 
 const KNOWN = new Query({

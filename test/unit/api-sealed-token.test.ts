@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { limits } from '../../src/common/limits.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -9,7 +10,6 @@ import {
   writtenContext,
   writtenContextBound,
 } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { TokenSealer } from '../../src/server/sealed-token.js'
 
 const OLD = Buffer.from('the old secret of the cluster')

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { RotundaError } from '../../src/errors.js'
+import { RotundaError } from '../../src/common/errors.js'
 import { bucketOf, classify, keyOf } from '../../src/server/http/url.js'
 
 function parts(target: string): string {

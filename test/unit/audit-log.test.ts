@@ -12,8 +12,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { AuditLog, AuditLogError, checkAuditLog } from '../../src/io/audit-log.js'
-import { limits } from '../../src/limits.js'
 import type { AuditEntry } from '../../src/ports/audit.js'
 import { until } from '../cluster/until.js'
 

@@ -1,7 +1,7 @@
 /** Properties of buckets as part of the membership state: merging, encoding, and being in force only once they are on the disk. */
 import test from 'ava'
 import fc from 'fast-check'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import {
   type BucketProperties,
   type BucketRegister,

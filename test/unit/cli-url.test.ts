@@ -2,7 +2,7 @@
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
 import { unreachable } from '../../src/cli/remote/http.js'
-import { NOTHING_AT_PATH } from '../../src/errors.js'
+import { NOTHING_AT_PATH } from '../../src/common/errors.js'
 import { rotunda } from '../cluster/run.js'
 import { isOneLine, json, node } from './answering-server.js'
 

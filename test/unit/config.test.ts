@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import fc from 'fast-check'
 import { COMMANDS } from '../../src/cli/command-table.js'
-import { UsageError } from '../../src/cli/errors.js'
 import { commandHelp, configurationPage, flagText, overview } from '../../src/cli/help.js'
-import { editDistance, nearest } from '../../src/cli/nearest.js'
 import { resolve } from '../../src/cli/resolve.js'
 import { clustersPath } from '../../src/cli/saved-clusters.js'
-import { nodeConfig } from '../../src/cli/startup/node-config.js'
-import { environmentVariable, setting, settingKeys } from '../../src/config.js'
+import { limits } from '../../src/common/limits.js'
+import { UsageError } from '../../src/config/errors.js'
+import { editDistance, nearest } from '../../src/config/nearest.js'
+import { nodeConfig } from '../../src/config/node-config.js'
 import {
   bytes,
   bytesText,
@@ -22,8 +22,8 @@ import {
   mysqlUrl,
   parseMysqlUrl,
   path,
-} from '../../src/config-parsers.js'
-import { limits } from '../../src/limits.js'
+} from '../../src/config/parsers.js'
+import { environmentVariable, setting, settingKeys } from '../../src/config/settings.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Failure } from '../../src/errors.js'
+import type { Failure } from '../../src/common/errors.js'
 import { liveCovered, objectClock, objectDigest, rowObject } from '../../src/kernel/index.js'
 import { isBegun } from '../../src/node/requests/coordinator.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'

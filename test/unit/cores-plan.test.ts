@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { coreConfig, withCores } from '../../src/cli/startup/core-processes.js'
-import type { NodeConfig } from '../../src/cli/startup/node-config.js'
+import { coreConfig, withCores } from '../../src/assembly/core-processes.js'
+import type { NodeConfig } from '../../src/config/node-config.js'
 import { usableCores } from '../../src/io/resources.js'
 
 const OUTSIDE = { host: '10.0.0.1', port: 7500 }

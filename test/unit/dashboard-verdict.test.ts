@@ -1,6 +1,6 @@
 /** The dashboard's headline. */
 import test from 'ava'
-import type { ClusterJson, RingJson } from '../../src/cluster-json.js'
+import type { ClusterJson, RingJson } from '../../src/common/cluster-json.js'
 import { verdictOf } from '../../src/dashboard/verdict.js'
 import type { Finding } from '../../src/diagnostics/finding.js'
 import type { Survey } from '../../src/diagnostics/survey.js'

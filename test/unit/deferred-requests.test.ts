@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { DeferredRequests } from '../../src/node/requests/replica-handler.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import type { Digest64 } from '../../src/wire/messages.js'

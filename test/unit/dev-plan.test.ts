@@ -3,9 +3,9 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
+import { prepareDataDirectory } from '../../src/assembly/data-directory.js'
 import { leftOut, planNodes } from '../../src/cli/commands/dev.js'
-import { Fault } from '../../src/cli/errors.js'
-import { prepareDataDirectory } from '../../src/cli/startup/data-directory.js'
+import { Fault } from '../../src/config/errors.js'
 import { freePorts } from '../cluster/free-ports.js'
 
 const root = mkdtempSync(join(tmpdir(), 'rotunda-plan-'))

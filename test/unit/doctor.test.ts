@@ -1,8 +1,8 @@
 /** Each check of `rotunda doctor`, at its thresholds. */
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
-import { exposure } from '../../src/cli/startup/node-config.js'
-import type { ClientsJson, ConditionJson, MemberJson } from '../../src/cluster-json.js'
+import type { ClientsJson, ConditionJson, MemberJson } from '../../src/common/cluster-json.js'
+import { exposure } from '../../src/config/node-config.js'
 import { antiEntropy, hints, tombstoneGc } from '../../src/diagnostics/background.js'
 import { findingsOf } from '../../src/diagnostics/checks.js'
 import {

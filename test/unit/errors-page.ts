@@ -1,9 +1,9 @@
 /** docs/errors.md, made from the table of errors. A test keeps the file equal to this. */
-import { ERRORS, type ErrorCode, type ErrorKind } from '../../src/errors.js'
+import { ERRORS, type ErrorCode, type ErrorKind } from '../../src/common/errors.js'
 
 const HEAD = `# Errors
 
-<!-- Made from the table in src/errors.ts by test/unit/api-errors-page.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
+<!-- Made from the table in src/common/errors.ts by test/unit/api-errors-page.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
 
 Errors over HTTP are \`application/json\`:
 

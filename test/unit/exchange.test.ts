@@ -2,8 +2,8 @@
 import test from 'ava'
 import { Conversation } from '../../bench/anti-entropy/conversation.js'
 import { byRowKey, MemoryReplica, makeRow, RING, type StoredRow } from '../../bench/anti-entropy/replica.js'
+import { limits } from '../../src/common/limits.js'
 import { mergeObjects, mergeObjectsBound, rowObject } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import {
   Exchange,
   type ExchangeEffect,

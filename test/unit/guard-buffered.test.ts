@@ -1,8 +1,8 @@
 /** Durability `buffered`: rows are acknowledged from memory and written to disk later. */
 
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { rowObject } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { measurements } from '../../src/node/collect-metrics.js'
 import { rowKeyOf, World } from './storage-world.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { EngineErrorKind } from '../../src/ports/engine.js'
 import { Disk } from './scripted-engine.js'
 import { rowKeyOf, World } from './storage-world.js'

@@ -1,6 +1,6 @@
 /** A storage guard over an engine that hangs in its close. */
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { World } from './storage-world.js'
 
 test('an engine that does not close is told of, once, and stays fenced', (t) => {

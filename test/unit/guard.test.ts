@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import type { WriteOperation } from '../../src/node/storage/index.js'
 import { makeRow, nameOf, rowKeyOf, World } from './storage-world.js'
 

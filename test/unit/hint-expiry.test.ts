@@ -1,7 +1,7 @@
 /** When a hint agrees to the removal of expired values. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { digestOf, rowObject, touchObject } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { hintAgrees, removalOf } from '../../src/protocol/hints/expiry.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 

@@ -1,6 +1,6 @@
 /** The rules that tell a member from its clone, case by case. */
 import test from 'ava'
-import type { Hello, PeerView } from '../../src/hello.js'
+import type { Hello, PeerView } from '../../src/common/hello.js'
 import { type IdentityEffect, IdentityGuard } from '../../src/protocol/membership/identity.js'
 import { Membership } from '../../src/protocol/membership/membership.js'
 import { SeenClusters } from '../../src/protocol/membership/seen-clusters.js'

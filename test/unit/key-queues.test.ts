@@ -1,4 +1,5 @@
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import {
   makeRowKey,
   objectClock,
@@ -10,7 +11,6 @@ import {
   siblingCount,
   unusedEntries,
 } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import {
   ActorSource,
   type KeyEffect,

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { LargeWriteQueue } from '../../src/node/requests/large-write-queue.js'
 
 const MiB = 1024 * 1024

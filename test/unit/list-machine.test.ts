@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { type ListEffect, ListMachine } from '../../src/protocol/coordinator/list.js'
 import { ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from '../model/objects.js'

@@ -1,7 +1,7 @@
 /** Reads of large objects: replicas send metadata first, and the object only if the coordinator lacks part of it. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { metadataOf, objectClock, rowObject } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import {
   InFlightTracker,
   ReplicaHandler,

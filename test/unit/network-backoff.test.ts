@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Fifo } from '../../src/fifo.js'
+import { Fifo } from '../../src/common/fifo.js'
 import { Backoff } from '../../src/io/network/dialler.js'
 
 const at = (place: 'least' | 'most') => ({

@@ -1,9 +1,9 @@
 /** The network towards peers that know the secret and then misbehave: their connection ends, with a reason, and nothing else does. */
 import test, { type ExecutionContext } from 'ava'
 import type { WebSocket } from 'ws'
+import { limits } from '../../src/common/limits.js'
 import { sealWhole } from '../../src/io/network/connection.js'
 import type { WsNetwork } from '../../src/io/network/ws-network.js'
-import { limits } from '../../src/limits.js'
 import {
   FIRST_PIECE,
   PIECE_BYTES,

@@ -1,6 +1,6 @@
 /** Backpressure: messages for a peer that reads too slowly. */
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { Outbox } from '../../src/node/requests/outbox.js'
 import type { Network, SendResult } from '../../src/ports/network.js'
 import { decodeBatch, type Message, ReplicaStatus } from '../../src/wire/messages.js'

@@ -2,8 +2,8 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { Output } from '../../src/io/output.js'
-import { limits } from '../../src/limits.js'
 
 const gap = (lines: number): string => `${lines} lost\n`
 

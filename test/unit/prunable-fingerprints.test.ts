@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { PrunableFingerprints } from '../../src/node/requests/prunable-fingerprints.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../src/wire/versions.js'

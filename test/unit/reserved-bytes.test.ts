@@ -1,8 +1,8 @@
 /** Admitted writes count against free space until they reach the disk, wherever they are queued. */
 import test from 'ava'
 import fc from 'fast-check'
+import { limits } from '../../src/common/limits.js'
 import { CODES } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { Replica, type ReplicaListener } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'

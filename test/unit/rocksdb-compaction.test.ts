@@ -1,5 +1,5 @@
 import test from 'ava'
-import { type CompactionBounds, RocksdbCompaction } from '../../src/io/engines/rocksdb-compaction.js'
+import { type CompactionBounds, RocksdbCompaction } from '../../src/io/engines/rocksdb/compaction.js'
 import { until } from '../cluster/until.js'
 
 const BOUNDS: CompactionBounds = {

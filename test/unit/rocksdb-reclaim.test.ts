@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import { type ReclaimBounds, RocksdbReclaim } from '../../src/io/engines/rocksdb-reclaim.js'
+import { type ReclaimBounds, RocksdbReclaim } from '../../src/io/engines/rocksdb/reclaim.js'
 import { until } from '../cluster/until.js'
 
 const MiB = 1024 * 1024

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { snappyDecompress } from '../../src/io/engines/snappy.js'
+import { snappyDecompress } from '../../src/io/engines/rocksdb/repair/snappy.js'
 
 type Piece = { readonly literal: Uint8Array } | { readonly back: number; readonly length: number }
 

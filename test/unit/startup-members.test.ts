@@ -1,5 +1,5 @@
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { StartupMembers } from '../../src/node/membership/membership-service.js'
 import type { Clock } from '../../src/ports/clock.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

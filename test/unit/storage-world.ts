@@ -3,8 +3,8 @@
  * `advance` moves time on. A `Disk` outlives the guards that use it.
  */
 
+import { limits } from '../../src/common/limits.js'
 import { applyWrite, applyWriteBound, makeRowKey } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import {
   type GuardOptions,
   type IndexPage,

@@ -1,6 +1,6 @@
 import { readFileSync, writeSync } from 'node:fs'
 import test from 'ava'
-import { systemErrorText } from '../../src/cli/errors.js'
+import { systemErrorText } from '../../src/config/errors.js'
 
 function thrownBy(act: () => unknown): unknown {
   try {

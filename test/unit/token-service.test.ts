@@ -1,6 +1,6 @@
 /** The token service of several members, with clocks, disks and a network that the test controls. */
 import test from 'ava'
-import { limits } from '../../src/limits.js'
+import { limits } from '../../src/common/limits.js'
 import { TokenService, type TokenServiceDeps } from '../../src/node/membership/tokens.js'
 import {
   decodeTokens,

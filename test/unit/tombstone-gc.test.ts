@@ -1,7 +1,7 @@
 /** Tombstone GC obeys the background rate limit in its scans, and in the start and size of its rounds. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import { TombstoneGc, type TombstoneGcDeps } from '../../src/node/tombstone-gc/tombstone-gc.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import type { Effect } from '../../src/protocol/effects.js'

@@ -1,7 +1,7 @@
 /** Orders of notices and reads that real nodes seldom produce. The test plays the three members and the reads. */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import { digestOf, makeRowKey, objectClock, visibleObject } from '../../src/kernel/index.js'
-import { limits } from '../../src/limits.js'
 import type { Watch } from '../../src/node/requests.js'
 import type { KeyRead, Page, Replay } from '../../src/node/watch/quorum-reads.js'
 import { Topic } from '../../src/node/watch/topic.js'

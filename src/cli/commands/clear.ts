@@ -1,7 +1,7 @@
 /** `rotunda clear BUCKET`: deletes all its keys, or those with a prefix. */
 
-import type { Invocation } from '../../config.js'
-import { Fault, UsageError } from '../errors.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../terminal.js'
 

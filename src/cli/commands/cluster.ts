@@ -1,8 +1,8 @@
 /** `rotunda cluster add`, `list`, `use` and `remove`: saves cluster addresses by name. */
 import { resolve } from 'node:path'
-import type { Invocation } from '../../config.js'
-import { UsageError } from '../errors.js'
-import { nearest } from '../nearest.js'
+import { UsageError } from '../../config/errors.js'
+import { nearest } from '../../config/nearest.js'
+import type { Invocation } from '../../config/settings.js'
 import { type Clusters, load, type SavedCluster, save } from '../saved-clusters.js'
 import { printError, printJson, printLine, table } from '../terminal.js'
 

@@ -1,7 +1,8 @@
 /** `rotunda completion SHELL`: generates a completion script from the tables of commands and settings. */
-import { type Invocation, setting } from '../../config.js'
+
+import { UsageError } from '../../config/errors.js'
+import { type Invocation, setting } from '../../config/settings.js'
 import { COMMANDS, type Command } from '../command-table.js'
-import { UsageError } from '../errors.js'
 import { print } from '../terminal.js'
 
 const SHELLS: Readonly<Record<string, () => string>> = { bash, zsh, fish }

@@ -4,11 +4,11 @@
  */
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
+import type { ComposedNode } from '../../assembly/compose.js'
+import { type CoreMessage, type CoreStartMessage, METRICS_WANTED } from '../../assembly/core-processes.js'
+import { setAside } from '../../assembly/storage.js'
+import { UsageError } from '../../config/errors.js'
 import { adoptSocket, type HandoffMessage } from '../../io/socket-handoff.js'
-import { UsageError } from '../errors.js'
-import type { ComposedNode } from '../startup/compose.js'
-import { type CoreMessage, type CoreStartMessage, METRICS_WANTED } from '../startup/core-processes.js'
-import { setAside } from '../startup/storage.js'
 import { onStopSignals } from '../stop-signal.js'
 import { serve } from './start.js'
 

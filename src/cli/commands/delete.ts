@@ -1,4 +1,4 @@
-import type { Invocation } from '../../config.js'
+import type { Invocation } from '../../config/settings.js'
 import { ask } from '../remote/http.js'
 import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
 

@@ -1,4 +1,4 @@
-import type { Invocation } from '../../config.js'
+import type { Invocation } from '../../config/settings.js'
 import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
 import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
 import { joinNames, processesByHost } from '../../diagnostics/members.js'

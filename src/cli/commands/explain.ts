@@ -1,8 +1,8 @@
 /** `rotunda explain BUCKET KEY`: where a key lives, and what each of its nodes holds of it. */
 
-import type { Invocation } from '../../config.js'
+import { UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { answerText, type Explained, lettered, verdict, versionText } from '../../diagnostics/replicas.js'
-import { UsageError } from '../errors.js'
 import { ask, json } from '../remote/http.js'
 import { shownKey } from '../remote/keys.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'

@@ -1,5 +1,5 @@
-import type { Invocation } from '../../config.js'
-import { Fault } from '../errors.js'
+import { Fault } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { ask, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'

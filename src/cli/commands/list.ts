@@ -1,9 +1,9 @@
 /** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Invocation } from '../../config.js'
+import { limits } from '../../common/limits.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { plainJson } from '../../io/plain-json.js'
-import { limits } from '../../limits.js'
-import { Fault, UsageError } from '../errors.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64 } from '../remote/keys.js'
 import { isInteractive, print, printError } from '../terminal.js'

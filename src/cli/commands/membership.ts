@@ -1,14 +1,14 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, LossForecastJson, MemberJson } from '../../cluster-json.js'
-import type { Invocation } from '../../config.js'
-import { hostName } from '../../core-names.js'
+import type { ClusterJson, LossForecastJson, MemberJson } from '../../common/cluster-json.js'
+import { hostName } from '../../common/core-names.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { forecastText, lossText, wayBackText } from '../../diagnostics/losses.js'
 import { joinNames } from '../../diagnostics/members.js'
 import { urlOf } from '../../diagnostics/reachability.js'
-import { Fault, UsageError } from '../errors.js'
 import { ask, type HttpResponse, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { printError, printJson, printLine } from '../terminal.js'

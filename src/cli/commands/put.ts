@@ -1,8 +1,8 @@
 import { createReadStream } from 'node:fs'
-import type { Invocation } from '../../config.js'
+import { limits } from '../../common/limits.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { whyUnreadable } from '../../io/text-file.js'
-import { limits } from '../../limits.js'
-import { Fault, UsageError } from '../errors.js'
 import { ask } from '../remote/http.js'
 import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
 

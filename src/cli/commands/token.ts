@@ -1,11 +1,11 @@
 /** `rotunda token create`, `list` and `revoke`. */
 import { randomBytes } from 'node:crypto'
 import { fstatSync, rmSync, writeFileSync } from 'node:fs'
-import type { Invocation } from '../../config.js'
+import { UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
 import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
 import { type Grant, parseScope } from '../../protocol/membership/tokens.js'
 import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
-import { UsageError } from '../errors.js'
 import { hasToken, isReadableByAll } from '../remote/credentials.js'
 import { ask, json } from '../remote/http.js'
 import { printError, printJson, printLine, table } from '../terminal.js'

@@ -2,7 +2,7 @@
 import type { Client, ClientOptions } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
-import { Fault } from '../errors.js'
+import { Fault } from '../../config/errors.js'
 import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 

@@ -6,8 +6,8 @@
 import { X509Certificate } from 'node:crypto'
 import { type Stats, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
+import { UsageError } from '../../config/errors.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
-import { UsageError } from '../errors.js'
 import { printError } from '../terminal.js'
 
 export const TOKEN_VARIABLE = 'ROTUNDA_TOKEN'

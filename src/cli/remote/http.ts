@@ -3,10 +3,10 @@
  * messages.
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../errors.js'
-import { limits } from '../../limits.js'
-import { VERSION } from '../../version.js'
-import { Fault, UsageError } from '../errors.js'
+import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { VERSION } from '../../common/version.js'
+import { Fault, UsageError } from '../../config/errors.js'
 import { credentials, tlsOptions } from './credentials.js'
 
 export interface HttpRequest {

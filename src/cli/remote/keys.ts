@@ -1,9 +1,9 @@
 /** URL paths and output that the key commands share. Keys are bytes; binary ones are written in base64url with --key64. */
 
-import type { Settings } from '../../config.js'
+import { UsageError } from '../../config/errors.js'
+import type { Settings } from '../../config/settings.js'
 import { timeText } from '../../diagnostics/replicas.js'
 import { plainJson } from '../../io/plain-json.js'
-import { UsageError } from '../errors.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 import { type HttpResponse, isFromNode, refusal } from './http.js'
 

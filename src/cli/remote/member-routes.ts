@@ -9,10 +9,10 @@
 
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
-import type { ClusterJson, MemberJson } from '../../cluster-json.js'
+import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
+import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { clientAddress } from '../../wire/client-address.js'
-import { Fault } from '../errors.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>

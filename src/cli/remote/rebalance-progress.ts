@@ -1,5 +1,6 @@
 /** Waits for a rebalance and shows its progress: a bar on a terminal, otherwise lines. */
-import type { ClusterJson, MoveJson } from '../../cluster-json.js'
+import type { ClusterJson, MoveJson } from '../../common/cluster-json.js'
+import { Fault } from '../../config/errors.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,
@@ -11,7 +12,6 @@ import {
   TransferMeter,
   type TransferProgress,
 } from '../../diagnostics/rebalance.js'
-import { Fault } from '../errors.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
 import { ask, type HttpResponse, json } from './http.js'
 import { isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'

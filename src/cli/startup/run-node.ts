@@ -1,22 +1,22 @@
 /** The life cycle of a node in its process: compose, start, drain, stop or fail. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hostPort, hostPortText } from '../../config-parsers.js'
-import { coreAddress } from '../../core-address.js'
+import { type ComposedNode, composeNode, endAudit } from '../../assembly/compose.js'
+import type { CoreProcesses } from '../../assembly/core-processes.js'
+import { markAsClone, namingDirectory } from '../../assembly/data-directory.js'
+import { checkPeerListen, listen } from '../../assembly/listen.js'
+import { setAside } from '../../assembly/storage.js'
+import { coreAddress } from '../../common/core-address.js'
+import { limits } from '../../common/limits.js'
+import { VERSION } from '../../common/version.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import { hostPort, hostPortText } from '../../config/parsers.js'
 import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
-import { limits } from '../../limits.js'
 import type { StartFailure } from '../../node/options.js'
 import type { Api } from '../../server/api.js'
-import { VERSION } from '../../version.js'
-import { Fault, UsageError } from '../errors.js'
-import { type ComposedNode, composeNode, endAudit } from './compose.js'
-import type { CoreProcesses } from './core-processes.js'
-import { markAsClone, namingDirectory } from './data-directory.js'
 import { fatalExit } from './fatal-exit.js'
-import { checkPeerListen, listen } from './listen.js'
-import type { NodeConfig } from './node-config.js'
-import { setAside } from './storage.js'
 
 /** A longer stop counts as hung. Requests in flight get half of this, and the rest is fast. */
 const STOP_TIMEOUT_MS = 20_000

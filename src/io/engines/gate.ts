@@ -1,5 +1,5 @@
+import { setImmediate } from '../../common/real-timers.js'
 import { type Completion, EngineError } from '../../ports/engine.js'
-import { setImmediate } from '../../real-timers.js'
 
 /**
  * Admits calls while an engine is open, and delays its close until they have finished. RocksDB crashes the process when it

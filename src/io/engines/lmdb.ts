@@ -11,6 +11,7 @@ import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { getSystemErrorName } from 'node:util'
+import { performance, setImmediate } from '../../common/real-timers.js'
 import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -22,7 +23,6 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import { performance, setImmediate } from '../../real-timers.js'
 import { fileError, toCompletion } from '../files.js'
 import { DiskSpace } from '../space.js'
 import { lockDirectory } from './directory-lock.js'

@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { setImmediate } from '../../common/real-timers.js'
 import { binding } from '../../kernel/binding.js'
 import {
   type BatchOperation,
@@ -16,7 +17,6 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import { setImmediate } from '../../real-timers.js'
 import { toCompletion } from '../files.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'

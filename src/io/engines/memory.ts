@@ -3,6 +3,7 @@
  * only replication makes them durable. Beyond `maxBytes` it is `full`, like a disk.
  */
 
+import { setImmediate } from '../../common/real-timers.js'
 import type { SideFile, Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -13,7 +14,6 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import { setImmediate } from '../../real-timers.js'
 import { Gate } from './gate.js'
 
 export class MemoryEngine implements Engine, Space {

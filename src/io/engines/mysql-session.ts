@@ -4,8 +4,8 @@
  */
 
 import { createConnection, isIP, type Socket } from 'node:net'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
 import { EngineError, type EngineErrorKind } from '../../ports/engine.js'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
 
 /** The server's address and credentials. */
 export interface MysqlServer {

@@ -1,7 +1,7 @@
 /** Creates and locks a node's table, and checks that the server's settings keep acknowledged writes. */
 
 import { createHash } from 'node:crypto'
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { EngineError } from '../../ports/engine.js'
 import { type MysqlServer, MysqlSession } from './mysql-session.js'
 

@@ -7,6 +7,7 @@
  * commit.
  */
 
+import { performance, setImmediate } from '../../common/real-timers.js'
 import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -17,7 +18,6 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import { performance, setImmediate } from '../../real-timers.js'
 import { toCompletion } from '../files.js'
 import { Gate, refuse } from './gate.js'
 import { type MysqlRows, MysqlSession, mysqlError } from './mysql-session.js'

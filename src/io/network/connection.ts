@@ -1,6 +1,6 @@
 /** Sends and receives frames on one peer socket: the connection, its send queue and its buffers. */
-import { Fifo } from '../../fifo.js'
-import { limits } from '../../limits.js'
+import { Fifo } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import type { Channel } from '../../ports/network.js'
 import {
   type Checksum,

@@ -1,8 +1,9 @@
 /** Outgoing peer connections: redialling, single attempts and backoff. */
+
+import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Channel, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { clearTimeout, setTimeout } from '../../real-timers.js'
 import { WireError } from '../../wire/bytes.js'
 import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
 import type { ConnectionOptions } from './connection.js'

@@ -5,7 +5,7 @@
  */
 
 import { createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Channel, Hello } from '../../ports/network.js'
 import { WireError } from '../../wire/bytes.js'
 import {

@@ -21,9 +21,9 @@
  * Order is counted by each node for itself, with one number for each challenge that it sends and each yes that it
  * receives.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
+import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Channel, Hello, SendResult } from '../../ports/network.js'
-import { clearTimeout, setTimeout } from '../../real-timers.js'
 import type { Verdict } from '../../wire/handshake.js'
 import { Connection, type ConnectionOptions } from './connection.js'
 import { checkCompatibility } from './handshake.js'

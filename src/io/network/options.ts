@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Channel, SocketHandoff } from '../../ports/network.js'

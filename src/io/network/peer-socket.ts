@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import { coreOf } from '../../core-address.js'
-import { limits } from '../../limits.js'
+import { coreOf } from '../../common/core-address.js'
+import { limits } from '../../common/limits.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
 import { bindingOf, dialEncrypted } from './tls.js'
 

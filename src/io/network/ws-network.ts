@@ -11,7 +11,8 @@
  */
 
 import type { Socket } from 'node:net'
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
+import { clearInterval, setInterval } from '../../common/real-timers.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { LogEvent } from '../../ports/log-events.js'
@@ -24,7 +25,6 @@ import type {
   NetworkSink,
   SendResult,
 } from '../../ports/network.js'
-import { clearInterval, setInterval } from '../../real-timers.js'
 import { PieceSlabs } from './connection.js'
 import { DialAttempt, Dialler, type DiallerListener, type LinkDeps, type Outcome } from './dialler.js'
 import { Keyring } from './handshake.js'

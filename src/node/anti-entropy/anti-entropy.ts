@@ -2,7 +2,7 @@
  * The anti-entropy service. It starts the exchanges that are due, answers those of peers, and tracks when each
  * partition was last in sync. Exchanges run within the background rate limit, so clients come first.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'

@@ -1,6 +1,7 @@
 /** Answers a peer's anti-entropy requests. It keeps no state from one request to the next. */
+
+import { limits } from '../../common/limits.js'
 import { DIGEST_BYTES, digestOf } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { type ListedRow, relate } from '../../protocol/anti-entropy/exchange.js'
 import { chunkOf } from '../../protocol/anti-entropy/schedule.js'

@@ -3,8 +3,9 @@
  * within the background rate limit. Starting a scan costs far more than reading a row, so nearby segments share one
  * scan that skips the rows between them.
  */
+
+import { limits } from '../../common/limits.js'
 import { rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Listed, ListedRow, ListSegments } from '../../protocol/anti-entropy/exchange.js'
 import { RING_BITS, rangeOfSegment, startOfRange, type Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'

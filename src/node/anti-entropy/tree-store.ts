@@ -5,12 +5,12 @@
  * commit's number. They are valid if the only later commit is the next start's boot record. Otherwise they may miss
  * rows, and a background scan rebuilds them page by page.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
+import { isBytes } from '../../common/realms.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { ExpiryIndex } from '../expiry/expiry-index.js'
 import { RECORDS } from '../records.js'

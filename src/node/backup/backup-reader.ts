@@ -2,8 +2,9 @@
  * Reads pages of this node's rows, or of its fallback rows, for a backup. The backup command merges the pages of all
  * owners, as a coordinator merges the answers to a read.
  */
+
+import { limits } from '../../common/limits.js'
 import { digestOf, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'

@@ -2,7 +2,7 @@
  * The node's side of backup and restore. It serves pages of rows, accepts restored rows, and proxies requests that
  * name another member.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { WireError } from '../../wire/bytes.js'

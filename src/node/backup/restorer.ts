@@ -7,8 +7,9 @@
  * it takes the key out of every round that this member has not yet confirmed. If the owners were read, their object is
  * merged into the write, so versions that they had removed stay removed.
  */
+
+import { limits } from '../../common/limits.js'
 import { decodeObject, joinObjects, liveCount } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'

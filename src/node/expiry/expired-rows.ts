@@ -9,8 +9,9 @@
  * (the key was busy, its partition moved, its end was in doubt, the first owner has no entry or has just started) is proposed by
  * any owner after a rewind.
  */
+
+import { limits } from '../../common/limits.js'
 import { decodeObject, digestOf, earliestEndMs } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { removalOf } from '../../protocol/hints/expiry.js'

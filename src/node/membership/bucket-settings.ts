@@ -2,7 +2,7 @@
  * Sets bucket properties: the defaults for requests to a bucket. A change is answered once it is on this node's disk.
  * Connected members learn of it at once, the others when they return.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
 import { bucketText, type Membership, propertiesOf } from '../../protocol/membership/membership.js'

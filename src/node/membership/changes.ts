@@ -9,8 +9,8 @@
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
  */
 
-import type { LossForecastJson } from '../../cluster-json.js'
-import { limits } from '../../limits.js'
+import type { LossForecastJson } from '../../common/cluster-json.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { isPartitionCount } from '../../protocol/membership/change-codec.js'

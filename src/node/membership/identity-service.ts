@@ -2,10 +2,10 @@
  * Runs the identity rules (protocol/membership/identity.ts) on a node. It answers for the node in handshakes, looks for
  * removed members that still serve, and words the conflicts for the operator.
  */
-import type { RefusedNode } from '../../cluster-json.js'
-import { hostName, isCoreName } from '../../core-names.js'
-import type { ClusterSummary, Hello } from '../../hello.js'
-import { limits } from '../../limits.js'
+import type { RefusedNode } from '../../common/cluster-json.js'
+import { hostName, isCoreName } from '../../common/core-names.js'
+import type { ClusterSummary, Hello } from '../../common/hello.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { NamedPeer, Network } from '../../ports/network.js'

@@ -6,8 +6,8 @@
  * bootstrap. `ForeignClusterCheck` later notices if the node has ended up in the wrong cluster.
  */
 
-import { isCoreName } from '../../core-names.js'
-import { limits } from '../../limits.js'
+import { isCoreName } from '../../common/core-names.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'

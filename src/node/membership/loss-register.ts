@@ -6,8 +6,8 @@
  * They are kept outside the membership state, whose format earlier builds must still read. There is at most one for
  * each removed member.
  */
-import type { LossJson } from '../../cluster-json.js'
-import { limits } from '../../limits.js'
+import type { LossJson } from '../../common/cluster-json.js'
+import { limits } from '../../common/limits.js'
 import type { Log } from '../../ports/log.js'
 import {
   decodeLosses,

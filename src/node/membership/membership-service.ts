@@ -6,9 +6,9 @@
  * registering this member's processes, and negotiating wire and storage versions.
  */
 
-import type { RefusedNode } from '../../cluster-json.js'
-import { coreName, hostName, isCoreName } from '../../core-names.js'
-import { limits } from '../../limits.js'
+import type { RefusedNode } from '../../common/cluster-json.js'
+import { coreName, hostName, isCoreName } from '../../common/core-names.js'
+import { limits } from '../../common/limits.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'

@@ -13,8 +13,9 @@
  * Tokens are kept outside the membership state, whose format earlier builds must still read; those builds ignore
  * tokens. A new member briefly knows no tokens. If it requires them, it refuses all clients until then.
  */
+
+import { limits } from '../../common/limits.js'
 import { digestOf } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'

@@ -3,9 +3,9 @@
  * their key's queue and are committed together at the end of the turn.
  */
 
-import { empty } from '../../fifo.js'
+import { empty } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import { joinObjects, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'

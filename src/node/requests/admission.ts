@@ -2,7 +2,7 @@
  * Admission control and load shedding. Client requests have a concurrency limit that adapts to queueing delay, and
  * refused clients get a jittered Retry-After. Peer requests have fixed bounds.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { GuardStats } from '../storage/index.js'
 
 const SPREAD_EVERY_MS = 1_000

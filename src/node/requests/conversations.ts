@@ -3,8 +3,8 @@
  * so no state machine is entered while another is in a step.
  */
 
-import { empty } from '../../fifo.js'
-import { limits } from '../../limits.js'
+import { empty } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import { HeldRows } from '../held-rows.js'

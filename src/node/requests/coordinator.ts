@@ -4,8 +4,8 @@
  * replicas to ask. Requests that other nodes forward here take the same path.
  */
 
+import { limits } from '../../common/limits.js'
 import { fingerprintBytes, makeRowKey, visibleObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'

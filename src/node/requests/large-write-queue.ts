@@ -3,8 +3,8 @@
  * only the memory of its value. If it can no longer finish in time it is refused, and the client can safely retry. If
  * all started at once, each would take as long as all together, and most would time out with an unknown outcome.
  */
-import { Fifo } from '../../fifo.js'
-import { limits } from '../../limits.js'
+import { Fifo } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 
 export interface LargeWrite {
   readonly bytes: number

@@ -2,8 +2,9 @@
  * Lists keys and buckets across all members. Each page of keys is a ListMachine. It runs here and not in
  * `Conversations` because it also starts quorum reads of single keys.
  */
+
+import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { type ListEffect, ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'

@@ -11,7 +11,7 @@
  * Pages and rows are bulk traffic. They may use only part of a link's window, and count against the background rate
  * limit on both nodes. An answer is sent again if client traffic has filled the window.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { BackgroundTask, Governor } from '../../protocol/background/governor.js'

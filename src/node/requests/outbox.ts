@@ -7,8 +7,8 @@
  * messages is closed, which both sides notice.
  */
 
-import { Fifo } from '../../fifo.js'
-import { limits } from '../../limits.js'
+import { Fifo } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
 import { ByteWriter } from '../../wire/bytes.js'

@@ -6,8 +6,9 @@
  * Hints can still hold copies. So nothing is prunable until all members have been up long enough to replay their
  * hints. While one is down, versions carry all fingerprints that their writers saw.
  */
+
+import { limits } from '../../common/limits.js'
 import { notePrunable, type Prunable } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'

@@ -2,6 +2,8 @@
  * The replica's side of peer requests: writes, hints, reads, range scans and key listings. Its helpers defer requests
  * during a ring change, sample their latency and track reads in flight.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   hasConflict,
   liveCount,
@@ -12,7 +14,6 @@ import {
   versionDigest,
   visibleObject,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'

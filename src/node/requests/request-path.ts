@@ -10,8 +10,9 @@
  * Background services use the same path. They are looked up only for messages and ids that belong to no client
  * request.
  */
+
+import { limits } from '../../common/limits.js'
 import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input, IoEffect } from '../../protocol/effects.js'

@@ -13,7 +13,7 @@
  * many of them or a write arrives that needs the disk.
  */
 
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { BatchOperation, EngineError } from '../../ports/engine.js'

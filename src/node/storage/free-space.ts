@@ -8,8 +8,8 @@
  * released if the engine fills the disk anyway.
  */
 
+import { limits } from '../../common/limits.js'
 import { CODES } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { bytesForRows, type Space } from '../../ports/disk.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'

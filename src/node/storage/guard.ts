@@ -13,7 +13,7 @@
  * view of a large buffer, which the cache would keep alive.
  */
 
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Engine, EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'

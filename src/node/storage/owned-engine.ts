@@ -1,4 +1,4 @@
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import {
   type BatchOperation,
   type Completion,

@@ -8,8 +8,8 @@
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
 
+import { limits } from '../../common/limits.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'

@@ -6,8 +6,8 @@
  * as damaged.
  */
 
+import { limits } from '../../common/limits.js'
 import { checkRow, makeRowKey, rowCommit } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { ScanRange, ScanResult } from '../../ports/engine.js'
 import type { BucketRange } from '../../wire/messages.js'
 import type { Slices } from '../slices.js'

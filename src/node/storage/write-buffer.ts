@@ -1,4 +1,4 @@
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { QueuedWrite } from './commit-queue.js'
 import { bytesOf, keyText } from './format.js'
 import type { GuardStats, WriteOperation } from './types.js'

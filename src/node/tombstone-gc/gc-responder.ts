@@ -2,8 +2,9 @@
  * A member's side of tombstone GC rounds, including this node's own. It watches the keys, checks its rows and hints,
  * flushes its connections, and drops rows when told to.
  */
+
+import { limits } from '../../common/limits.js'
 import { digestOf, rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { hintAgrees } from '../../protocol/hints/expiry.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'

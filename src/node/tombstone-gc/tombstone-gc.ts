@@ -3,8 +3,9 @@
  * limit. It also answers other members' rounds and reports the members that block GC. Rounds that remove expired
  * values (expiry/expired-rows.ts) alternate with the others.
  */
+
+import { limits } from '../../common/limits.js'
 import { digestOf } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'

@@ -6,10 +6,11 @@
  * After a long absence of a member there are more candidates than the table holds. It then gives up those that other
  * nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
  */
+
+import { limits } from '../../common/limits.js'
+import { isBytes } from '../../common/realms.js'
 import { clockActors, isLiveRow, liveCount, rowObject, unusedEntries } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
-import { isBytes } from '../../realms.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 

@@ -2,7 +2,7 @@
  * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The client
  * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Change } from './topic.js'
 
 /** The memory of all backlogs of a node. A change counts once, however many of them hold it. */

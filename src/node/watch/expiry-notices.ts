@@ -4,6 +4,8 @@
  * The expiry index rounds ends up to a second, which is too late. So its entries are read a little ahead of time, and
  * their rows give the exact ends. Only the next few seconds are in memory, however many values have an end.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   decodeObject,
   earliestEndMs,
@@ -12,7 +14,6 @@ import {
   rowObject,
   visibleObject,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import { encodeExpiry } from '../../wire/watch.js'

@@ -9,7 +9,7 @@
  *
  *     live ── the backlog is full ──▶ paused ── both steps are done ──▶ rejoined ── the replay is done ──▶ live
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { BEGINNING } from '../../protocol/watch/change-log.js'
 import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../protocol/watch/cursor.js'
 import { Gaps } from '../../protocol/watch/gaps.js'

@@ -8,9 +8,9 @@
  *
  * A subscription lives as long as its connection.
  */
-import { empty } from '../../fifo.js'
+import { empty } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'

@@ -3,9 +3,9 @@
  * They are strict quorum reads. With a sloppy one, a fallback's "missing" would show a key as deleted, and no replica
  * would ever correct that.
  */
-import { Fifo } from '../../fifo.js'
+import { Fifo } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import { checkObject, makeRowKey, splitRowKey } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'

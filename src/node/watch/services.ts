@@ -1,5 +1,5 @@
 /** Puts together the three services of watches: a replica's side, the reads, and the watches that the node serves. */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
 import type { RunningOptions } from '../options.js'
 import type { RequestPath } from '../requests/request-path.js'

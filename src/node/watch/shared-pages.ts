@@ -5,7 +5,7 @@
  * watcher that has taken all the topic's states since before the read. It leaves out the keys that the topic has shown
  * since, because those watchers have them.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { keyText } from '../storage/format.js'
 import { sizeOf } from './backlog.js'

@@ -7,9 +7,9 @@
  *
  * A feed begins at the member's present position. A watcher that needs what came before asks for a replay.
  */
-import { empty } from '../../fifo.js'
+import { empty } from '../../common/fifo.js'
+import { limits } from '../../common/limits.js'
 import { earliestEndMs, liveCount, makeRowKey, splitRowKey, visibleObject } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'

@@ -11,7 +11,7 @@
  * A state from the topic wins over a page that was being read meanwhile. If the page's state is newer, its own notices
  * are still to come.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'

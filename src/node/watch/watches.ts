@@ -4,7 +4,7 @@
  *
  * Ticks go only to the topics and watchers that wait for something, so a quiet watch takes no processor time.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
 import { keptRange, nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'

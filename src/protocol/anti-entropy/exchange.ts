@@ -19,8 +19,9 @@
  * wrong branch. Differing tree nodes are visited depth first, which keeps their list short: each adds at most eight,
  * and segments are processed as soon as they fill a message.
  */
+
+import { limits } from '../../common/limits.js'
 import { compareMetadata, metadataOf, objectDigest, RELATION } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import {
   type Digest64,
   type Message,

@@ -5,7 +5,7 @@
  * ring. The node with the lower id starts the exchange, so a pair never runs it twice. A chunk is due periodically
  * with jitter, soon after the peer returns, and soon after an interrupted exchange.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { ExchangeOutcome } from './exchange.js'
 
 /** The delay when differences are likely: the peer has returned, or an exchange ran out of time. */

@@ -25,6 +25,8 @@
  *
  * If a scan ever missed a row, no commit would correct the tree. Every tree is therefore also rebuilt periodically.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   digestOf,
   KernelError,
@@ -43,7 +45,6 @@ import {
   merkleSplit,
   merkleUnpack,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 
 const READY = 0
 const STALE = 1

@@ -15,7 +15,7 @@
  * If no owner can be reached or can start the request, the outcome is `unreached`. This node may then coordinate as a
  * fallback.
  */
-import { ERRORS, type ErrorCode, type Failure } from '../../errors.js'
+import { ERRORS, type ErrorCode, type Failure } from '../../common/errors.js'
 import type { ForwardRead, ForwardWrite, Message, RemoteFailure } from '../../wire/messages.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
 import type { Found } from './read.js'

@@ -5,9 +5,9 @@
  *
  * The result is exact as long as R owners of every key answer. Otherwise it is QUORUM_UNMET.
  */
-import type { Failure } from '../../errors.js'
+import type { Failure } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
 import { hasConflict, liveCount } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { type KeyPage, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement } from '../effects.js'
 import { type Found, TOO_FEW_TO_READ } from './read.js'

@@ -2,7 +2,7 @@
  * Writes that start with a quorum read: delete, touch, the replacing put and the put that makes room. The read and the write share one
  * conversation, and the result of the read decides what is written.
  */
-import type { Failure } from '../../errors.js'
+import type { Failure } from '../../common/errors.js'
 import {
   coversContext,
   decodeObject,

@@ -19,7 +19,7 @@
  * The reply of a rebuilding replica is merged but not counted, because its "missing" means "unknown". The same holds
  * for a row that cannot be trusted.
  */
-import type { Failure } from '../../errors.js'
+import type { Failure } from '../../common/errors.js'
 import { checkObject, compareMetadata, digestOf, joinObjects, RELATION } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'

@@ -18,7 +18,7 @@
  * A `keep` task makes an existing object durable on W nodes without minting. A delete that finds nothing live, or a
  * retried put, must not acknowledge a state that only one node holds.
  */
-import type { Failure } from '../../errors.js'
+import type { Failure } from '../../common/errors.js'
 import {
   CODES,
   decodeObject,

@@ -7,6 +7,8 @@
  *
  * A hint that agrees is merged with what the owners will hold, like with any later state of the key.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   coversContext,
   type Dot,
@@ -18,7 +20,6 @@ import {
   siblingCount,
   withoutEnded,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Expiry, GcKey, Removal } from '../../wire/tombstone-gc.js'
 
 const NOTHING = new Uint8Array(0)

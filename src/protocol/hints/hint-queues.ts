@@ -12,6 +12,8 @@
  * removed with its last target. A key's record and hints change in one batch, and nothing is acknowledged before that
  * commits.
  */
+
+import { limits } from '../../common/limits.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -22,7 +24,6 @@ import {
   rowObject,
   withoutEnded,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 import { type ActorSource, type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'

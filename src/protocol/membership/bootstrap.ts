@@ -33,7 +33,7 @@
  * of the nodes could each seem complete. Such an address can find a cluster, but not found one.
  */
 
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import type { BootstrapMessage } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'
 

@@ -3,7 +3,7 @@
  * than all that its author had seen, so a setting beats every one that its author knew of. Of concurrent settings, the
  * same one wins on every node.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
 

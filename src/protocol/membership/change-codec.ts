@@ -1,5 +1,5 @@
 /** The encoding of a membership change, shared by the state, gossip deltas and table digests. */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { Change, ChangeKind } from './state.js'
 

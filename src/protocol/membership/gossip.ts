@@ -16,7 +16,7 @@
  * changes equal the sender's from before or after the rumour. Otherwise it sends its summary.
  */
 
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
 import { type BucketRegister, decodeBuckets, encodeBuckets } from './buckets.js'

@@ -21,8 +21,8 @@
  * 5. Two nodes that have removed each other never link: merging their states would end one side.
  */
 
-import type { Hello, PeerView } from '../../hello.js'
-import { limits } from '../../limits.js'
+import type { Hello, PeerView } from '../../common/hello.js'
+import { limits } from '../../common/limits.js'
 import type { Membership } from './membership.js'
 import { turnoutOf } from './removal-vote.js'
 import {

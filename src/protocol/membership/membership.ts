@@ -5,8 +5,9 @@
  * Every second the node compares digests with one random peer. It sends a change at once as a delta to a few peers,
  * which pass it on (gossip.ts). Peers on wire version 1 know no deltas, and all get the whole state.
  */
+
+import { limits } from '../../common/limits.js'
 import { splitRowKey } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { WireError } from '../../wire/bytes.js'
 import type { GossipNews, Message } from '../../wire/messages.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'

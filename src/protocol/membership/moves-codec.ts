@@ -9,7 +9,7 @@
  * During rebalancing, nearly the same data is encoded and decoded again and again. So recent dictionaries and blocks
  * are cached, and only new parts are processed. Both directions share the cache: equal bytes give the same objects.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { type ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   type CurrentOwners,

@@ -13,7 +13,7 @@
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
  * other owners. A node that replaces a dead member gets a new identity (replacement.ts).
  */
-import { isCoreName } from '../../core-names.js'
+import { isCoreName } from '../../common/core-names.js'
 import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import { type SupportedVersions, WIRE_OF_CORES } from '../../wire/versions.js'

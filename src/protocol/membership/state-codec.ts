@@ -1,6 +1,7 @@
 /** The encoding of the membership state, for gossip and the disk. Equal states have equal bytes and digests. */
+
+import { limits } from '../../common/limits.js'
 import { objectDigest } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
 import { decodeBuckets, encodeBuckets } from './buckets.js'

@@ -8,7 +8,7 @@
  * - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the
  *   disk, because the clock may be wrong.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
 /** Every token has `status`, for the cluster's status pages. The order is on the wire: append, never renumber. */

@@ -11,6 +11,7 @@
  * discards the queue, which is safe because nothing in it was acknowledged.
  */
 
+import { limits } from '../../common/limits.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -28,7 +29,6 @@ import {
   setIncomplete,
   withoutEnded,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 

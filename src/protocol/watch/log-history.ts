@@ -5,7 +5,7 @@
  * The list starts again when the member loses rows, since a state that was shown may have gone with them. It is empty
  * while partitions move or a replica is refilled, since other owners then take rows without logging them.
  */
-import { limits } from '../../limits.js'
+import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64, LogPosition } from '../../wire/messages.js'
 import { readPositions, writePositions } from '../../wire/watch.js'

@@ -4,8 +4,8 @@
  * request slots are free. After `acceptWaitMs` they are read anyway, so that the client gets an answer.
  */
 import type { Socket } from 'node:net'
-import { limits } from '../../limits.js'
-import { setTimeout } from '../../real-timers.js'
+import { limits } from '../../common/limits.js'
+import { setTimeout } from '../../common/real-timers.js'
 import type { ServerState } from '../state.js'
 
 const POLL_MS = 25

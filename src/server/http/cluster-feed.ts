@@ -5,12 +5,12 @@
  * the cluster. All are asked when a member comes or goes. A viewer that is behind is skipped, and gets the complete
  * state once it reads again.
  */
-import type { ClusterEventJson, ClusterJson, RingJson, ViewJson } from '../../cluster-json.js'
-import type { Failure } from '../../errors.js'
-import { limits } from '../../limits.js'
+import type { ClusterEventJson, ClusterJson, RingJson, ViewJson } from '../../common/cluster-json.js'
+import type { Failure } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
 import type { Viewed } from '../../node/administration.js'
 import type { ClusterView } from '../../node/cluster-view.js'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../real-timers.js'
 import type { ServerState } from '../state.js'
 import { topologySignature } from '../websocket/operations.js'
 import { eventText } from './event-text.js'

@@ -1,7 +1,7 @@
 /** Responses that are streams of server-sent events (HTML standard, section 9.2). */
-import type { ErrorCode } from '../../errors.js'
-import { limits } from '../../limits.js'
-import { clearInterval, setInterval } from '../../real-timers.js'
+import type { ErrorCode } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { clearInterval, setInterval } from '../../common/real-timers.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
 import type { Exchange } from './exchange.js'
 

@@ -1,5 +1,5 @@
 /** The text of server-sent events (HTML standard, section 9.2). */
-import type { ErrorCode } from '../../errors.js'
+import type { ErrorCode } from '../../common/errors.js'
 import { EVENT_STREAM } from './accept.js'
 import type { HeaderList } from './types.js'
 

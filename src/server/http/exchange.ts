@@ -5,11 +5,11 @@
  */
 
 import type { ServerResponse } from 'node:http'
-import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../errors.js'
-import { limits } from '../../limits.js'
-import type { RequestName } from '../../operations.js'
-import { clearTimeout, setImmediate, setTimeout } from '../../real-timers.js'
-import { isBytes } from '../../realms.js'
+import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import type { RequestName } from '../../common/operations.js'
+import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
+import { isBytes } from '../../common/realms.js'
 import type { Caller } from '../access.js'
 import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'

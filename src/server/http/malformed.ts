@@ -2,8 +2,8 @@
  * Answers requests that are malformed or time out, and so have no complete request object. The error is the usual
  * JSON. The connection is closed, because the start of the next request is unknown.
  */
-import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
-import { limits } from '../../limits.js'
+import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
 import type { ServerState } from '../state.js'
 import { errorJson } from './exchange.js'
 import { httpDate } from './request.js'

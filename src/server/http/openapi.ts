@@ -2,8 +2,8 @@
  * Builds the OpenAPI document from the routes. @fastify/swagger describes only what Fastify parses and validates,
  * which is nothing here (see server.ts), so it would need every route declared twice.
  */
-import { ERRORS, type ErrorCode } from '../../errors.js'
-import { limits } from '../../limits.js'
+import { ERRORS, type ErrorCode } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
 import type { Permission } from '../access.js'
 import type { Route } from './route.js'
 import type { RouteAt } from './routes/index.js'

@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { limits } from '../../common/limits.js'
 import {
   type Attributes,
   CODES,
@@ -12,7 +13,6 @@ import {
   type Sibling,
   versionDigest,
 } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
 import { type ListFormat, negotiateListFormat } from './accept.js'
 import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'

@@ -4,8 +4,8 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { type ErrorCode, RotundaError } from '../../errors.js'
-import { OPERATIONS, type OperationEntry, type RequestName } from '../../operations.js'
+import { type ErrorCode, RotundaError } from '../../common/errors.js'
+import { OPERATIONS, type OperationEntry, type RequestName } from '../../common/operations.js'
 import { allowsOrigin, originRefusal, type Permission } from '../access.js'
 import type { Operation } from '../request-metrics.js'
 import { type Exchange, readBody, refuseBody } from './exchange.js'

@@ -1,7 +1,7 @@
 /** What the HTTP server keeps on a socket. */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { RotundaError } from '../../errors.js'
+import type { RotundaError } from '../../common/errors.js'
 import type { ClientCertificate } from '../access.js'
 
 /** The part of an `Exchange` that the code for connections uses. */

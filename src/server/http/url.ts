@@ -4,9 +4,9 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { coreIn } from '../../core-address.js'
-import { RotundaError } from '../../errors.js'
-import { limits } from '../../limits.js'
+import { coreIn } from '../../common/core-address.js'
+import { RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 import { fits, type Json, TEXT, TIME } from './schema.js'

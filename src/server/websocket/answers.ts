@@ -1,8 +1,8 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
 import { isUtf8 } from 'node:buffer'
-import { ERRORS, type Failure, RotundaError } from '../../errors.js'
+import { ERRORS, type Failure, RotundaError } from '../../common/errors.js'
+import { operationNamed } from '../../common/operations.js'
 import { DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
-import { operationNamed } from '../../operations.js'
 import { digestText } from '../http/representation.js'
 import { asText } from '../http/request.js'
 import type { ServerState } from '../state.js'

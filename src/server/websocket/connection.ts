@@ -3,8 +3,8 @@
  * frame. Pending requests and unsent bytes are limited. Beyond either limit, requests are refused before any work.
  */
 import type { WebSocket } from 'ws'
-import { limits } from '../../limits.js'
-import { setImmediate } from '../../real-timers.js'
+import { limits } from '../../common/limits.js'
+import { setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'

@@ -2,11 +2,11 @@
  * Validates the fields of a WebSocket request. The functions throw BAD_PARAM or BAD_KEY with a message that names the
  * field.
  */
-import { type ErrorCode, RotundaError } from '../../errors.js'
+import { type ErrorCode, RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { isBytes } from '../../common/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
-import { isBytes } from '../../realms.js'
 import { TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 
 /** Replaces a field that is not valid base64. */

@@ -1,8 +1,8 @@
 /** The two subprotocols: how frames become requests, and answers become frames. */
 import { isUtf8 } from 'node:buffer'
-import { limits } from '../../limits.js'
-import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../msgpack.js'
-import { isBytes } from '../../realms.js'
+import { limits } from '../../common/limits.js'
+import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/msgpack.js'
+import { isBytes } from '../../common/realms.js'
 import type { Answer } from './answers.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
 

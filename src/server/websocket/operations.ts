@@ -3,12 +3,12 @@
  * checks and adds the `id`. Start at `perform`.
  */
 
-import { ERRORS, type ErrorCode, RotundaError } from '../../errors.js'
+import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import { OPERATION_NAMES, OPERATIONS, type OperationName, type RequestName } from '../../common/operations.js'
+import { isBytes } from '../../common/realms.js'
 import { liveCount } from '../../kernel/index.js'
-import { limits } from '../../limits.js'
 import type { Database, Written } from '../../node/requests.js'
-import { OPERATION_NAMES, OPERATIONS, type OperationName, type RequestName } from '../../operations.js'
-import { isBytes } from '../../realms.js'
 import type { Caller, Permission } from '../access.js'
 import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import { auditedName } from '../http/audit.js'

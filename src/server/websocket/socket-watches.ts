@@ -2,7 +2,7 @@
  * The watches of one connection. They take turns, and send only while the connection has room and their window is
  * open. Changes that cannot be sent wait in the node, where states of one key replace each other.
  */
-import { setImmediate } from '../../real-timers.js'
+import { setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import { ServedWatch, type WatchQuery } from '../served-watch.js'
 import type { ServerState } from '../state.js'

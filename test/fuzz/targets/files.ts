@@ -2,14 +2,18 @@
 
 import * as range from '../../../src/cli/commands/backup/range-file.js'
 import { entryIn, InvalidEntry, lineOf } from '../../../src/cli/commands/import-export/entry.js'
-import { UsageError } from '../../../src/cli/errors.js'
 import { JsonSyntaxError, parseJsonObject } from '../../../src/cli/json-object.js'
 import { configurationFile } from '../../../src/cli/resolve.js'
 import { CODECS } from '../../../src/client/codecs.js'
-import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb-log.js'
-import { applyEdit, editWithout, ManifestFormatError } from '../../../src/io/engines/rocksdb-manifest.js'
-import { Damage, entries, indexEntries, rowsOf } from '../../../src/io/engines/rocksdb-table.js'
-import { snappyDecompress } from '../../../src/io/engines/snappy.js'
+import { UsageError } from '../../../src/config/errors.js'
+import { endOfRecord, recordsOf } from '../../../src/io/engines/rocksdb/repair/log.js'
+import {
+  applyEdit,
+  editWithout,
+  ManifestFormatError,
+} from '../../../src/io/engines/rocksdb/repair/manifest.js'
+import { snappyDecompress } from '../../../src/io/engines/rocksdb/repair/snappy.js'
+import { Damage, entries, indexEntries, rowsOf } from '../../../src/io/engines/rocksdb/repair/table.js'
 import { decodeText, TextFileError } from '../../../src/io/text-file.js'
 import { crc32c } from '../../../src/kernel/index.js'
 import { WireError } from '../../../src/wire/bytes.js'

@@ -1,10 +1,10 @@
 /** Fuzzes the parsers of client requests. */
 import { isDeepStrictEqual } from 'node:util'
 
-import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../src/core-address.js'
-import { RotundaError } from '../../../src/errors.js'
-import { limits } from '../../../src/limits.js'
-import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/msgpack.js'
+import { coreProtocol, hasRoutingBytes, requestedCore } from '../../../src/common/core-address.js'
+import { RotundaError } from '../../../src/common/errors.js'
+import { limits } from '../../../src/common/limits.js'
+import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../../src/common/msgpack.js'
 import { allowsOrigin, hostOfAuthority } from '../../../src/server/access.js'
 import { negotiateListFormat } from '../../../src/server/http/accept.js'
 import { matchesIfNoneMatch } from '../../../src/server/http/representation.js'

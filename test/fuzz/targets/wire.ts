@@ -1,7 +1,7 @@
 /** Fuzzes the decoders of the peer protocol. */
 import fc from 'fast-check'
+import { limits } from '../../../src/common/limits.js'
 import { crc32c } from '../../../src/kernel/index.js'
-import { limits } from '../../../src/limits.js'
 import type { Hello } from '../../../src/ports/network.js'
 import {
   type CopiedRow,

@@ -3,7 +3,7 @@ import { type Finding, lineAt, type Source } from '../repository.js'
 
 /** `[text](target)` and `[text]: target`. */
 const LINK = /\]\(\s*<?([^)\s>]+)>?[^)]*\)|^\[[^\]]+\]:\s*(\S+)/gm
-/** A path in backticks, such as `src/limits.ts`, which must exist. */
+/** A path in backticks, such as `src/common/limits.ts`, which must exist. */
 const NAMED_FILE = /`((?:src|native|crates|test|bench|docs|examples)\/[\w./-]+\.\w+)`/g
 
 /** Links between our own documents and to our own files lead somewhere; so do paths named in backticks. */

@@ -1,5 +1,5 @@
 /** A11: checks resource bounds, during the run and when the cluster is idle. */
-import { limits } from '../../../src/limits.js'
+import { limits } from '../../../src/common/limits.js'
 import type { MetricName } from '../../../src/node/metrics.js'
 import type { World } from '../world.js'
 import { checkDistinctHosts } from './distinct-hosts-check.js'

@@ -1,5 +1,5 @@
 /** Has hosts join and leave while clients work. */
-import type { ErrorCode } from '../../../src/errors.js'
+import type { ErrorCode } from '../../../src/common/errors.js'
 import type { ChangeRequest, ClusterChangeRequest } from '../../../src/node/administration.js'
 import type { MemberView } from '../../../src/node/cluster-view.js'
 import type { Counters } from '../counters.js'

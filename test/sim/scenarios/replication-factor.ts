@@ -1,5 +1,5 @@
 /** Changes N once or twice while clients work. */
-import { ERRORS } from '../../../src/errors.js'
+import { ERRORS } from '../../../src/common/errors.js'
 import type { Counters } from '../counters.js'
 import type { Prng } from '../prng.js'
 import type { World } from '../world.js'

@@ -4,9 +4,9 @@
  */
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Invocation } from '../../../config.js'
+import { Fault } from '../../../config/errors.js'
+import type { Invocation } from '../../../config/settings.js'
 import { forEachConcurrently } from '../../concurrency.js'
-import { Fault } from '../../errors.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { Members } from './members.js'

@@ -2,17 +2,17 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
-import type { Invocation } from '../../../config.js'
-import { coreName } from '../../../core-names.js'
+import { hasData, ownerOf } from '../../../assembly/data-directory.js'
+import { mysqlServer, setAsideAtMs } from '../../../assembly/storage.js'
+import { coreName } from '../../../common/core-names.js'
+import { Fault, UsageError } from '../../../config/errors.js'
+import type { Invocation } from '../../../config/settings.js'
 import { type Engine, EngineError } from '../../../ports/engine.js'
 import { digestText, Ring } from '../../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../../protocol/membership/state.js'
 import { runOf } from '../../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
-import { Fault, UsageError } from '../../errors.js'
-import { hasData, ownerOf } from '../../startup/data-directory.js'
-import { mysqlServer, setAsideAtMs } from '../../startup/storage.js'
 import { printError } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { ProgressBar } from './progress-bar.js'
@@ -73,7 +73,8 @@ async function engineOf(directory: string, settings: Settings): Promise<Engine> 
   const [engine, rows] = [ownerOf(directory), join(directory, 'rows')]
   if (engine === 'mysql') return mysqlEngineOf(resolve(directory), settings)
   if (!existsSync(rows)) throw new Fault(`${directory} has lost its database: ${rows} does not exist`)
-  if (engine === 'rocksdb') return new (await import('../../../io/engines/rocksdb.js')).RocksdbEngine(rows)
+  if (engine === 'rocksdb')
+    return new (await import('../../../io/engines/rocksdb/engine.js')).RocksdbEngine(rows)
   if (engine === 'lmdb') return new (await import('../../../io/engines/lmdb.js')).LmdbEngine(rows)
   if (engine === 'log') return new (await import('../../../io/engines/log.js')).LogEngine(rows)
   throw new Fault(`${directory} belongs to the engine ${engine}, which this version does not know`)

@@ -5,9 +5,9 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import { Fault } from '../../../config/errors.js'
 import { syncFile } from '../../../io/files.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
-import { Fault } from '../../errors.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 
 const NAME = 'manifest.json'

@@ -3,8 +3,8 @@
 import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, RingJson } from '../../../cluster-json.js'
-import { Fault } from '../../errors.js'
+import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
+import { Fault } from '../../../config/errors.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
 import { type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 

@@ -10,10 +10,10 @@
  * the newer ring.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Fault } from '../../../config/errors.js'
 import { digestOf, joinObjects } from '../../../kernel/index.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
-import { Fault } from '../../errors.js'
 import type { Member, Members, RingSnapshot } from './members.js'
 
 const PAGE_MS = 20_000

@@ -7,10 +7,10 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Invocation } from '../../../config.js'
+import { Fault } from '../../../config/errors.js'
+import type { Invocation } from '../../../config/settings.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
 import { forEachConcurrently } from '../../concurrency.js'
-import { Fault } from '../../errors.js'
 import { json } from '../../remote/http.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'

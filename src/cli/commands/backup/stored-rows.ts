@@ -1,10 +1,11 @@
 /** The database of one process of a stopped node, read without starting the node. */
 import { cp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { limits } from '../../../common/limits.js'
+import { Fault } from '../../../config/errors.js'
 import { toPromise } from '../../../io/engines/gate.js'
-import { RocksdbEngine } from '../../../io/engines/rocksdb.js'
+import { RocksdbEngine } from '../../../io/engines/rocksdb/engine.js'
 import { checkRow, rowObject } from '../../../kernel/index.js'
-import { limits } from '../../../limits.js'
 import { fallbackObject } from '../../../node/backup/backup-reader.js'
 import { decodeIdentity, RECORDS } from '../../../node/records.js'
 import {
@@ -27,7 +28,6 @@ import type { ClusterState } from '../../../protocol/membership/state.js'
 import { decodeState } from '../../../protocol/membership/state-codec.js'
 import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { SPEAKS } from '../../../wire/versions.js'
-import { Fault } from '../../errors.js'
 
 export class StoredRows {
   readonly directory: string

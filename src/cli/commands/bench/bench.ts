@@ -1,8 +1,8 @@
 /** `rotunda bench`: loads a running cluster, and shows how fast it answers. */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../../client/client.js'
-import type { Invocation } from '../../../config.js'
-import { isLoopback } from '../../../config-parsers.js'
+import { isLoopback } from '../../../config/parsers.js'
+import type { Invocation } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
 import { ConcurrencyLimiter } from '../../concurrency.js'
 import { connectClient, faultOf, listKeys } from '../../remote/client.js'

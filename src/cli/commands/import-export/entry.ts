@@ -7,7 +7,7 @@
  *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      siblings
  */
 import { isUtf8 } from 'node:buffer'
-import { time } from '../../../config-parsers.js'
+import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { JsonSyntaxError, parseJsonObject } from '../../json-object.js'
 import { printError } from '../../terminal.js'

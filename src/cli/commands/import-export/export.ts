@@ -1,9 +1,9 @@
 /** `rotunda export BUCKET FILE|DIR|-`: reads many keys at a time, and writes them in key order as JSON lines or files. */
 
 import type { Client } from '../../../client/client.js'
-import type { Invocation } from '../../../config.js'
+import { limits } from '../../../common/limits.js'
+import type { Invocation } from '../../../config/settings.js'
 import { bytesText, duration } from '../../../diagnostics/amounts.js'
-import { limits } from '../../../limits.js'
 import { connectClient, faultOf, listKeys } from '../../remote/client.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
 import { type Entry, InvalidEntry, SkippedEntries } from './entry.js'

@@ -5,8 +5,8 @@
 import { isUtf8 } from 'node:buffer'
 import { Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { limits } from '../../../limits.js'
-import { Fault } from '../../errors.js'
+import { limits } from '../../../common/limits.js'
+import { Fault } from '../../../config/errors.js'
 
 interface Line {
   /** From 1, as editors count. */

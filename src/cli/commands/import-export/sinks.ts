@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
-import { Fault, withPath } from '../../errors.js'
+import { Fault, withPath } from '../../../config/errors.js'
 import { print } from '../../terminal.js'
 import { type Entry, InvalidEntry, lineOf } from './entry.js'
 

@@ -3,9 +3,9 @@
  * is a bounded request of its own, so a slow client holds no resources and an interrupted one can resume. Any node
  * proxies a request that names another member.
  */
-import { RotundaError } from '../../../errors.js'
+import { RotundaError } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
 import { checkObject, makeRowKey, splitRowKey } from '../../../kernel/index.js'
-import { limits } from '../../../limits.js'
 import type { CopiedRange, Restored } from '../../../node/administration.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'

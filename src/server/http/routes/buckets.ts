@@ -1,11 +1,11 @@
 /** Routes for buckets: listing keys and buckets, a bucket's properties, and clearing it. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ERRORS } from '../../../errors.js'
-import { limits } from '../../../limits.js'
+import { ERRORS } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
+import { clearInterval, setInterval } from '../../../common/real-timers.js'
 import type { BucketSet, BucketView } from '../../../node/administration.js'
 import type { Failure, QuorumChoice } from '../../../node/requests.js'
-import { clearInterval, setInterval } from '../../../real-timers.js'
 import { type ClearStep, clearStep, withCallback } from '../../buckets.js'
 import { authorizeClear } from '../../handlers.js'
 import { TTL_SECONDS, TTL_SYNTAX, ttlMsOf } from '../../values.js'

@@ -1,7 +1,7 @@
 /** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies and acknowledge-loss, and GET /v1/cluster/plan. */
-import type { LossForecastJson } from '../../../cluster-json.js'
+import type { LossForecastJson } from '../../../common/cluster-json.js'
+import { LABEL_PATTERN, limits } from '../../../common/limits.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
-import { LABEL_PATTERN, limits } from '../../../limits.js'
 import type {
   Changed,
   ChangeRequest,

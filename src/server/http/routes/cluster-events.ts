@@ -1,6 +1,6 @@
 /** The cluster's state as server-sent events: `GET /v1/cluster` with `Accept: text/event-stream`. */
-import { ERRORS, RotundaError } from '../../../errors.js'
-import { limits } from '../../../limits.js'
+import { ERRORS, RotundaError } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
 import { Caller } from '../../access.js'
 import type { ServerState } from '../../state.js'
 import { EVENT_STREAM } from '../accept.js'

@@ -1,5 +1,5 @@
 /**
- * GET /v1/cluster and /v1/cluster/ring. The schemas document the answers and select their fields. src/cluster-json.ts
+ * GET /v1/cluster and /v1/cluster/ring. The schemas document the answers and select their fields. src/common/cluster-json.ts
  * has the types.
  */
 
@@ -15,7 +15,7 @@ import type {
   RestartsJson,
   RingJson,
   UnansweredJson,
-} from '../../../cluster-json.js'
+} from '../../../common/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import { BUCKETS_SECONDS, keyAccessOf, type Labels, type MetricFamily } from '../../request-metrics.js'

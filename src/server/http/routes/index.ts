@@ -1,6 +1,6 @@
 /** The table of all paths and their routes. See ../route.ts for how to declare one. */
 
-import { type OperationEntry, operationNamed, type RequestName } from '../../../operations.js'
+import { type OperationEntry, operationNamed, type RequestName } from '../../../common/operations.js'
 import { openapiDocument } from '../openapi.js'
 import { PAGE_ROUTES } from '../page.js'
 import { defineRoute, type Route, sendJson } from '../route.js'

@@ -3,9 +3,9 @@
  * hash.
  */
 
-import { RotundaError } from '../../../errors.js'
-import { beginsWithDay } from '../../../iso-time.js'
-import { limits } from '../../../limits.js'
+import { RotundaError } from '../../../common/errors.js'
+import { beginsWithDay } from '../../../common/iso-time.js'
+import { limits } from '../../../common/limits.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,

@@ -1,8 +1,8 @@
 /** GET, HEAD, PUT, PATCH and DELETE of one key. A get starts at `readValue`, a put at `writeValue`. */
 
-import { RotundaError } from '../../../errors.js'
+import { RotundaError } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
-import { limits } from '../../../limits.js'
 import type { GetRequest, Written } from '../../../node/requests.js'
 import { contextOf, TTL_SYNTAX } from '../../values.js'
 import { canBuffer, type Exchange, readBody, refuseBody } from '../exchange.js'

@@ -1,7 +1,7 @@
 /** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
 import { isUtf8 } from 'node:buffer'
-import { type ErrorCode, RotundaError } from '../../../errors.js'
-import { setImmediate } from '../../../real-timers.js'
+import { type ErrorCode, RotundaError } from '../../../common/errors.js'
+import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import { type Answer, thrown } from '../../websocket/answers.js'

@@ -9,6 +9,7 @@
 import { readdir } from 'node:fs'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
+import { setImmediate } from '../../../common/real-timers.js'
 import {
   type BatchOperation,
   type Completion,
@@ -19,16 +20,15 @@ import {
   type ScanRange,
   type ScanResult,
   type ScanRow,
-} from '../../ports/engine.js'
-import { setImmediate } from '../../real-timers.js'
-import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../files.js'
-import { Gate, refuse, toPromise } from './gate.js'
-import { type CompactionDeps, RocksdbCompaction } from './rocksdb-compaction.js'
-import { walHasGap } from './rocksdb-log.js'
-import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './rocksdb-reclaim.js'
-import { repairTables } from './rocksdb-repair.js'
-import { RocksdbRoom } from './rocksdb-room.js'
-import { RocksdbTables } from './rocksdb-tables.js'
+} from '../../../ports/engine.js'
+import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
+import { Gate, refuse, toPromise } from '../gate.js'
+import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
+import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
+import { walHasGap } from './repair/log.js'
+import { repairTables } from './repair/repair.js'
+import { RocksdbTables } from './repair/tables.js'
+import { RocksdbRoom } from './room.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB

@@ -18,9 +18,9 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { makeDirectory, syncDirectoryNow, whyNotMade } from '../../io/files.js'
-import type { EngineName } from '../../ports/engine.js'
-import { Fault } from '../errors.js'
+import { Fault } from '../config/errors.js'
+import { makeDirectory, syncDirectoryNow, whyNotMade } from '../io/files.js'
+import type { EngineName } from '../ports/engine.js'
 
 /** Creates the directory if needed, and returns warnings about its permissions. Throws Fault. */
 export function prepareDataDirectory(path: string): string[] {

@@ -1,10 +1,10 @@
 /** Chooses and checks the addresses that a node listens on, and explains failures. */
 
 import { createServer } from 'node:net'
-import { type HostPort, hostPortText } from '../../config-parsers.js'
-import type { Api } from '../../server/api.js'
-import { Fault } from '../errors.js'
-import type { NodeConfig } from './node-config.js'
+import { Fault } from '../config/errors.js'
+import type { NodeConfig } from '../config/node-config.js'
+import { type HostPort, hostPortText } from '../config/parsers.js'
+import type { Api } from '../server/api.js'
 
 /** Replaces port 0 with a free port, which must be known before it is advertised. */
 export async function withPorts(config: NodeConfig): Promise<NodeConfig> {

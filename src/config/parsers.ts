@@ -5,12 +5,12 @@
 
 import { existsSync } from 'node:fs'
 import { BlockList, isIP } from 'node:net'
-import { UsageError } from './cli/errors.js'
-import type { MysqlServer } from './io/engines/mysql-session.js'
-import { usableCores } from './io/resources.js'
-import { parseTime } from './iso-time.js'
-import { LABEL_PATTERN, limits } from './limits.js'
-import { parseScope } from './protocol/membership/tokens.js'
+import { parseTime } from '../common/iso-time.js'
+import { LABEL_PATTERN, limits } from '../common/limits.js'
+import type { MysqlServer } from '../io/engines/mysql-session.js'
+import { usableCores } from '../io/resources.js'
+import { parseScope } from '../protocol/membership/tokens.js'
+import { UsageError } from './errors.js'
 
 export type Parser<T> = (text: string) => T
 

@@ -9,18 +9,18 @@ import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { isLoopback } from '../../config-parsers.js'
-import { asksForValue, requestedCore } from '../../core-address.js'
-import { coreName, coreNumber } from '../../core-names.js'
-import { usableCores } from '../../io/resources.js'
-import { HandoffChannel, type HandoffMessage } from '../../io/socket-handoff.js'
-import type { Log } from '../../ports/log.js'
-import type { SocketHandoff } from '../../ports/network.js'
-import type { CoreMetrics } from '../../server/state.js'
+import { asksForValue, requestedCore } from '../common/core-address.js'
+import { coreName, coreNumber } from '../common/core-names.js'
+import type { NodeConfig } from '../config/node-config.js'
+import { isLoopback } from '../config/parsers.js'
+import { usableCores } from '../io/resources.js'
+import { HandoffChannel, type HandoffMessage } from '../io/socket-handoff.js'
+import type { Log } from '../ports/log.js'
+import type { SocketHandoff } from '../ports/network.js'
+import type { CoreMetrics } from '../server/state.js'
 import { hasData } from './data-directory.js'
-import type { NodeConfig } from './node-config.js'
 
-const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
+const LAUNCHER = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 const INITIAL_BACKOFF_MS = 500
 const MAX_BACKOFF_MS = 30_000
 /** An exit after this much uptime is not a failed start. */

@@ -9,12 +9,12 @@
 
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { limits } from '../../limits.js'
-import type { Space } from '../../ports/disk.js'
-import type { Completion } from '../../ports/engine.js'
-import { toCompletion } from '../files.js'
-import { DiskSpace } from '../space.js'
-import { toPromise } from './gate.js'
+import { limits } from '../../../common/limits.js'
+import type { Space } from '../../../ports/disk.js'
+import type { Completion } from '../../../ports/engine.js'
+import { toCompletion } from '../../files.js'
+import { DiskSpace } from '../../space.js'
+import { toPromise } from '../gate.js'
 
 export interface Table {
   readonly number: number

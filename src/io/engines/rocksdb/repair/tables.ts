@@ -1,9 +1,9 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { EngineError } from '../../ports/engine.js'
-import { fileError } from '../files.js'
-import { RocksdbManifest } from './rocksdb-manifest.js'
-import { verifyTable } from './rocksdb-table.js'
+import { EngineError } from '../../../../ports/engine.js'
+import { fileError } from '../../../files.js'
+import { RocksdbManifest } from './manifest.js'
+import { verifyTable } from './table.js'
 
 /**
  * Tracks which tables of a database are intact. RocksDB verifies blocks for point reads, but not for iterators. On a

@@ -16,11 +16,11 @@
 
 import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../ports/engine.js'
-import { makeDirectory, syncDirectory, syncFile } from '../files.js'
-import { toPromise } from './gate.js'
-import { type Between, rowsOfTable, type TableRow } from './rocksdb-table.js'
-import type { RocksdbTables } from './rocksdb-tables.js'
+import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../../../ports/engine.js'
+import { makeDirectory, syncDirectory, syncFile } from '../../../files.js'
+import { toPromise } from '../../gate.js'
+import { type Between, rowsOfTable, type TableRow } from './table.js'
+import type { RocksdbTables } from './tables.js'
 
 interface RepairDeps {
   /** The database directory. */

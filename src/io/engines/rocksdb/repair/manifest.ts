@@ -10,8 +10,8 @@
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncFile } from '../files.js'
-import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './rocksdb-log.js'
+import { syncFile } from '../../../files.js'
+import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './log.js'
 import { varint } from './snappy.js'
 
 /** Blocks per read, which take 0.5 to 1 ms. */

@@ -4,6 +4,8 @@
  *
  * Precedence: flag, environment, configuration file, default.
  */
+
+import { limits } from '../common/limits.js'
 import {
   bytes,
   bytesText,
@@ -31,8 +33,7 @@ import {
   timeToLive,
   toggle,
   webOrigins,
-} from './config-parsers.js'
-import { limits } from './limits.js'
+} from './parsers.js'
 
 export interface Setting<T = unknown> {
   /** Without its two hyphens. The environment variable and the key follow from it. */

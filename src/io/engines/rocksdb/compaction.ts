@@ -10,7 +10,7 @@
  *     slices     [--- large: left --][-small-][-small-][- large -]
  */
 
-import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
+import { clearTimeout, performance, setTimeout } from '../../../common/real-timers.js'
 
 export interface CompactionDeps {
   /** Bytes that a range takes on the disk. */

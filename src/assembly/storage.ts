@@ -4,19 +4,19 @@ import { X509Certificate } from 'node:crypto'
 import { mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseMysqlUrl } from '../../config-parsers.js'
-import type { MysqlServer } from '../../io/engines/mysql-session.js'
-import type { MysqlTable } from '../../io/engines/mysql-table.js'
-import { makeDirectory, syncDirectoryNow } from '../../io/files.js'
-import { memoryEngineBytes, type ProcessMemory } from '../../io/resources.js'
-import type { DiskSpace } from '../../io/space.js'
-import { readTextFile, TextFileError } from '../../io/text-file.js'
-import { limits } from '../../limits.js'
-import type { SideFile, Space } from '../../ports/disk.js'
-import type { Engine } from '../../ports/engine.js'
-import { Fault, UsageError } from '../errors.js'
+import { limits } from '../common/limits.js'
+import { Fault, UsageError } from '../config/errors.js'
+import type { MysqlSettings, NodeConfig } from '../config/node-config.js'
+import { parseMysqlUrl } from '../config/parsers.js'
+import type { MysqlServer } from '../io/engines/mysql-session.js'
+import type { MysqlTable } from '../io/engines/mysql-table.js'
+import { makeDirectory, syncDirectoryNow } from '../io/files.js'
+import { memoryEngineBytes, type ProcessMemory } from '../io/resources.js'
+import type { DiskSpace } from '../io/space.js'
+import { readTextFile, TextFileError } from '../io/text-file.js'
+import type { SideFile, Space } from '../ports/disk.js'
+import type { Engine } from '../ports/engine.js'
 import { claimDirectory } from './data-directory.js'
-import type { MysqlSettings, NodeConfig } from './node-config.js'
 
 interface StoragePorts {
   readonly engine: Engine
@@ -43,29 +43,29 @@ export async function storagePorts(
   claimDirectory(dataDirectory, engine)
   switch (engine) {
     case 'rocksdb': {
-      const { RocksdbEngine } = await import('../../io/engines/rocksdb.js')
-      const { RocksdbSpace } = await import('../../io/engines/rocksdb-room.js')
+      const { RocksdbEngine } = await import('../io/engines/rocksdb/engine.js')
+      const { RocksdbSpace } = await import('../io/engines/rocksdb/room.js')
       const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory)
       const options = { maxOpenFiles: tables, writeBufferBytes, floorBytes }
       const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), options)
       return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), floorBytes }
     }
     case 'lmdb': {
-      const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../../io/engines/lmdb.js')
+      const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../io/engines/lmdb.js')
       await loadLmdb().catch(missing)
       const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
       const { sideFile, space } = await onDisk(dataDirectory)
       return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), floorBytes }
     }
     case 'log': {
-      const { LogEngine } = await import('../../io/engines/log.js')
+      const { LogEngine } = await import('../io/engines/log.js')
       const { sideFile, space } = await onDisk(dataDirectory)
       return { engine: new LogEngine(join(dataDirectory, 'rows'), floorBytes), sideFile, space, floorBytes }
     }
     case 'mysql': {
-      const { loadMysql } = await import('../../io/engines/mysql-session.js')
+      const { loadMysql } = await import('../io/engines/mysql-session.js')
       await loadMysql().catch(missing)
-      const { MysqlEngine } = await import('../../io/engines/mysql.js')
+      const { MysqlEngine } = await import('../io/engines/mysql.js')
       const mysql = new MysqlEngine(mysqlTable(config))
       const { sideFile } = await onDisk(dataDirectory)
       return { engine: mysql, sideFile, space: mysql, floorBytes }
@@ -86,7 +86,7 @@ function mysqlTable({ name, mysql, durability }: NodeConfig): MysqlTable {
 }
 
 async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<StoragePorts> {
-  const { MemoryEngine, MemorySideFile } = await import('../../io/engines/memory.js')
+  const { MemoryEngine, MemorySideFile } = await import('../io/engines/memory.js')
   const bytes = memoryEngineBytes(ofProcess, cacheBytes)
   const memory = new MemoryEngine(bytes)
   const floorBytes = Math.floor(bytes * MEMORY_FLOOR)
@@ -97,8 +97,8 @@ async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<S
 async function onDisk(
   dataDirectory: string,
 ): Promise<{ sideFile: SideFile; space: DiskSpace; writeBufferBytes: number }> {
-  const { DiskSideFile } = await import('../../io/side-file.js')
-  const { DiskSpace } = await import('../../io/space.js')
+  const { DiskSideFile } = await import('../io/side-file.js')
+  const { DiskSpace } = await import('../io/space.js')
   const { least, most } = limits.writeBufferBytes
   // Some file systems cannot tell their size.
   const disk = await statfs(dataDirectory).catch(() => undefined)
@@ -155,7 +155,7 @@ const NODE_FILES = ['rows', 'rows-damaged', 'boots', 'reserve', 'engine', 'cores
  */
 export async function setAside(config: NodeConfig, wallMs: number): Promise<string> {
   if (config.engine === 'mysql') {
-    const { setTableAside } = await import('../../io/engines/mysql-table.js')
+    const { setTableAside } = await import('../io/engines/mysql-table.js')
     await setTableAside(mysqlTable(config), wallMs)
   }
   return setFilesAside(config.dataDirectory, wallMs)

@@ -9,8 +9,8 @@
  */
 
 import { type FileHandle, open } from 'node:fs/promises'
-import { EngineError } from '../../ports/engine.js'
-import { isMaskedCrc } from './rocksdb-log.js'
+import { EngineError } from '../../../../ports/engine.js'
+import { isMaskedCrc } from './log.js'
 import { snappyDecompress, varint } from './snappy.js'
 
 type TableDamage = string | undefined

@@ -13,9 +13,9 @@
  * The count is an upper bound: it ignores compression, and what RocksDB's own compactions have removed.
  */
 
-import { bytesForRows } from '../../ports/disk.js'
-import { clearTimeout, performance, setTimeout } from '../../real-timers.js'
-import type { Room, Table } from './rocksdb-room.js'
+import { clearTimeout, performance, setTimeout } from '../../../common/real-timers.js'
+import { bytesForRows } from '../../../ports/disk.js'
+import type { Room, Table } from './room.js'
 
 export interface ReclaimDeps {
   readonly floorBytes: number

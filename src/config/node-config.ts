@@ -1,14 +1,14 @@
 /** Validates settings and derives a node's configuration, its secret and its security warnings. */
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
-import type { Invocation } from '../../config.js'
-import { type HostPort, isLoopback, isWildcard } from '../../config-parsers.js'
-import type { CertificateFiles } from '../../io/certificate.js'
-import { findSecret, type Secret, SecretError } from '../../io/secret.js'
-import type { ReplacedMember } from '../../node/options.js'
-import type { EngineName } from '../../ports/engine.js'
-import { HELLO_TEXT_BYTES } from '../../wire/handshake.js'
-import { UsageError } from '../errors.js'
+import type { CertificateFiles } from '../io/certificate.js'
+import { findSecret, type Secret, SecretError } from '../io/secret.js'
+import type { ReplacedMember } from '../node/options.js'
+import type { EngineName } from '../ports/engine.js'
+import { HELLO_TEXT_BYTES } from '../wire/handshake.js'
+import { UsageError } from './errors.js'
+import { type HostPort, isLoopback, isWildcard } from './parsers.js'
+import type { Invocation } from './settings.js'
 
 export interface MysqlSettings {
   readonly url: string

@@ -10,8 +10,8 @@
 
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { crc32c } from '../../kernel/index.js'
-import { fileError } from '../files.js'
+import { crc32c } from '../../../../kernel/index.js'
+import { fileError } from '../../../files.js'
 
 export const LOG_BLOCK_BYTES = 32 * 1024
 export const RECORD_HEAD_BYTES = 7
