@@ -220,6 +220,19 @@ test('a slow client finishes its scan without a restart, and then gets what it h
   t.deepEqual([keysTaken(slow), replayed.length], [['live'], 1])
 })
 
+test('a scan gets half of each batch, however many changes wait', (t) => {
+  const { begin, scans, write } = world()
+  const slow = begin(true)
+  taken(slow)
+  scans[0]!(pageOf(['a', 'b'], 'b'))
+  const counts = [...'uvwxyz'].map((key) => {
+    write(key)
+    if (key === 'w') scans[1]!(pageOf(['c', 'd'], 'd'))
+    return scans.length
+  })
+  t.deepEqual(counts, [1, 1, 2, 2, 3, 3])
+})
+
 test('an expiry that a majority tells alike is shown once, without a read', (t) => {
   const { watch, tell, pass, reads } = world()
   pass(EXPIRY_MS)

@@ -24,6 +24,8 @@ export class Backlog {
   /** Of the waiting changes and the batch. */
   bytes = 0
   notedBytes = 0
+  /** How many of the waiting changes came from pages. */
+  paged = 0
   readonly #memory: BacklogMemory
   #waiting = new Map<string, Change>()
   #batch: (Change | undefined)[] = []
@@ -73,6 +75,7 @@ export class Backlog {
   beginBatch(): void {
     this.#batch = [...this.#waiting.values()]
     this.#taken = 0
+    this.paged = 0
     this.#waiting = new Map()
   }
 
@@ -89,6 +92,7 @@ export class Backlog {
   dropWaiting(): void {
     for (const change of this.#waiting.values()) this.#count(change, -1)
     this.#waiting.clear()
+    this.paged = 0
     this.forgetNoted()
   }
 

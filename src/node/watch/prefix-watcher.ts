@@ -136,6 +136,8 @@ export class PrefixWatcher extends Watcher {
     if (isFull) return this.dropWaiting()
     backlog.add(change)
     this.wake()
+    // Pages get half of each batch. With one page a batch, a slow client would spend nearly all its time on changes.
+    if (backlog.paged > 0 && backlog.waiting > 2 * backlog.paged) this.readAhead()
   }
 
   #begin(): Progress {
@@ -217,6 +219,7 @@ export class PrefixWatcher extends Watcher {
   #addPage(changes: GoodPage['items'], overtaken: ReadonlySet<string>): void {
     const before = this.backlog.bytes
     for (const change of changes) if (!overtaken.has(change.name)) this.backlog.add(change)
+    this.backlog.paged += Math.max(1, changes.length)
     // The page before it may not be used up yet.
     this.#allowance = { keys: changes.length, bytes: 2 * Math.max(0, this.backlog.bytes - before) }
   }

@@ -47,7 +47,7 @@ type Phase =
   | 'ready'
   | 'closed'
 
-/** A watch has one page at a time. */
+/** A watch reads one page at a time. */
 type PageState =
   | { readonly name: 'none' }
   /** `overtaken`: the keys that the topic has shown since the page was asked for. */
@@ -237,6 +237,13 @@ export abstract class Watcher implements Watch, TopicListener {
 
   protected advance(): void {
     if (this.#hasCaughtUp() && !this.isReady) this.wake()
+  }
+
+  /** Goes on before the client has begun to take the last page. */
+  protected readAhead(): void {
+    if (this.#page !== QUEUED) return
+    this.#page = NO_PAGE
+    this.advance()
   }
 
   /** Reads a page. `take` gets it with the names of the keys that the topic has shown meanwhile. */
