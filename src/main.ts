@@ -48,11 +48,11 @@ function asksForHelp(rest: readonly string[]): boolean {
 
 function noSuchCommand(word: string | undefined): string {
   const names = COMMANDS.map(({ name }) => name)
-  if (word === undefined) return `tell it what to do: ${names.join(', ')}; see rotunda --help`
+  if (word === undefined) return `name a command: ${names.join(', ')}; see rotunda --help`
   if (word.startsWith('-'))
     return `the command goes before its flags: rotunda COMMAND ${word}; see rotunda --help`
   const longer = names.filter((name) => name.startsWith(`${word} `))
-  if (longer.length > 0) return `${word} goes with another word: ${longer.join(', ')}; see rotunda --help`
+  if (longer.length > 0) return `${word} needs a subcommand: ${longer.join(', ')}; see rotunda --help`
   return `unknown command ${JSON.stringify(word)}; the nearest known one is ${nearestCommand(word)}; see rotunda --help`
 }
 

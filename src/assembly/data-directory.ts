@@ -32,7 +32,7 @@ export function prepareDataDirectory(path: string): string[] {
     }
     accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK)
     const open = process.platform !== 'win32' && (found.mode & 0o077) !== 0
-    return open ? [`other users may look into the data directory ${path}; run: chmod 700 ${path}`] : []
+    return open ? [`other users can read the data directory ${path}; run: chmod 700 ${path}`] : []
   } catch (error) {
     if (error instanceof Fault) throw error
     throw new Fault(

@@ -72,7 +72,7 @@ function whyNot(flag: string, address: HostPort, { code, message }: NodeJS.Errno
     case 'EAI_AGAIN':
       return `this machine has no address ${address.host}: choose another with ${flag}`
     case 'EINVAL':
-      return `${address.host} belongs to one network alone: choose another address of this machine with ${flag}`
+      return `${address.host} is a link-local address: choose another address of this machine with ${flag}`
     case 'EACCES':
       return `this user may not listen at ${text}: choose a port above 1023 with ${flag}`
     default:

@@ -19,8 +19,8 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, KEY],
     settings: ['versions', 'showContext', 'key64', 'r', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'The bytes go to standard output as they are. Exit code 1 where nothing is stored. A terminal also shows when the value expires; --json has it as expiresAt.',
-      'Where a key has several siblings (values written concurrently), none is printed: --versions shows them all, with the context to write the merged value with.',
+      'The bytes go to standard output as they are. Exit code 1 if nothing is stored. A terminal also shows when the value expires; --json has it as expiresAt.',
+      'If a key has several siblings (values written concurrently), none is printed: --versions shows them all, with the context to write the merged value with.',
     ],
     examples: ['rotunda get carts alice', 'rotunda get carts alice --versions'],
     load: async () => (await import('./commands/get.js')).get,
@@ -58,7 +58,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     ],
     notes: [
       'Without VALUE and --file the value is read from standard input. A VALUE that begins with a hyphen goes after --.',
-      'Without --context or --replace it replaces nothing that it might not have seen: it may become a sibling of what is there.',
+      'Without --context or --replace the write replaces nothing: it may become a sibling of the current value.',
     ],
     examples: [
       "rotunda put carts alice 'milk, eggs' --replace",
@@ -70,12 +70,12 @@ export const KEY_COMMANDS: readonly Command[] = [
   {
     name: 'touch',
     synonyms: ['expire', 'extend', 'ttl'],
-    summary: 'Extend the life of a value that expires.',
+    summary: 'Extend the time to live of a value.',
     operands: [BUCKET, KEY],
     settings: ['ttl', 'key64', 'w', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'The value lives at least --ttl from now. Exit code 1 where nothing is stored, or it has expired.',
-      'To shorten a life, or to add or remove an expiry, put the value again.',
+      'The value lives at least --ttl from now. Exit code 1 if nothing is stored, or it has expired.',
+      'To shorten the time to live, or to add or remove an expiry, put the value again.',
     ],
     examples: ['rotunda touch codes alice --ttl 2h'],
     load: async () => (await import('./commands/touch.js')).touch,
@@ -86,7 +86,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     summary: 'Delete a key.',
     operands: [BUCKET, KEY],
     settings: ['key64', 'context', 'showContext', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
-    notes: ['Without --context it removes what a read at quorum sees now.'],
+    notes: ['Without --context it removes the versions that a quorum read sees now.'],
     examples: ['rotunda delete carts alice'],
     load: async () => (await import('./commands/delete.js')).remove,
   },
@@ -97,8 +97,8 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET],
     settings: ['prefix', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'It does not ask, and only a backup brings the keys back: "rotunda list" with the same arguments shows what would go. The properties of the bucket stay.',
-      'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout holds for each step.',
+      'There is no confirmation, and only a backup brings the keys back. "rotunda list" with the same arguments shows which keys would be deleted. The properties of the bucket stay.',
+      'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout applies to each step.',
     ],
     examples: ['rotunda clear cache', 'rotunda clear carts --prefix guest-'],
     load: async () => (await import('./commands/clear.js')).clear,
@@ -110,9 +110,9 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [{ ...BUCKET, optional: true }],
     settings: ['prefix', 'conflicts', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then concern their names.',
-      'One key a line, in byte order. What cannot stand in a line is shown as --key64 and its bytes in base64url, as get, put and delete take it.',
-      '--key64 shows all keys so. Keys that are written or deleted meanwhile may be in the list or not.',
+      'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then apply to their names.',
+      'One key per line, in byte order. A key that cannot be printed on a line is shown as --key64 and its bytes in base64url, the form that get, put and delete take.',
+      '--key64 shows all keys in that form. Keys that are written or deleted meanwhile may or may not be listed.',
     ],
     examples: ['rotunda list', 'rotunda list carts --prefix a --limit 10', 'rotunda list carts --conflicts'],
     load: async () => (await import('./commands/list.js')).list,
@@ -124,7 +124,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, { name: 'PREFIX', optional: true }],
     settings: ['exact', 'noInitial', 'cursor', 'key64', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'It runs until Ctrl-C, and goes on with another node if its own fails. It shows the newest state of each key, and may skip or repeat states.',
+      'It runs until Ctrl-C, and switches to another node if its node fails. It shows the newest state of each key, and may skip or repeat states.',
       'Lines begin with value, sibling (one of several values), gone (deleted or expired), restart (all keys follow; others are gone) or ready (it has caught up).',
       '--json prints one object a line, with all bytes of the values and with a cursor for --cursor.',
     ],
@@ -142,10 +142,10 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'under', 'json', 'url', 'config'],
     notes: [
-      'FILE, or - for standard input, has one JSON object a line: {"key": "alice", "value": "milk"}. A value that is no text is stored as JSON. There may be contentType, meta and expiresAt, and key64 and value64 for bytes in base64. gzip is unpacked.',
-      'Of a directory each file is stored: its path from there on is the key, such as css/page.css.',
-      'What is there under a key is replaced; other keys stay. Stopped, begin it again: what is stored twice is there once.',
-      'Exit code 1 where something was not stored. What "rotunda backup" made is brought back by "rotunda restore".',
+      'FILE, or - for standard input, has one JSON object a line: {"key": "alice", "value": "milk"}. A value that is not a string is stored as JSON. Optional fields are contentType, meta and expiresAt, and key64 and value64 for bytes in base64. gzip is unpacked.',
+      'For a directory, each file is stored with its relative path as the key, such as css/page.css.',
+      'Existing values of these keys are replaced; other keys stay. If it is interrupted, run it again: that creates no duplicates.',
+      'Exit code 1 if an entry was not stored. For the output of "rotunda backup", use "rotunda restore".',
     ],
     examples: [
       `echo '{"key": "alice", "value": "milk"}' | rotunda import carts -`,
@@ -161,9 +161,9 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, PLACE],
     settings: ['prefix', 'json', 'url', 'config'],
     notes: [
-      'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; packed where its name ends with .gz. Siblings and expiry times are all there.',
-      'DIR, one that is there or a name that ends with /, gets a file for each key, with the value alone. Files of the same names are replaced. Exit code 1 where a key cannot be the name of a file, or has siblings.',
-      'This is no backup: deletions and contexts are not in it, nor is it of one moment. "rotunda backup" keeps all of a cluster.',
+      'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; it is compressed if its name ends with .gz. Siblings and expiry times are included.',
+      'DIR, an existing directory or a name that ends with /, gets a file for each key, with only the value. Files of the same names are replaced. Exit code 1 if a key is not a valid file name, or has siblings.',
+      'An export is not a backup: it has no deletions or contexts, and is not a snapshot of one moment. "rotunda backup" copies a whole cluster.',
     ],
     examples: [
       'rotunda export carts carts.ndjson',
@@ -182,8 +182,8 @@ export const KEY_COMMANDS: readonly Command[] = [
       ...(['json', 'url', 'config'] as const),
     ],
     notes: [
-      'It writes into a bucket of its own, rotunda-bench, and deletes its keys at the end, also after Ctrl-C; what a killed one has left, the next one deletes. Clients of the cluster feel it meanwhile.',
-      'Writes replace what is there. Latencies are those of the client library, repeated tries included. Exit code 1 where requests failed.',
+      'It writes into a bucket of its own, rotunda-bench, and deletes its keys at the end, also after Ctrl-C; if it is killed, the next run deletes them. The load slows other clients of the cluster.',
+      'Writes replace the current value. Latencies are measured in the client library, retries included. Exit code 1 if requests failed.',
     ],
     examples: ['rotunda bench', 'rotunda bench --rate 1000 --reads 90 --seconds 60'],
     load: async () => (await import('./commands/bench/bench.js')).bench,
@@ -196,19 +196,19 @@ const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster add',
     synonyms: ['context', 'target', 'profile', 'remote', 'config'],
-    summary: 'Remember the address of a cluster by a name.',
+    summary: 'Save the address of a cluster under a name.',
     operands: [NAME],
     settings: ['url', 'ca', 'cert', 'key', 'tokenFile', 'json', 'config'],
     notes: [
-      'All commands that ask a node take --cluster NAME then. Of the token only the name of its file is kept, for this user alone.',
-      'A name that is there already has the new address from now on.',
+      'Commands that talk to a node then take --cluster NAME. Only the path of the token file is saved, and only for this user.',
+      'If the name is already saved, its address is replaced.',
     ],
     examples: ['rotunda cluster add prod --url https://10.0.0.1:7400 --token-file prod.token'],
     load: async () => (await import('./commands/cluster.js')).addCluster,
   },
   {
     name: 'cluster list',
-    summary: 'Show the clusters that are remembered.',
+    summary: 'Show the saved clusters.',
     operands: [],
     settings: ['json', 'config'],
     notes: [],
@@ -217,18 +217,18 @@ const CLUSTER_COMMANDS: readonly Command[] = [
   },
   {
     name: 'cluster use',
-    summary: 'Ask this cluster where a command names none.',
+    summary: 'Choose the default cluster for commands.',
     operands: [{ ...NAME, optional: true }],
     settings: ['json', 'config'],
     notes: [
-      'Without NAME the usual address is asked again. --url, --cluster, ROTUNDA_URL and ROTUNDA_CLUSTER go before it.',
+      'Without NAME, commands use the default address again. --url, --cluster, ROTUNDA_URL and ROTUNDA_CLUSTER override this choice.',
     ],
     examples: ['rotunda cluster use prod', 'rotunda cluster use'],
     load: async () => (await import('./commands/cluster.js')).useCluster,
   },
   {
     name: 'cluster remove',
-    summary: 'Forget a remembered name; the cluster itself goes on.',
+    summary: 'Forget a saved name; the cluster itself keeps running.',
     operands: [NAME],
     settings: ['json', 'config'],
     notes: [],
@@ -297,10 +297,10 @@ const TABLE: readonly Command[] = [
     operands: [],
     settings: [...NODE_SETTINGS, 'drain', 'logLevel', 'stopWithParent', 'config'],
     notes: [
-      'Give all nodes the same --join. They begin their cluster when all of them are there, and wait for each other until then.',
-      'A new directory without --join begins a new cluster of one. A node that is a member already comes back as itself.',
+      'Give all nodes the same --join. They wait until all of them are up, and then form the cluster.',
+      'A new directory without --join starts a new cluster of one node. A node that is already a member rejoins as that member.',
       'With --join and --replace a new directory takes the place of a dead member: its partitions, weight and zone.',
-      'SIGTERM or Ctrl-C stops it cleanly; a second one at once.',
+      'SIGTERM or Ctrl-C stops it cleanly; a second signal stops it at once.',
     ],
     logs: true,
     examples: [
@@ -312,7 +312,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'status',
     synonyms: ['members', 'nodes', 'info', 'health'],
-    summary: 'Show the members of the cluster and how they are.',
+    summary: 'Show the members of the cluster and their state.',
     operands: [],
     settings: ['watch', 'json', 'url', 'timeout', 'config'],
     notes: [],
@@ -322,7 +322,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'doctor',
     synonyms: ['check', 'diagnose', 'problems'],
-    summary: 'Say what is wrong or soon will be, and what to do.',
+    summary: 'Report present and coming problems, and how to fix them.',
     operands: [],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: ['Any node will do: it asks the others. Exit code 0 if nothing needs attention, else 1.'],
@@ -372,7 +372,7 @@ const TABLE: readonly Command[] = [
     settings: ['weight', 'zone', 'partitions', 'json', 'url', 'timeout', 'config'],
     notes: [
       'CHANGE is join NAME, leave NAME, remove NAME, replace OLD NEW, weight NAME WEIGHT, zone NAME ZONE, split or copies N.',
-      '--weight and --zone are those of a new machine, --partitions is for a split. Nothing is changed.',
+      '--weight and --zone describe a new machine, --partitions is for a split. Nothing is changed.',
       'Bytes are an estimate, from the partitions that the asked node holds.',
     ],
     examples: ['rotunda ring plan join n4', 'rotunda ring plan leave n3', 'rotunda ring plan copies 2'],
@@ -385,7 +385,7 @@ const TABLE: readonly Command[] = [
     operands: [MEMBER],
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'No request fails because of it. "rotunda status" shows how far it is. It never comes back under the same identity.',
+      'No request fails because of it. "rotunda status" shows the progress. The member can never rejoin under the same identity.',
       'With --wait the command ends when its process has stopped. Keep its directory until then.',
     ],
     examples: ['rotunda leave n3 --wait'],
@@ -394,7 +394,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'remove',
     synonyms: ['forget', 'kick', 'evict'],
-    summary: 'Remove a dead member, for ever.',
+    summary: 'Remove a dead member permanently.',
     operands: [MEMBER],
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
     notes: [
@@ -413,7 +413,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory.',
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
-      'A machine that is there already can ask for the place itself:',
+      'The new machine can also ask for the place itself:',
       'rotunda start --join … --replace MEMBER.',
     ],
     examples: ['rotunda replace n3 n4'],
@@ -421,7 +421,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'acknowledge-loss',
-    summary: 'End the reports of data that was lost by the removal of a member.',
+    summary: 'Stop reporting the data lost by the removal of a member.',
     operands: [MEMBER],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [
@@ -455,9 +455,9 @@ const TABLE: readonly Command[] = [
     operands: [{ name: 'NAME', check: cleanText }],
     settings: ['scope', 'ends', 'out', 'byCertificate', 'secretFile', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'Asks with the admin token in --token-file or ROTUNDA_TOKEN. For the first one --secret-file proves that you know the secret of the cluster.',
-      'Scopes: read, write, admin (all that there is), status (how the cluster is); read:PREFIX for buckets whose names begin so, read=BUCKET for one. A prefix belongs to its own scope only.',
-      'With --by-certificate NAME is the common name in the certificates of a client, and nothing is printed but what it may do.',
+      'Needs an admin token in --token-file or ROTUNDA_TOKEN. For the first token, --secret-file proves that you know the secret of the cluster.',
+      'Scopes: read, write, admin (everything), status (the state of the cluster); read:PREFIX for buckets with that prefix, read=BUCKET for one. A prefix belongs to its own scope only.',
+      'With --by-certificate, NAME is the common name in the client certificate, and only its scopes are printed.',
     ],
     examples: [
       'rotunda token create admin --scope admin --secret-file secret --out admin.token',
@@ -467,7 +467,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'token list',
-    summary: 'Show the API tokens: names, scopes and ends.',
+    summary: 'Show the API tokens: names, scopes and expiry.',
     operands: [],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [],
@@ -476,7 +476,7 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'token revoke',
-    summary: 'Revoke an API token, for ever.',
+    summary: 'Revoke an API token permanently.',
     operands: [{ name: 'TOKEN', check: cleanText }],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [
@@ -493,12 +493,12 @@ const TABLE: readonly Command[] = [
     settings: ['json', 'url', 'data', 'name', 'mysqlUrl', 'mysqlPasswordFile', 'mysqlCa', 'config'],
     flagsOnly: ['data', 'name'],
     notes: [
-      'Clients go on meanwhile. What was acknowledged before it began is in it: versions, contexts and deletions included.',
-      'One address is enough, also a balancer’s: any node passes on what is meant for another one.',
-      'Exit code 1 where a member could not be asked for everything.',
-      'Stopped, it goes on with what is missing when it is begun again.',
+      'Clients are served meanwhile. The backup holds every write acknowledged before it started: versions, contexts and deletions included.',
+      'One address is enough, also a load balancer’s: any node forwards requests to the others.',
+      'Exit code 1 if some data could not be read from a member.',
+      'If it is interrupted, run it again: it continues where it stopped.',
       'With --data it reads the directory of a stopped or removed node instead, without a cluster.',
-      'ROTUNDA_DATA does not count here. --name and --mysql-… are those of the node, if its rows are in MySQL.',
+      'ROTUNDA_DATA is ignored here. --name and --mysql-… are those of the node, if its rows are in MySQL.',
     ],
     examples: ['rotunda backup monday', 'rotunda backup --data ./n3 rescued'],
     load: async () => (await import('./commands/backup/backup.js')).backup,
@@ -506,13 +506,13 @@ const TABLE: readonly Command[] = [
   {
     name: 'restore',
     synonyms: ['load'],
-    summary: 'Bring the keys of a backup into a cluster, of any size.',
+    summary: 'Restore a backup into a cluster of any size.',
     operands: [DIRECTORY],
     settings: ['allowReaped', 'salvage', 'json', 'url', 'config'],
     notes: [
-      'Each key is joined with what the cluster holds of it: nothing newer is lost.',
-      'Exit code 1 where something was left out.',
-      'Stopped, it goes on with what is missing when it is begun again within a day.',
+      'Each key is merged with its versions in the cluster: nothing newer is lost.',
+      'Exit code 1 if something was left out.',
+      'If it is interrupted, run it again within a day: it continues where it stopped.',
     ],
     examples: ['rotunda restore monday'],
     load: async () => (await import('./commands/backup/restore.js')).restore,
@@ -522,10 +522,10 @@ const TABLE: readonly Command[] = [
   {
     name: 'completion',
     synonyms: ['completions', 'autocomplete'],
-    summary: 'Print what makes a shell complete commands and flags.',
+    summary: 'Print a shell completion script.',
     operands: [{ name: 'SHELL' }],
     settings: ['config'],
-    notes: ['SHELL is bash, zsh or fish. For bash, into ~/.bashrc: source <(rotunda completion bash)'],
+    notes: ['SHELL is bash, zsh or fish. For bash, add to ~/.bashrc: source <(rotunda completion bash)'],
     examples: ['source <(rotunda completion bash)', 'rotunda completion fish | source'],
     load: async () => (await import('./commands/completion.js')).completion,
   },

@@ -10,7 +10,7 @@ export function overview(): string {
   const widest = Math.max(...COMMANDS.map(({ name }) => name.length))
   const line = ({ name, summary }: Command) =>
     `  ${name.padEnd(widest)}  ${wrapped(summary, ' '.repeat(widest + 4)).trimStart()}`
-  return `Rotunda ${VERSION}: a key-value database that takes every write that it can keep.
+  return `Rotunda ${VERSION}: a key-value database that stays writable when nodes fail.
 
 Usage: rotunda COMMAND [FLAGS]
 
@@ -22,8 +22,8 @@ ${NOTES.map((note) => wrapped(note, '')).join('\n')}
 
 const NOTES = [
   'rotunda COMMAND --help shows what a command takes; rotunda --version prints the version.',
-  'Every flag can also be given as an environment variable (--peer-listen as ROTUNDA_PEER_LISTEN) and as a key of the JSON file that --config names ("peerListen"). A flag goes before the environment, that before the file.',
-  'Exit codes: 0 done, 1 a fault, 2 unusable arguments or configuration.',
+  'Every flag can also be given as an environment variable (--peer-listen as ROTUNDA_PEER_LISTEN) and as a key of the JSON file that --config names ("peerListen"). A flag overrides the environment, which overrides the file.',
+  'Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.',
 ]
 
 export function commandHelp(command: Command): string {

@@ -41,10 +41,8 @@ const STRING_START = new RegExp(STRING, 'y')
 
 /** Hints for common syntax that is not JSON, by its first character. */
 const FOREIGN: ReadonlyMap<string, string> = new Map([
-  ...[..."'`‘’‚“”„«»"].map(
-    (quote) => [quote, 'texts are written in straight double quotes, "like this"'] as const,
-  ),
-  ...['/', '#'].map((start) => [start, 'JSON has no comments: take this one out'] as const),
+  ...[..."'`‘’‚“”„«»"].map((quote) => [quote, 'strings need straight double quotes, "like this"'] as const),
+  ...['/', '#'].map((start) => [start, 'JSON has no comments: remove this one'] as const),
 ])
 
 class Reader {
@@ -74,7 +72,7 @@ class Reader {
   }
 
   #list(opens: string, closes: string, closing: string, element: () => void): void {
-    if (++this.#depth > DEEPEST) throw new JsonSyntaxError(this.#at, 'this lies too deep')
+    if (++this.#depth > DEEPEST) throw new JsonSyntaxError(this.#at, 'this is nested too deeply')
     if (!this.#takes(opens)) this.#fail(opens)
     if (!this.#takes(closes)) {
       do {
@@ -132,6 +130,6 @@ class Reader {
       throw new JsonSyntaxError(end, String.raw`a backslash is written twice, as in "C:\\data"`)
     if (found === undefined || found === '\r' || found === '\n')
       throw new JsonSyntaxError(this.#at, 'the closing double quote is missing')
-    throw new JsonSyntaxError(end, 'a control character may not stand in a text')
+    throw new JsonSyntaxError(end, 'a string cannot contain a control character')
   }
 }

@@ -140,7 +140,7 @@ function surplus(name: string, wanted: Command['operands'], operand: string): st
     return `unknown command "${name} ${operand}"; the nearest known one is ${nearest(`${name} ${operand}`, longer)}`
   return wanted.length === 0
     ? `${name} takes no operand such as ${shown}`
-    : `${name} does not know what to do with ${shown}; usage: rotunda ${name} ${operandText(wanted)}`
+    : `${name} got an extra argument, ${shown}; usage: rotunda ${name} ${operandText(wanted)}`
 }
 
 export function operandText(operands: Command['operands']): string {
@@ -167,7 +167,7 @@ function unknownVariables(env: Environment): string[] {
   const isKnown = (name: string) => known.includes(process.platform === 'win32' ? name.toUpperCase() : name)
   return Object.entries(env)
     .filter(([name, text = '']) => /^rotunda_/i.test(name) && !isKnown(name) && !isOfKubernetes(name, text))
-    .map(([name]) => `nothing reads ${name}: the nearest known name is ${nearest(name, known)}`)
+    .map(([name]) => `${name} is ignored: the nearest known name is ${nearest(name, known)}`)
 }
 
 /**
@@ -274,7 +274,7 @@ function withoutName(layer: Layer): Layer {
 function unknown(origin: string, name: string, known: readonly string[]): string {
   const hint =
     known.length === 0
-      ? `"rotunda cluster add ${name} --url URL" remembers one`
-      : `the nearest that is remembered is ${nearest(name, known)}; see "rotunda cluster list"`
+      ? `"rotunda cluster add ${name} --url URL" saves one`
+      : `the nearest saved name is ${nearest(name, known)}; see "rotunda cluster list"`
   return `${origin} names the cluster ${JSON.stringify(name)}, which is not known here: ${hint}`
 }

@@ -42,12 +42,12 @@ export function load(path = clustersPath(), readBytes?: (path: string) => Uint8A
     if (!(error instanceof TextFileError)) throw error
     const { code } = (error.cause as NodeJS.ErrnoException) ?? {}
     if (code === 'ENOENT' || code === 'ENOTDIR') return NONE
-    throw new UsageError(`the file of remembered clusters, ${path}, ${error.message}`)
+    throw new UsageError(`the file of saved clusters, ${path}, ${error.message}`)
   }
   const found = parsed(text)
   if (found !== undefined) return found
   throw new UsageError(
-    `the file of remembered clusters, ${path}, is damaged: remove it, and add them again with "rotunda cluster add"`,
+    `the file of saved clusters, ${path}, is damaged: remove it, and add them again with "rotunda cluster add"`,
   )
 }
 

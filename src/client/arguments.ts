@@ -82,7 +82,7 @@ function canBeSent(name: string, value: unknown): boolean {
 export function checkFields(fields: Fields): void {
   for (const name in fields) {
     if (canBeSent(name, fields[name])) continue
-    const message = `${name} is nothing that a node could be told`
+    const message = `${name} has a value that cannot be sent to a node`
     if (name !== 'bucket' && name !== 'key') throw new RotundaError({ code: 'BAD_PARAM', message })
     throw new RotundaError({
       code: 'BAD_KEY',

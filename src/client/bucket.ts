@@ -216,7 +216,7 @@ export class Bucket<Value> {
     const { context, w, ttlMs, ...rest } = options ?? {}
     if (context === undefined)
       throw new TypeError(
-        'put takes { context }: that of what it replaces, or null; set replaces what is there',
+        'put takes { context }: the context of the value that it replaces, or null; use set to replace the current value',
       )
     const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)

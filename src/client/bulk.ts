@@ -96,7 +96,7 @@ export async function* bucketNames(
     )
     for (const name of page.buckets as unknown[]) {
       if (typeof name !== 'string')
-        throw new CodecError('a name of a bucket is no text; HTTP and the command line list it')
+        throw new CodecError('a bucket name is not valid UTF-8; list it by HTTP or the command line')
       yield name
     }
     cursor = page.cursor
@@ -177,5 +177,5 @@ export async function* listKeys(
 
 export function keyText(key: string | Uint8Array): string {
   if (typeof key === 'string') return key
-  throw new CodecError('a key of this bucket is no text; HTTP and the command line list it', key)
+  throw new CodecError('a key of this bucket is not valid UTF-8; list it by HTTP or the command line', key)
 }

@@ -30,7 +30,7 @@ const json: Codec = {
 }
 
 function wellFormed(value: string): string {
-  if (/\p{Surrogate}/u.test(value)) throw new TypeError('half of a surrogate pair has no bytes')
+  if (/\p{Surrogate}/u.test(value)) throw new TypeError('half of a surrogate pair cannot be encoded as UTF-8')
   return value
 }
 
@@ -47,7 +47,7 @@ const bytes: Codec = {
   contentType: 'application/octet-stream',
   encode(value) {
     if (isBytes(value)) return value
-    throw new TypeError('the value is no Uint8Array')
+    throw new TypeError('the value is not a Uint8Array')
   },
   decode: (value) => value,
 }
@@ -113,7 +113,7 @@ function millisecondsIn(view: DataView): number {
 function listIn(value: Uint8Array): unknown[] {
   const list = unpacked(value)
   if (Array.isArray(list)) return list
-  throw new TypeError('a Map or Set that is no list')
+  throw new TypeError('a Map or Set that is not a list')
 }
 
 /** MessagePack lacks these JavaScript types. Other languages see an extension that contains MessagePack. */
@@ -183,7 +183,7 @@ function checkJson(value: unknown, path: string, depth: number): boolean {
       if (value === null) return false
       if (depth > MAX_JSON_DEPTH)
         throw new TypeError(
-          `a value within itself, or more than ${MAX_JSON_DEPTH} deep, at ${path.slice(0, 100)}…`,
+          `a circular value, or one nested more than ${MAX_JSON_DEPTH} deep, at ${path.slice(0, 100)}…`,
         )
       return Array.isArray(value) ? checkArray(value, path, depth) : checkObject(value, path, depth)
     default:

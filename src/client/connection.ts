@@ -243,7 +243,7 @@ export class Connection implements Target {
         this.#events.stalled()
       }
       if (left > 0) this.#awaitProbeReply(left)
-      else this.abandon('it has fallen silent')
+      else this.abandon('it has stopped answering')
     }
     this.#probeTimer = this.#platform.later(checkMs, check, true)
   }
@@ -335,7 +335,7 @@ export class Connection implements Target {
     try {
       this.#readFrame(message)
     } catch (error) {
-      this.abandon(`it speaks no ${PROTOCOL}: ${(error as Error).message}`)
+      this.abandon(`it does not speak ${PROTOCOL}: ${(error as Error).message}`)
     }
     if (this.#isRetired) this.retire()
     this.#events.capacityChanged()

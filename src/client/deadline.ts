@@ -53,7 +53,7 @@ export class Deadline {
   }
 
   #timeoutError(): RotundaError {
-    const message = `what the application computes within this call took longer than ${this.timeoutMs} ms; nothing was written`
+    const message = `the application's callback took longer than ${this.timeoutMs} ms; nothing was written`
     return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
   }
 

@@ -69,7 +69,7 @@ export class SiblingsError<Value = unknown> extends RotundaError {
   constructor(key: string, versions: readonly Version<Value>[], context: string) {
     super({
       code: 'SIBLINGS',
-      message: `${key} has ${versions.length} versions that nobody has reconciled: give the bucket a merge, or put what they amount to with the context of this error`,
+      message: `${key} has ${versions.length} versions that have not been merged: give the bucket a merge, or put the merged value with the context of this error`,
     })
     this.versions = versions
     this.context = context

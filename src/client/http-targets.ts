@@ -213,7 +213,7 @@ async function jsonOf(
 
 /** A gateway or a sign-in page has answered. It may have passed a write on before. */
 function foreignReply({ status }: Response): Reply {
-  const message = `HTTP ${status} from something that is no node of Rotunda`
+  const message = `HTTP ${status} from a server that is not a Rotunda node`
   return { status: 'error', code: 'QUORUM_UNMET', message, written: 'maybe' }
 }
 
@@ -280,7 +280,7 @@ class HttpTarget implements Target {
     let forgetPing: (() => void) | undefined
     const ping = (): void => {
       if (windowBytes > 0 && ++silentPings > (isAnswered ? MAX_SILENT_PINGS : 1)) {
-        send(lostBy(new Error('it has fallen silent')))
+        send(lostBy(new Error('it has stopped answering')))
         return
       }
       isAnswered = false

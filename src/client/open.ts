@@ -11,7 +11,7 @@ function normalUrl(given: unknown): string {
   const refuse = (): never => {
     const shown =
       typeof text === 'string' ? JSON.stringify(text) : Object(text) === text ? 'an object' : String(text)
-    throw badArgument(`${shown} is no URL of a node; one looks like http://127.0.0.1:7400`)
+    throw badArgument(`${shown} is not the URL of a node, such as http://127.0.0.1:7400`)
   }
   // A port alone would be read as an IP address, and a path as a host.
   if (typeof text !== 'string' || /^\s*(\d+\s*$|\.|\/[^/])/.test(text)) return refuse()
@@ -25,7 +25,7 @@ function normalUrl(given: unknown): string {
   // These come from a template string with an unset variable.
   if (/^(undefined|null|true|false)$/.test(url.hostname)) refuse()
   if (url.protocol !== 'http:' && url.protocol !== 'https:')
-    throw new TypeError(`${JSON.stringify(text)} is no URL of a node: it takes http or https`)
+    throw new TypeError(`${JSON.stringify(text)} is not the URL of a node: use http or https`)
   return `${url.origin}${url.pathname.replace(/\/$/, '')}`
 }
 
@@ -52,7 +52,7 @@ export function openOn(
   options: ClientOptions = {},
 ): Client {
   const urls = [...new Set([given].flat().map(normalUrl))]
-  if (urls.length === 0) throw new TypeError('a client needs the URL of one node at least')
+  if (urls.length === 0) throw new TypeError('a client needs the URL of at least one node')
   checkClientOptions(options)
   const token = tokenOf(options)
   let client: Client | undefined

@@ -41,13 +41,14 @@ export const ERRORS = {
     status: 401,
     retry: false,
     mayBeWritten: false,
-    sentence: 'An API token is missing, unknown, revoked or has ended; nothing was done.',
+    sentence: 'An API token is missing, unknown, revoked or expired; nothing was done.',
   },
   FORBIDDEN: {
     status: 403,
     retry: false,
     mayBeWritten: false,
-    sentence: 'This is not allowed: the API token lacks the scope, or the web page is of another origin.',
+    sentence:
+      'This is not allowed: the API token lacks the scope, or the web page has an origin that is not allowed.',
   },
   NOT_FOUND: { status: 404, retry: false, mayBeWritten: false, sentence: 'There is nothing here.' },
   METHOD_NOT_ALLOWED: {
@@ -126,7 +127,8 @@ export const ERRORS = {
     status: 503,
     retry: true,
     mayBeWritten: true,
-    sentence: 'Fewer nodes than required could be reached. A write may still survive on those that were.',
+    sentence:
+      'Fewer nodes than required could be reached. A write may still survive on the nodes that were reached.',
   },
   NOT_READY: {
     status: 503,

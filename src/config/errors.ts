@@ -41,6 +41,6 @@ export function systemErrorText(error: unknown): string | undefined {
   const { code = '', syscall, path } = 'info' in error ? (error.info as SystemError) : (error as SystemError)
   if (syscall === undefined || !Object.hasOwn(SYSTEM_ERRORS, code)) return undefined
   // The working directory may have been removed.
-  const unnamed = syscall === 'uv_cwd' ? 'the current directory' : `what it needs (${syscall})`
+  const unnamed = syscall === 'uv_cwd' ? 'the current directory' : `a resource that it needs (${syscall})`
   return SYSTEM_ERRORS[code]!(path === undefined ? unnamed : String(path))
 }

@@ -161,9 +161,12 @@ function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['s
 function placeOf(settings: Invocation['settings'], given: Invocation['given']): ReplacedMember | undefined {
   const { replace, join, newCluster } = settings
   if (replace === undefined) return undefined
-  if (newCluster) throw new UsageError('--replace takes a place in a cluster, and --new-cluster begins one')
+  if (newCluster)
+    throw new UsageError(
+      '--replace joins an existing cluster, and --new-cluster starts a new one: give only one of them',
+    )
   if (join.length === 0)
-    throw new UsageError('--replace needs --join HOST:PORT: whom to ask for the place of that member')
+    throw new UsageError('--replace needs --join HOST:PORT: the peer address of a member of the cluster')
   return { of: replace, weight: !given.has('weight'), zone: !given.has('zone') }
 }
 
@@ -178,7 +181,7 @@ function required(wanted: { name: string | undefined; data: string | undefined }
 function advertised(address: HostPort | undefined, flag: string): HostPort | undefined {
   if (address !== undefined && isWildcard(address.host))
     throw new UsageError(
-      `--${flag} is what others connect to: it needs an address of this machine, not ${address.host}`,
+      `--${flag} is the address that others connect to: it needs an address of this machine, not ${address.host}`,
     )
   return address
 }
@@ -210,8 +213,8 @@ export function exposure({
   requireClientCertificate,
 }: Pick<NodeConfig, 'listen' | 'tls' | 'requireAuth' | 'requireClientCertificate'>): string[] {
   if (isLoopback(listen.host)) return []
-  const anybody = 'whoever reaches --listen can read and write: demand API tokens with --require-auth'
-  const clear = 'clients are served in the clear, and whoever is on their way can read along: see --tls-cert'
+  const anybody = 'anyone who reaches --listen can read and write: require API tokens with --require-auth'
+  const clear = 'client traffic is not encrypted, so anyone on the network path can read it: see --tls-cert'
   return [
     ...(requireAuth || requireClientCertificate ? [] : [anybody]),
     ...(tls === undefined ? [clear] : []),

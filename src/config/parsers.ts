@@ -285,7 +285,7 @@ const QUOTED = /^(?:"([^"]+)"|'([^']+)'|[“„”]([^“”]+)[“”]|[‘‚�
  */
 function pasteMistake(text: string): string | undefined {
   if (/[\r\n]$/.test(text))
-    return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with line ends of Unix (LF)`
+    return `ends with a line end, ${JSON.stringify(text)}: save the file that it comes from with Unix line ends (LF)`
   if (/\p{Cc}/u.test(text))
     return `holds a control character, ${JSON.stringify(text)}; in a JSON file a backslash is written twice`
   const inner = QUOTED.exec(text)
@@ -321,7 +321,7 @@ export function path(text: string): string {
 
 /** Detects names that are suspicious but may be intended. */
 function unexpanded(text: string): string | undefined {
-  if (text !== text.trim()) return 'with a space around it: take that away'
+  if (text !== text.trim()) return 'with a space around it: remove the space'
   if (/^~([/\\]|$)/.test(text)) return 'in which no shell has replaced the ~: write the whole path'
   if (/\$\{\w+|^\$\w+/.test(text)) return 'in which nothing has replaced the variable: write the whole path'
   return undefined

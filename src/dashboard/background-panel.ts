@@ -34,7 +34,7 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
     item(
       'Anti-entropy',
       compared.length === 0 ? '–' : `${duration(Math.max(...compared))} ago`,
-      'Since then every partition was found alike on its owners',
+      'Since then every partition was found equal on its owners',
     ),
     item(
       'Tombstones',

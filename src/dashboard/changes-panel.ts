@@ -100,7 +100,7 @@ const CHANGES: readonly Change[] = [
     kind: 'replace',
     words: 'A new machine replaces a dead member',
     fields: [MEMBER, field('by', 'Name of the new machine', 'text')],
-    does: ({ member, by }) => `Replace ${member} by ${by}, for ever`,
+    does: ({ member, by }) => `Replace ${member} by ${by} permanently`,
     elsewhere: ({ by: name }, join) =>
       `Then, on the new machine with an empty directory: ${start({ name, join })}`,
   },
@@ -108,7 +108,7 @@ const CHANGES: readonly Change[] = [
     kind: 'remove',
     words: 'A dead member is removed',
     fields: [MEMBER],
-    does: ({ member }) => `Remove ${member}, for ever`,
+    does: ({ member }) => `Remove ${member} permanently`,
   },
   {
     kind: 'split',
@@ -136,7 +136,7 @@ async function make({ kind }: Change, values: Values): Promise<Shown> {
   const name = `${values.member}`
   if (loss !== undefined && loss.partitions > 0)
     return { is: 'told', mood: 'refused', text: `${lossText({ name, ...loss })}. ${wayBackText(name)}` }
-  const text = 'Recorded. What moves because of it is shown above, for as long as it takes.'
+  const text = 'Recorded. The partitions that move are shown above until they have arrived.'
   return { is: 'told', mood: 'done', text }
 }
 
@@ -203,7 +203,7 @@ export class ChangesPanel {
         html(
           'p',
           { class: 'note' },
-          `${count(plan.moving, 'partition')} ${plan.moving === 1 ? 'is' : 'are'} on the way already; this begins where they arrive.`,
+          `${count(plan.moving, 'partition')} ${plan.moving === 1 ? 'is' : 'are'} already moving; this plan starts from their new owners.`,
         ),
       shares(plan),
       text !== undefined && html('p', { class: 'command' }, text),
@@ -238,7 +238,7 @@ export class ChangesPanel {
   }
 
   async #make(change: Change, values: Values): Promise<void> {
-    this.#show({ is: 'told', mood: 'note', text: 'Having it recorded …' })
+    this.#show({ is: 'told', mood: 'note', text: 'Recording …' })
     await make(change, values).then(
       (shown) => this.#show(shown),
       (error: Error) => this.#show({ is: 'told', mood: 'refused', text: error.message }),

@@ -33,15 +33,15 @@ export class Failover {
   panel(): Child[] {
     const found = this.#found
     if (found === undefined || found === 'looking')
-      return ['What you see is from then. Looking for another member …']
+      return ['The data shown is from that time. Looking for another member …']
     if (found === 'nobody')
       return [
-        'What you see is from then, and no other member answers this browser. It goes on here by itself once the node is back.',
+        'The data shown is from that time, and no other member answers this browser. The page resumes when the node is back.',
       ]
     const again = token.value === undefined ? '' : ' It will ask for your token again.'
     const isLeaving = this.#leaving !== undefined
     return [
-      `What you see is from then. ${found.name} answers${isLeaving ? ', and the page goes on there in a moment' : ''}.${again}`,
+      `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the page switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
         html('a', { class: 'button main', href: urlOf(found) }, `Go on at ${found.name}`),
         isLeaving &&

@@ -106,15 +106,12 @@ export class KeyAction {
     const what = isGone ? 'The key was deleted or has expired' : 'The key has changed'
     // The way out for a key that changes faster than anybody can confirm.
     const anyway = !isGone && [
-      button(
-        isDeletion ? 'Delete only what I saw before' : 'Write all the same',
-        () => void this.#write(false),
-      ),
+      button(isDeletion ? 'Delete only what I saw before' : 'Write anyway', () => void this.#write(false)),
       !isDeletion &&
         html(
           'small',
           {},
-          'What is new then stays as a sibling, unless the bucket shows only the newest version.',
+          'The newer value then stays as a sibling, unless the bucket shows only the newest version.',
         ),
     ]
     return html(
@@ -125,7 +122,7 @@ export class KeyAction {
         html(
           'div',
           { class: 'row' },
-          button('Go on from what is shown now', () => this.#accept(found)),
+          button('Continue from the current value', () => this.#accept(found)),
           anyway,
         ),
     )
@@ -157,7 +154,7 @@ export class KeyAction {
       // The page may lag, and in a bucket that shows only the newest version the context protects nothing.
       if (onlyIfUnchanged && !isSame(await read(seen.bucket, seen.key), seen)) {
         this.#listener.outdated()
-        throw new Error('Somebody else was quicker. Nothing was written.')
+        throw new Error('Another client changed the key first. Nothing was written.')
       }
       await (version === false ? remove(seen) : replace(seen, version))
       this.#listener.ended(WORDS[intent.to].done)
@@ -174,7 +171,7 @@ export class KeyAction {
     const text = textIn(version.value)!
     const wasJson = isJson(text)
     if (wasJson && !isJson(typed))
-      throw new Error('This is no JSON any more, and it was. Nothing was written.')
+      throw new Error('The value was JSON, and your text is not. Nothing was written.')
     // Single-line JSON is written back as a single line.
     const written = wasJson && !text.includes('\n') ? compacted(typed) : typed
     return { ...version, value: new TextEncoder().encode(written) }

@@ -109,7 +109,7 @@ export class KeysPanel {
       'form',
       { class: 'row look-up', onsubmit: submit },
       input('bucket', 'Bucket', bucket, true),
-      input('key', 'Key, or nothing for a list', key, false),
+      input('key', 'Key, or empty to list keys', key, false),
       html('button', { class: 'main' }, 'Look up'),
     )
   }
@@ -234,7 +234,7 @@ export class KeysPanel {
       ),
       html('small', {}, marks.filter(Boolean).join(' · ')),
       html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
-      isCut && html('p', { class: 'note' }, 'This is its beginning. Download it to see the rest.'),
+      isCut && html('p', { class: 'note' }, 'Only the start is shown. Download it to see the rest.'),
       html(
         'div',
         { class: 'row' },
@@ -317,7 +317,7 @@ function summary(versions: number, hadValue: boolean): string {
   if (versions === 0)
     return hadValue ? 'holds nothing any more: it was deleted or has expired.' : 'holds nothing.'
   if (versions === 1) return 'has one value.'
-  return `has ${count(versions, 'sibling')} that nobody has merged yet. Keep one, or write what they amount to.`
+  return `has ${count(versions, 'sibling')} that have not been merged yet. Keep one, or write a merged value.`
 }
 
 function replicas(

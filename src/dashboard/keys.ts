@@ -133,7 +133,7 @@ export async function replace({ bucket, key, context }: Found, by: Version): Pro
   const path = `v1/kv64/${base64url(bucket)}/${base64url(key)}?${expiry}`
   await askText(path, { method: 'PUT', headers, body }).catch((error: Error) => {
     throw error instanceof NoAnswerError
-      ? new NoAnswerError(`${error.message}; it may have been written all the same: look again`)
+      ? new NoAnswerError(`${error.message}; it may still have been written: read it again`)
       : error
   })
 }

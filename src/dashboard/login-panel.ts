@@ -21,7 +21,7 @@ export function loginPanel(refused: string | undefined, done: () => void): Node 
     html(
       'p',
       {},
-      'This node serves nobody without an API token. One with the scope ',
+      'This node requires an API token. One with the scope ',
       html('code', {}, 'status'),
       ' shows the cluster, ',
       html('code', {}, 'admin'),

@@ -66,7 +66,7 @@ function meaningOf(
   { members: owners, partitions }: RingJson,
   survey: Survey | undefined,
 ): string {
-  if (n === 0) return 'It serves nobody until then.'
+  if (n === 0) return 'It serves no clients until then.'
   const isUp = new Map(members.map(({ id, liveness }) => [id, liveness === 'self' || liveness === 'up']))
   const there = owners.map(({ id }) => isUp.get(id) === true)
   const hosts = (some: typeof owners) => new Set(some.map(({ name }) => hostName(name))).size
@@ -83,9 +83,9 @@ function meaningOf(
   const least = Math.min(...copies)
   if (least >= n)
     return n === 1 ? 'There is one copy of each key.' : `Each key has its ${n} copies within reach.`
-  if (least >= r) return `Clients go on: each key has at least ${least} of its ${n} copies within reach.`
+  if (least >= r) return `Clients are served: each key has at least ${least} of its ${n} copies within reach.`
   const few = copies.filter((number) => number < r).length
-  return `Clients go on, thanks to fallbacks (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write until their owners are back.`
+  return `Clients are served by fallbacks (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write until their owners are back.`
 }
 
 /** What the members report that rules out good news for clients. */
@@ -103,7 +103,7 @@ function troubleOf(survey: Survey): string | undefined {
   })
   if (unready.length > 0) return `Clients of ${joinNames(unready)} are refused or kept waiting.`
   const silent = hostsOf(survey, ({ liveness, report }) => liveness === 'up' && report === undefined)
-  if (silent.length > 0) return `It is not known what the clients of ${joinNames(silent)} get.`
+  if (silent.length > 0) return `It is not known whether the clients of ${joinNames(silent)} are served.`
   const hasLoss = survey.members.some(({ report }) => report?.condition?.losses?.length)
   return hasLoss ? 'Clients are served, but miss the lost keys until a backup is restored.' : undefined
 }

@@ -14,7 +14,7 @@ const hintsNearLimit = perMember(({ name }, { hints: { bytes, limitBytes } }) =>
   return (
     bytes > limitBytes / 2 && {
       urgency: 'soon',
-      problem: `${name} keeps ${bytesText(bytes)} of hints for others, and no more than ${bytesText(limitBytes)}`,
+      problem: `${name} keeps ${bytesText(bytes)} of hints for others; its limit is ${bytesText(limitBytes)}`,
       remedy:
         'Bring back the members that are away, and keep its directory: hints may be the only copies of writes',
     }
@@ -39,7 +39,7 @@ const neverCompared = perMember(({ name }, { comparedSeconds, storage: { tablesD
       urgency: 'later',
       problem: `${name} has partitions that were not compared with other owners for ${duration(comparedSeconds)}`,
       remedy:
-        'Look in its log for trees-building: it reads all its rows first; else ask how busy its disk is',
+        'Look in its log for trees-building: it reads all its rows first; otherwise check how busy its disk is',
     }
   )
 })
@@ -52,7 +52,7 @@ const gcStalled = perMember(({ name }, { reapingStillSeconds }, { tombstones, re
       urgency: 'later',
       problem: `tombstone GC on ${name} has removed nothing for ${duration(reapingStillSeconds)}${because && `: ${because}`}`,
       remedy:
-        'Nothing is lost but room; look at why those members do not answer: docs/operations.md#deletes-and-tombstones',
+        'This only costs disk space; check why those members do not answer: docs/operations.md#deletes-and-tombstones',
     }
   )
 })

@@ -108,7 +108,7 @@ export function notJoinedFinding(waitsFor: string): Finding {
   return {
     urgency: 'now',
     members: [],
-    problem: `This node is no member of a cluster yet: ${waitsFor}`,
+    problem: `This node is not a member of a cluster yet: ${waitsFor}`,
     remedy:
       'Start the nodes that it waits for, or correct its --join: docs/operations.md#how-a-cluster-begins',
   }

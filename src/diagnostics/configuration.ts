@@ -28,8 +28,8 @@ export const clocks: Check = ({ members }) => {
     return {
       urgency: 'soon',
       members: [name, middle.name],
-      problem: `${name}'s clock is ${inSeconds(Math.abs(apartMs))} s ${way} ${middle.name}'s, give or take ${inSeconds(unsureMs)} s: values with a TTL end ${apartMs > 0 ? 'early' : 'late'} there`,
-      remedy: 'Let both machines keep time by NTP: timedatectl set-ntp true',
+      problem: `${name}'s clock is ${inSeconds(Math.abs(apartMs))} s ${way} ${middle.name}'s, give or take ${inSeconds(unsureMs)} s: values with a TTL expire ${apartMs > 0 ? 'early' : 'late'} there`,
+      remedy: 'Run NTP on both machines: timedatectl set-ntp true',
     }
   })
 }
@@ -70,7 +70,7 @@ export const links: Check = ({ members }) => {
     {
       urgency: 'later',
       members: names,
-      problem: `Other members talk to ${joinNames(names)} in the clear, and whoever is between them can read along`,
+      problem: `Other members talk to ${joinNames(names)} in the clear, so anyone on the network path can read the traffic`,
       remedy:
         'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operations.md#the-network',
     },

@@ -37,6 +37,6 @@ export const clones: Check = (survey) =>
       urgency: 'soon',
       members: [name],
       problem: refusal.reason,
-      remedy: `See that the second process has ended. If it was the original ${name}, frozen or cut off, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
+      remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or cut off, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
     }
   })

@@ -77,7 +77,7 @@ export const away: Check = (survey) => {
       if (member.liveness === 'suspected')
         return {
           ...found,
-          problem: `${name} has not answered ${since}, though its connection stands`,
+          problem: `${name} has not answered ${since}, though it is still connected`,
           remedy:
             'Look at its machine: the process or the machine is frozen, or the network lets nothing through',
         }
@@ -112,7 +112,7 @@ function isHostDown(survey: Survey, { name }: MemberJson): boolean {
 
 function startedBy(core: string): string {
   const host = hostName(core)
-  return `${host} starts it again by itself; why it ended is in the log of ${host}, at "core-ended"`
+  return `${host} restarts it automatically; the cause is in the log of ${host}, at "core-ended"`
 }
 
 /** Others may notice a little later that a member has gone. */
@@ -164,7 +164,7 @@ function entryNodeTooOld({ asked, members }: Survey): Finding {
   return {
     urgency: 'soon',
     members: [asked],
-    problem: `${asked} runs an older build: how disks, clocks and memory are is not known of any member`,
+    problem: `${asked} runs an older build: the state of disks, clocks and memory is unknown for all members`,
     remedy: `Upgrade it (docs/upgrading.md)${instead}`,
   }
 }
@@ -184,9 +184,9 @@ function missingReports({ members }: Survey): readonly Finding[] {
   const findings = silent.map((member): Finding => {
     const found = {
       members: [member.name],
-      problem: `${member.name} is up, but did not say how it is: its disk, clock and memory are not known`,
+      problem: `${member.name} is up, but did not report its condition: its disk, clock and memory are not known`,
     }
-    const askIt = `Ask it itself: rotunda doctor --url ${urlOf(member)}`
+    const askIt = `Ask it directly: rotunda doctor --url ${urlOf(member)}`
     return wasAsked
       ? {
           urgency: 'now',
@@ -199,7 +199,7 @@ function missingReports({ members }: Survey): readonly Finding[] {
     findings.push({
       urgency: 'later',
       members: older,
-      problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: how disk, clock and memory are is not known`,
+      problem: `${joinNames(older)} ${older.length === 1 ? 'runs an older build' : 'run older builds'}: the state of disk, clock and memory is unknown`,
       remedy: 'Upgrade, one member after the other: docs/upgrading.md',
     })
   return findings

@@ -82,5 +82,5 @@ export function verdict(replicas: readonly Replica[], held: readonly (readonly s
   const isAlike = new Set(told.map((letters) => letters.join())).size <= 1
   if (!isAlike) return 'They differ: the next read of the key repairs that, or anti-entropy does.'
   if (told.length < replicas.length) return 'Those that answer hold the same.'
-  return told.every((letters) => letters.length === 0) ? 'Nobody holds anything of it.' : 'All hold the same.'
+  return told.every((letters) => letters.length === 0) ? 'No replica holds it.' : 'All hold the same.'
 }

@@ -21,7 +21,7 @@ export const openFiles = perHost(({ name }, { means }) => {
   return (
     clients < limits.clientConnectionsWarning && {
       urgency: 'later',
-      problem: `${name} may open ${limit} files, which leaves room for ${clients} connections of clients`,
+      problem: `${name} may open ${limit} files, which leaves room for ${clients} client connections`,
       remedy: 'Raise the limit and start it again: ulimit -n 16384, or LimitNOFILE=16384 of a systemd unit',
     }
   )
@@ -63,7 +63,7 @@ export const memory: Check = ({ members }) =>
     return [
       {
         ...found,
-        problem: `${name} has ${bytesText(swappedBytes)} of its memory in swap, and stands still whenever it needs that`,
+        problem: `${name} has ${bytesText(swappedBytes)} of its memory in swap, and stalls whenever it needs that memory`,
         remedy:
           'Give its machine more memory, or turn swap off: swapoff -a, or MemorySwapMax=0 of a systemd unit',
       },
@@ -116,7 +116,7 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   if (leftSeconds < DAY_SECONDS)
     return {
       urgency: 'soon',
-      problem: `${name} will have no room in about ${duration(leftSeconds)}, as it went lately: ${bytesText(freeBytes)} are free`,
+      problem: `${name} will have no room in about ${duration(leftSeconds)}, at the recent rate: ${bytesText(freeBytes)} are free`,
       remedy,
     }
   return (
@@ -154,7 +154,7 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
         urgency: 'now',
         problem: `${name} writes nothing: its storage is ${state}`,
         remedy:
-          'Look at its disk, and in its log for storage-fenced; it goes on by itself once the disk takes writes',
+          'Look at its disk, and in its log for storage-fenced; it resumes automatically once the disk takes writes',
       }
     )
   if (stalledSeconds > 0)
@@ -168,7 +168,7 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
       urgency: 'now',
       problem: `${name} has a damaged table: it lists nothing, and is not compared with the others`,
       remedy:
-        'Start members that are away: table repair goes on then; only if it does not with all members up: docs/operations.md#a-lost-disk',
+        'Start members that are away: table repair then continues. If it does not with all members up: docs/operations.md#a-lost-disk',
     }
   if (incomplete)
     return {
@@ -179,9 +179,9 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
   return (
     rowsDamaged + fences > 0 && {
       urgency: 'soon',
-      problem: `${name} has met faults of its disk since it started: damaged rows ${rowsDamaged}, reopened storage ${fences}`,
+      problem: `${name} has had disk faults since it started: damaged rows ${rowsDamaged}, reopened storage ${fences}`,
       remedy:
-        'Look at the disk: once is a warning, twice a reason to replace it. A new start of the node ends this line',
+        'Look at the disk: once is a warning, twice a reason to replace it. Restarting the node clears this finding',
     }
   )
 })
@@ -196,11 +196,11 @@ export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) =>
   const leftMs = certificateEndsMs - wallMs
   const remedy = 'Renew its files; the node takes them within seconds: docs/tls.md#the-files'
   if (leftMs <= 0)
-    return { urgency: 'now', problem: `${name}'s certificate has ended: clients refuse it`, remedy }
+    return { urgency: 'now', problem: `${name}'s certificate has expired: clients refuse it`, remedy }
   return (
     leftMs < SOON_MS && {
       urgency: 'soon',
-      problem: `${name}'s certificate ends in ${textOf(leftMs)}`,
+      problem: `${name}'s certificate expires in ${textOf(leftMs)}`,
       remedy,
     }
   )
@@ -214,13 +214,13 @@ export const clientAuthorities = perHost(({ name }, { clientAuthoritiesEndMs, wa
   if (leftMs <= 0)
     return {
       urgency: 'now',
-      problem: `the authority of ${name}'s clients has ended: no certificate of theirs is taken any more`,
+      problem: `the authority of ${name}'s clients has expired: their certificates are refused`,
       remedy,
     }
   return (
     leftMs < SOON_MS && {
       urgency: 'soon',
-      problem: `the authority of ${name}'s clients ends in ${textOf(leftMs)}`,
+      problem: `the authority of ${name}'s clients expires in ${textOf(leftMs)}`,
       remedy,
     }
   )

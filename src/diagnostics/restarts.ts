@@ -36,7 +36,7 @@ function loopFinding(name: string, { starts, crashes, lastSeconds }: RestartsJso
     problem: `${name} ${isGoingOn ? 'keeps' : 'kept'} starting: ${starts} times in the last hour${how}, last ${duration(lastSeconds)} ago`,
     remedy:
       crashes >= CRASHES
-        ? 'Read its log before each start. If that ends without a word, it was killed: look at its memory limit (dmesg, OOMKilled) and its liveness probe'
+        ? 'Read its log before each start. If it ends abruptly, it was killed: look at its memory limit (dmesg, OOMKilled) and its liveness probe'
         : 'Unless you restarted it, find out what stops it: a liveness probe, a supervisor or a deployment',
   }
 }

@@ -59,11 +59,11 @@ export function certificateOf(files: CertificateFiles, bytes: CertificateBytes, 
   const endsMs = Date.parse(own.validTo)
   if (Date.parse(own.validFrom) > nowMs)
     throw new CertificateError(
-      `the certificate in ${files.certificate} holds from ${day(own.validFrom)} on, which is still to come: look at this machine's clock`,
+      `the certificate in ${files.certificate} is not valid until ${day(own.validFrom)}: check this machine's clock`,
     )
   if (endsMs <= nowMs)
     throw new CertificateError(
-      `the certificate in ${files.certificate} ended on ${day(own.validTo)}: renew it`,
+      `the certificate in ${files.certificate} expired on ${day(own.validTo)}: renew it`,
     )
   const authorities = authoritiesOf(files, bytes, nowMs)
   try {
@@ -100,18 +100,18 @@ function authoritiesOf(
   const other = found.findIndex((one) => !one.ca && !one.checkIssued(one))
   if (other !== -1)
     throw new CertificateError(
-      `certificate ${other + 1} in ${path} is no authority's: --tls-client-ca names those who sign clients' certificates, not the clients`,
+      `certificate ${other + 1} in ${path} is not a CA certificate: --tls-client-ca takes the authorities that sign client certificates, not the clients' own`,
     )
   if (found.every(({ validTo }) => Date.parse(validTo) <= nowMs))
-    throw new CertificateError(`all authorities in ${path} have ended: renew them`)
+    throw new CertificateError(`all authorities in ${path} have expired: renew them`)
   return found
 }
 
 function pemText(about: string, bytes: Buffer): string {
-  if (bytes.length > LONGEST_PEM_BYTES) throw new CertificateError(`${about} is too large for one`)
+  if (bytes.length > LONGEST_PEM_BYTES) throw new CertificateError(`${about} is too large`)
   // The first byte of DER, and of PKCS#12.
   if (bytes[0] === 0x30 && bytes[1]! >= 0x80)
-    throw new CertificateError(`${about} is binary (DER or PKCS#12): make PEM of it with openssl`)
+    throw new CertificateError(`${about} is binary (DER or PKCS#12): convert it to PEM with openssl`)
   try {
     return decodeText(bytes)
   } catch (error) {
@@ -142,7 +142,7 @@ function chainOf(about: string, text: string, advice: string): X509Certificate[]
 function keyOf(about: string, text: string): KeyObject {
   if (ENCRYPTED.test(text))
     throw new CertificateError(
-      `${about} is protected by a password, which a node that starts by itself cannot be told: write the key without one (openssl pkey)`,
+      `${about} is protected by a password, which a node cannot ask for: write the key without one (openssl pkey)`,
     )
   if (!KEY.test(text))
     throw new CertificateError(`${about} holds no private key in PEM (-----BEGIN PRIVATE KEY-----)`)
@@ -166,7 +166,7 @@ function weakLinks(path: string, chain: readonly X509Certificate[], nowMs: numbe
   return chain.slice(1).flatMap((one, index) => {
     const name = `certificate ${index + 2} in ${path}`
     if (!chain[index]!.checkIssued(one))
-      return `${name} is not of the authority that signed the one before it`
+      return `${name} does not belong to the authority that signed the one before it`
     return Date.parse(one.validTo) <= nowMs ? `${name} ended on ${day(one.validTo)}` : []
   })
 }
@@ -191,7 +191,7 @@ async function contentsOf(about: string, path: string): Promise<Buffer> {
   try {
     const found = await stat(path)
     if (!found.isFile()) throw new CertificateError(`${about} ${path} is not a file`)
-    if (found.size > LONGEST_PEM_BYTES) throw new CertificateError(`${about} ${path} is too large for one`)
+    if (found.size > LONGEST_PEM_BYTES) throw new CertificateError(`${about} ${path} is too large`)
     return await readFile(path)
   } catch (error) {
     if (error instanceof CertificateError) throw error
@@ -305,7 +305,7 @@ export class RenewedCertificate {
     const ends = new Date(this.endsMs).toISOString()
     this.#log.warn('certificate-not-renewed', {
       reason,
-      advice: `the one before it stays in force until ${ends}`,
+      advice: `the previous one stays in use until ${ends}`,
     })
   }
 

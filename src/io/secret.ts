@@ -52,7 +52,7 @@ export function readSecret(path: string): Secret {
     .filter((line) => line !== '')
   if (keys.length === 0) throw new SecretError(`the secret file ${path} holds no key`)
   if (keys.length > limits.secrets) {
-    throw new SecretError(`the secret file ${path} holds ${keys.length} keys; ${limits.secrets} are enough`)
+    throw new SecretError(`the secret file ${path} holds ${keys.length} keys; the limit is ${limits.secrets}`)
   }
   const shortest = Math.min(...keys.map((key) => Buffer.byteLength(key)))
   if (shortest < SHORTEST_KEY_BYTES) {
@@ -118,7 +118,7 @@ function permissionWarnings(path: string): string[] {
   const found = statOf(path)
   if (found === undefined) throw new SecretError(`the secret file ${path} does not exist`)
   if (!found.isFile()) throw new SecretError(`the secret file ${path} is not a file`)
-  if (found.size > LONGEST_FILE_BYTES) throw new SecretError(`the secret file ${path} is too large for one`)
+  if (found.size > LONGEST_FILE_BYTES) throw new SecretError(`the secret file ${path} is too large`)
   if (process.platform === 'win32') return []
   if ((found.mode & 0o022) !== 0) {
     throw new SecretError(`others may write to the secret file ${path}; run: chmod 600 ${path}`)
@@ -165,7 +165,7 @@ export function findSecret(place: SecretPlace, env: NodeJS.ProcessEnv = process.
 /** A container's user may have no home, and nothing that it may write but the data. */
 function secretOfOneNode(path: string): Secret {
   const { keys, warnings } = readSecret(ensureSecret(path))
-  const alone = `this user can keep no secret for all nodes of this machine: start others with --secret-file ${path}`
+  const alone = `this user cannot store a shared secret for the nodes of this machine: start others with --secret-file ${path}`
   return { path, keys, warnings: [...warnings, alone] }
 }
 

@@ -57,7 +57,7 @@ function fromUtf16(littleEndian: Buffer): string {
   const text = littleEndian.toString('utf16le')
   const hasHalf = littleEndian.length % 2 === 1 || /\p{Surrogate}/u.test(text)
   if (!hasHalf) return text
-  throw new TextFileError(`begins as UTF-16 does, and is none: ${SAVE}`)
+  throw new TextFileError(`has a UTF-16 byte-order mark, but is not valid UTF-16: ${SAVE}`)
 }
 
 /** A copy, each two bytes in the other order. */

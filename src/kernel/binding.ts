@@ -77,7 +77,7 @@ export function outcome(code: number): number {
         'The output buffer is smaller than its bound, or shares memory with an input.',
       )
     case CODES.BAD_CHANGES:
-      throw new KernelError('bad-changes', 'These bytes are no valid set of membership changes.')
+      throw new KernelError('bad-changes', 'These bytes are not a valid set of membership changes.')
     case CODES.BAD_TREE:
       throw new KernelError(
         'bad-tree',

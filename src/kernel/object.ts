@@ -412,7 +412,7 @@ export function touchObject(object: Uint8Array, nowMs: number, endMs: number): U
 function rewritten(object: Uint8Array, write: (out: Buffer) => number): Uint8Array {
   const out = Buffer.allocUnsafe(object.length)
   const length = outcome(write(out))
-  if (length <= 0) throw new KernelError('bad-object', 'These bytes are no object.')
+  if (length <= 0) throw new KernelError('bad-object', 'These bytes are not an object.')
   return out.subarray(0, length)
 }
 

@@ -156,7 +156,7 @@ function pushZone(parts: Uint8Array[], zone = ''): void {
 
 function weightBytes(weight = 1): Uint8Array {
   if (!(weight >= MIN_WEIGHT && weight <= MAX_WEIGHT)) {
-    const limits = `A weight lies between ${MIN_WEIGHT} and ${MAX_WEIGHT}, not at ${weight}.`
+    const limits = `A weight must be between ${MIN_WEIGHT} and ${MAX_WEIGHT}, not ${weight}.`
     throw new KernelError('bad-changes', limits)
   }
   const bytes = Buffer.allocUnsafe(8)

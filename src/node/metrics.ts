@@ -117,10 +117,10 @@ export const METRICS = {
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
   lost_partitions: 'Partitions that removals left without any copy, until an operator acknowledges the loss',
   watches: 'Watches that this node serves',
-  watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica tells',
+  watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
   watch_changes_total: 'Changes that watches have shown',
   watch_restarts_total:
-    'Watches that began again: their cursor was unusable, members changed or crashed, or their reader was slow',
+    'Watches that restarted: their cursor was unusable, members changed or crashed, or their reader was slow',
   watch_reads_total: 'Quorum reads for watches, where the notices of replicas were not enough',
   watch_queued_bytes: 'Bytes of changes that wait for the readers of watches',
 } as const

@@ -80,7 +80,7 @@ const NOT_READY: Failure = {
 const WAS_PAUSED: Failure = {
   status: 'error',
   code: 'NOT_READY',
-  message: 'The node stood still for a while; nothing was written.',
+  message: 'The node was paused for a while; nothing was written.',
 }
 
 const NO_WATCHES: Failure = {

@@ -110,7 +110,7 @@ export class Startup {
   /** Why this node must not found a cluster even if no seed has one; undefined if it may. */
   whyCannotFound(report: OpenReport): string | undefined {
     if (this.#options.place !== undefined)
-      return 'this node is to take the place of a member, and begins none'
+      return 'this node is to take the place of a member, and does not start a cluster'
     return mayFound(report) ? undefined : 'this directory was used before, and its database is gone'
   }
 
@@ -259,10 +259,10 @@ export class Startup {
       return `This data directory belongs to the node named ${identity.name}, not ${name}.`
     // The configuration may give the current value or the initial one.
     if (n !== undefined && n !== birth.n && n !== now.copies)
-      return `The cluster was begun with n = ${birth.n}${laterText(birth.n, now.copies)}; it cannot be started with n = ${n}.`
+      return `The cluster was created with n = ${birth.n}${laterText(birth.n, now.copies)}; it cannot be started with n = ${n}.`
     if (partitions !== undefined && partitions !== birth.partitions && partitions !== now.partitions) {
       const has = `${birth.partitions} partitions${laterText(birth.partitions, now.partitions)}`
-      return `The cluster was begun with ${has}; it cannot be started with ${partitions}.`
+      return `The cluster was created with ${has}; it cannot be started with ${partitions}.`
     }
     return undefined
   }
@@ -424,7 +424,7 @@ function birthProblem(n: number, partitions: number): string | undefined {
 }
 
 const UNREADABLE =
-  'The data directory holds data, but not who it belongs to: the identity or membership record in its database'
+  'The data directory holds data, but no record of its node: the identity or membership record in its database'
 const WHAT_TO_DO =
   'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members fill it again. "rotunda backup --data DIR OUT" reads what the old one holds.'
 const LOST =

@@ -102,7 +102,7 @@ export function decodeView(bytes: Uint8Array): ClusterView {
     const view = { ...NO_CLUSTER, ...(JSON.parse(Buffer.from(bytes).toString()) as Partial<ClusterView>) }
     return { ...view, members: view.members.map(ofAnyBuild) }
   } catch {
-    throw new WireError('a view of the cluster is no JSON')
+    throw new WireError('a view of the cluster is not JSON')
   }
 }
 
@@ -219,9 +219,7 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
       'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, rebuild the node',
     )
   if (guard.refusal(false) === 'full')
-    warnings.push(
-      'there is less room than the floor on the disk: this node takes no rows until there is more',
-    )
+    warnings.push('free disk space is below --free-space-floor: this node takes no rows until there is more')
   if (membership.own.incomplete)
     warnings.push('this replica lost rows and is being filled again; it does not count for reads until then')
   if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)

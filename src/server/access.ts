@@ -255,11 +255,10 @@ export function claimsProof(authorization: string | undefined): boolean {
 
 const NO_TOKEN = 'This needs an API token, in the header Authorization: Bearer TOKEN; nothing was done.'
 const NO_SCOPES =
-  'The certificate has no scopes here, and there is no API token; nothing was done. An operator gives its name some: rotunda token create NAME --by-certificate.'
-const NO_CERTIFICATE =
-  'This node serves nobody without a client certificate, and none was shown; nothing was done.'
-const NO_BEARER = 'An API token is shown in the header Authorization: Bearer TOKEN; nothing was done.'
-const INVALID_TOKEN = 'The API token is unknown, was revoked, or has ended; nothing was done.'
+  'The certificate has no scopes here, and there is no API token; nothing was done. An operator can grant scopes to its name: rotunda token create NAME --by-certificate.'
+const NO_CERTIFICATE = 'This node requires a client certificate, and none was shown; nothing was done.'
+const NO_BEARER = 'An API token must be sent in the header Authorization: Bearer TOKEN; nothing was done.'
+const INVALID_TOKEN = 'The API token is unknown, was revoked, or has expired; nothing was done.'
 
 function unauthenticated(message: string): RotundaError {
   return new RotundaError('UNAUTHENTICATED', message)
@@ -276,14 +275,14 @@ export interface ClientCertificate {
 
 /** Messages by OpenSSL error code. Other codes are shown as they are. */
 const FAULTS: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'has ended',
-  CERT_NOT_YET_VALID: 'does not hold yet',
+  CERT_HAS_EXPIRED: 'has expired',
+  CERT_NOT_YET_VALID: 'is not valid yet',
   INVALID_PURPOSE: 'is not made for clients (extended key usage clientAuth)',
-  UNABLE_TO_GET_ISSUER_CERT: 'is of an authority that this node does not trust',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is of an authority that this node does not trust',
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is of an authority that this node does not trust',
-  DEPTH_ZERO_SELF_SIGNED_CERT: 'is of no authority but itself',
-  SELF_SIGNED_CERT_IN_CHAIN: 'is of an authority that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT: 'is signed by an authority that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is signed by an authority that this node does not trust',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is signed by an authority that this node does not trust',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'is self-signed',
+  SELF_SIGNED_CERT_IN_CHAIN: 'is signed by an authority that this node does not trust',
 }
 
 /** Call it after the handshake. Undefined if the client sent no certificate. */
@@ -292,7 +291,7 @@ export function clientCertificateOf(socket: TLSSocket): ClientCertificate | unde
   if (subject === undefined) return undefined
   if (socket.authorized) return { name: nameOf(subject.CN, subjectaltname), fault: undefined }
   const code = String(socket.authorizationError)
-  return { name: undefined, fault: FAULTS[code] ?? `is not good (${code})` }
+  return { name: undefined, fault: FAULTS[code] ?? `is invalid (${code})` }
 }
 
 /**
@@ -375,7 +374,7 @@ type HostKind = 'refused' | 'loopback' | 'public'
 export function hostRefusal(authority: string): string {
   if (authority === '') return 'The request names no host.'
   const host = hostOfAuthority(authority)
-  if (host === undefined) return `${quoted(authority)} is no host with or without a port.`
+  if (host === undefined) return `${quoted(authority)} is not a valid host or host:port.`
   return `This node does not answer to the host ${host}. If it should, start it with --allow-host ${host}.`
 }
 

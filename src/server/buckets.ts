@@ -207,7 +207,7 @@ export function afterCursor(
 ): Uint8Array {
   const opened = openToken(server, 'cursor', bucket, prefix, cursor)
   if (opened !== undefined) return opened.payload
-  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; begin again without one')
+  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; start again without one')
 }
 
 /**

@@ -117,7 +117,7 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
 /** Both say which versions to replace, and they may disagree. */
 const REPLACE_WITH_CONTEXT =
-  'A put takes replace or a context, not both: replace is for what a quorum shows now, a context for what its client has seen. Nothing was written.'
+  'A put takes replace or a context, not both: replace overwrites the current versions, a context only those that the client has read. Nothing was written.'
 
 /** Counts and cursors tell which keys exist, so a clear is a read too. */
 export function authorizeClear(

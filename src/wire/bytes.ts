@@ -177,7 +177,8 @@ export class ByteReader {
     const bytes = this.raw(length)
     const text = bytes.toString('utf8')
     // Invalid UTF-8 decodes to this character, but valid text can contain it too.
-    if (text.includes('\ufffd') && !bytes.equals(Buffer.from(text))) throw new WireError('a text is no UTF-8')
+    if (text.includes('\ufffd') && !bytes.equals(Buffer.from(text)))
+      throw new WireError('a text is not UTF-8')
     return text
   }
 
@@ -307,7 +308,7 @@ export function readRowKey(body: ByteReader, length: number): Buffer {
 /** An expiry time in wall milliseconds. Objects store it in 48 bits. */
 export function readExpiryMs(body: ByteReader): number {
   const endMs = body.u53()
-  if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an end is out of range')
+  if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an expiry is out of range')
   return endMs
 }
 

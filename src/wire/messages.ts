@@ -539,7 +539,7 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const expiryMs = (flags & 32) === 0 ? 0 : readExpiryMs(body)
   const blind = (flags & 2) !== 0
   const kind = kindIn(flags, blind)
-  if (kind === 'touch' && expiryMs === 0) throw new WireError('a touch names an end')
+  if (kind === 'touch' && expiryMs === 0) throw new WireError('a touch names an expiry')
   const write: ForwardWrite = {
     type: 'forwardWrite',
     id,

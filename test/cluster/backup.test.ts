@@ -148,7 +148,7 @@ test.serial('stopped and begun again, a backup and a restore go on with what is 
   t.true(done.length >= 20 && done.length < 256)
   const unfinished = await command('restore', copy, n1)
   t.is(unfinished.code, 1)
-  t.regex(unfinished.stderr, /was never ended/)
+  t.regex(unfinished.stderr, /is unfinished/)
   succeeds(t, await command('backup', copy, n2))
   t.is(filesIn(copy).length, 256)
   for (const [name, ino] of ages) t.is(statSync(join(copy, name)).ino, ino)
@@ -156,7 +156,7 @@ test.serial('stopped and begun again, a backup and a restore go on with what is 
     readdirSync(copy).filter((name) => name.endsWith('.partial')),
     [],
   )
-  t.regex((await command('backup', copy, n2)).stderr, /which is whole: name another directory/)
+  t.regex((await command('backup', copy, n2)).stderr, /which is complete: name another directory/)
 
   const other = await TestCluster.start(t, { nodes: 1 })
   const target = other.nodes[0]!
@@ -169,7 +169,7 @@ test.serial('stopped and begun again, a backup and a restore go on with what is 
   }
   t.true(await killed(['restore', copy, '--url', target.url], () => ranges() >= 20))
   const again = await command('restore', copy, target)
-  t.regex(again.stderr, /goes on where it was stopped: \d+ of 256 ranges are done/)
+  t.regex(again.stderr, /continuing where it stopped: \d+ of 256 ranges are done/)
   const { skipped, keys } = succeeds(t, again) as { skipped: number; keys: number }
   t.true(skipped >= 20 && keys < 300)
   t.is(progress(), undefined)

@@ -286,7 +286,7 @@ test.serial('configuration that cannot be used: one line, exit code 2', async (t
     t,
     await rotunda(['start', '--name', 'n1'], { env: { ROTUNDA_DATA_DIR: directory } }),
     2,
-    /needs --data DIR.*; nothing reads ROTUNDA_DATA_DIR: .* ROTUNDA_DATA$/m,
+    /needs --data DIR.*; ROTUNDA_DATA_DIR is ignored: .* ROTUNDA_DATA$/m,
   )
   isRefused(
     t,
@@ -323,7 +323,7 @@ test.serial('a node starts from a file and the environment alone', async (t) => 
   t.true(logged.every((line) => line.node === 'from-the-environment'))
   t.deepEqual(
     logged.filter(({ event }) => event === 'configuration').map(({ warning }) => warning),
-    ['nothing reads ROTUNDA_DATA_DIR: the nearest known name is ROTUNDA_DATA'],
+    ['ROTUNDA_DATA_DIR is ignored: the nearest known name is ROTUNDA_DATA'],
   )
 })
 

@@ -144,7 +144,7 @@ test.serial('what waited in a paused node is not carried out once its client has
   const [paused] = cluster.nodes
   paused!.signal('SIGSTOP')
   await all((key) => bucket.set(key, 1))
-  t.true(silences.includes('it has fallen silent'))
+  t.true(silences.includes('it has stopped answering'))
   // More writes than a row remembers by name.
   for (let value = 2; value <= 20; value++) await all((key) => bucket.update(key, () => value))
   paused!.signal('SIGCONT')

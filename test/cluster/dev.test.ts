@@ -131,7 +131,7 @@ test.serial(
     const victim = dev.pids()[1]!
     process.kill(victim, 'SIGKILL')
     await until('dev says that n2 is gone', () =>
-      /^n2 \(pid \d+\) was killed by SIGKILL; the others go on/m.test(dev.output()),
+      /^n2 \(pid \d+\) was killed by SIGKILL; the others keep running/m.test(dev.output()),
     )
     const written = await http('PUT', kv(dev.urls[0]!, 'demo', 'meanwhile'), { body: 'written without n2' })
     t.is(written.status, 204)

@@ -61,7 +61,7 @@ test('one member is gone; then one has no room, and one a wrong clock', async (t
     /^now {4}n3 has no room: .* are free, and it takes no rows below 107 TB$/,
     /^ {7}Make room/,
     /^soon {3}n2's clock is (59|60)\.\d\d s ahead of n[13]'s, give or take 0\.\d\d s: .* end early there$/,
-    /^ {7}Let both/,
+    /^ {7}Run NTP/,
   ])
   await until('status names the clock', async () =>
     /^n2's clock is .* end early there$/m.test(`${(await rotunda(['status', '--url', n1.url])).stdout}`),

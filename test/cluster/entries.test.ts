@@ -75,7 +75,7 @@ test.serial('a directory goes in, and comes out as it was', async (t) => {
   await http('PUT', kv(url, 'site', '../up'), { body: 'x' })
   const ended = await run(`export site ${to}/`)
   t.is(ended.code, 1)
-  t.regex(ended.stderr, /^rotunda: \.\.\/up: it cannot be the name of a file.*\n$/)
+  t.regex(ended.stderr, /^rotunda: \.\.\/up: it is not a valid file name.*\n$/)
   t.deepEqual(readdirSync(to, { recursive: true }).map(String).sort(), [
     'v2',
     ...['css', join('css', 'page.css'), 'index.html', 'latin.txt'].map((name) => join('v2', name)),

@@ -82,7 +82,7 @@ test('a removal that loses partitions says so, and every member repeats it until
     removal.stderr,
     /^rotunda: warning: n3 has the last copy of 8\d of 256 partitions \(about 3\d % of the keys\)/,
   )
-  t.regex(removal.said, /^n3 is removed, for ever\..*\nData is lost: .* rotunda restore /)
+  t.regex(removal.said, /^n3 is removed permanently\..*\nData is lost: .* rotunda restore /)
 
   const lost = (node: TestNode) => node.metric('lost_partitions')
   n2.launch()

@@ -86,7 +86,7 @@ underTracer(
     // A process held by strace does not die until strace detaches.
     await tracer.abandon()
     t.deepEqual(await n3.ended(), { code: 1, signal: null })
-    t.regex(lastLine()!, /rocksdb does not come to the end of its close.*start the node again/)
+    t.regex(lastLine()!, /rocksdb has not finished closing.*start the node again/)
     await put('without n3')
     n3.launch()
     await cluster.untilWhole()

@@ -77,7 +77,7 @@ test.serial('two clusters stay two, and both say why', async (t) => {
   t.teardown(() => second.kill())
   await second.untilReady()
   await second.kill()
-  const sentence = /m1 belongs to cluster [0-9a-f]{32} and n1 to [0-9a-f]{32}: two clusters never become one/
+  const sentence = /m1 belongs to cluster [0-9a-f]{32} and n1 to [0-9a-f]{32}: two clusters cannot be merged/
   await until('n1 has refused m1', async () =>
     (await n1.json<Cluster>('/v1/cluster')).refused.some(({ reason }) => sentence.test(reason)),
   )
@@ -85,7 +85,7 @@ test.serial('two clusters stay two, and both say why', async (t) => {
   t.true(n1.lines.some((line) => line.includes('"peer-refused"') && sentence.test(line)))
   await until('m1 says why, too', () =>
     other.lines.some(
-      (line) => line.includes('"dial-failed"') && line.includes('two clusters never become one'),
+      (line) => line.includes('"dial-failed"') && line.includes('two clusters cannot be merged'),
     ),
   )
   t.not(

@@ -89,7 +89,7 @@ test.serial(
     t.is(lacking.code, 1)
     t.regex(
       lacking.stderr,
-      /^rotunda: n3 could not be asked for everything: what only they held is not in the backup/m,
+      /^rotunda: n3 could not be asked for everything: keys that only they held are not in the backup/m,
     )
     t.like(JSON.parse(lacking.stdout.toString()), { rows: KEYS, absent: ['n3'] })
     t.is((await command('remove', 'n3', '--wait', '--url', n2.url)).code, 0)

@@ -68,9 +68,9 @@ test.serial('a dead member is removed, and its partitions are held by all of the
     t.is((await http('GET', `${kv(n2.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
   n4.launch()
   t.is((await n4.ended()).code, 1, 'it does not come back')
-  t.regex(n4.lines.join('\n'), /was removed from the cluster, for ever/)
+  t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
   n4.lines.length = 0
   n4.launch()
   t.is((await n4.ended()).code, 1, 'nor when it is started again')
-  t.regex(n4.lines.join('\n'), /was removed from the cluster, for ever/)
+  t.regex(n4.lines.join('\n'), /was removed from the cluster, permanently/)
 })

@@ -69,11 +69,11 @@ test.serial(
     n2.launch()
     t.deepEqual(await served(n2, [...load.acknowledged.keys()]), [], 'it serves nothing')
     t.is((await n2.ended()).code, 1)
-    t.regex(n2.lines.join('\n'), /was replaced by n5, for ever/)
+    t.regex(n2.lines.join('\n'), /was replaced by n5, permanently/)
     n2.lines.length = 0
     n2.launch()
     t.is((await n2.ended()).code, 1, 'it knows by itself now')
-    t.regex(n2.lines.join('\n'), /was replaced by n5, for ever/)
+    t.regex(n2.lines.join('\n'), /was replaced by n5, permanently/)
     await readsBack(t, [n1, n3, n4, n5], load)
     const { stdout } = await rotunda(['status', '--url', n3.url])
     t.regex(stdout.toString(), /n2 .*replaced by n5/)
@@ -105,7 +105,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   const { code, stdout } = await waiting
   t.is(code, 0)
   const said = stdout.toString()
-  t.regex(said, /n2 is replaced, for ever/)
+  t.regex(said, /n2 is replaced permanently/)
   t.regex(said, /wait for n4, which cannot be reached: start it/)
   t.regex(said, /All partitions are where they belong/)
   await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])

@@ -107,6 +107,6 @@ test.serial(
     await readsBack(t, cluster.nodes, load)
     const again = await rotunda(['ring', 'split', '--partitions', `${Q}`, '--url', n1.url])
     t.is(again.code, 2)
-    t.regex(again.stderr, /1024 partitions already, and never fewer/)
+    t.regex(again.stderr, /1024 partitions already, and the number cannot be reduced/)
   },
 )

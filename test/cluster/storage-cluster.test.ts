@@ -41,7 +41,7 @@ for (const engine of ['rocksdb', 'lmdb', 'log'])
         // Refill each time: the node may be writing its reserve, which it deletes if it does not fit.
         fill(directory, 8 * MiB)
         const { warnings = [] } = await n3.json<{ warnings?: string[] }>('/health/ready')
-        return warnings.some((warning) => /less room .* on the disk/.test(warning))
+        return warnings.some((warning) => /free disk space is below/.test(warning))
       })
       t.true((await n3.metric('storage_free_bytes')) < 16 * MiB)
       await putAll(n1, keysOf('below', 30))

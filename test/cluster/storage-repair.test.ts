@@ -184,7 +184,7 @@ test.serial('a start that cannot read who it is names the damage and what to do'
   const line = n3.lines.find((each) => each.startsWith('rotunda: ')) ?? ''
   t.regex(
     line,
-    /^rotunda: The data directory holds data, but not who it belongs to: .*mismatch.*\/rows\/\d+\.sst/,
+    /^rotunda: The data directory holds data, but no record of its node: .*mismatch.*\/rows\/\d+\.sst/,
   )
   t.regex(line, /It is left untouched\. Set it aside, do not delete it, .*--join/)
   // Following that advice works.

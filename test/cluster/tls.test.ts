@@ -187,7 +187,7 @@ test('files that are no certificate with its key: one sentence, exit code 1, and
     [{ ...good, key: made.directory }, /the key file .* is not a file/],
     [{ ...good, certificate: made.path('empty') }, /holds no certificate in PEM/],
     [{ ...good, key: made.make('other').key }, /does not belong to the certificate/],
-    [made.make('ended', { days: 0 }), /ended on .*: renew it/],
+    [made.make('ended', { days: 0 }), /expired on .*: renew it/],
   ]
   for (const [pair, sentence] of cases) {
     const { code, stdout, stderr } = await start(...tlsFlags(pair))
@@ -219,7 +219,7 @@ test('client certificates: by commands, with scopes for a name, on all members',
   const run = (args: string, node = first, flags = shown) =>
     rotunda([...args.split(' '), '--url', node.url, ...flags])
   const bare = await run('status', first, ['--ca', authority])
-  t.regex(bare.stderr, /none was shown; nothing was done; show one with --cert FILE and --key FILE\n$/)
+  t.regex(bare.stderr, /none was shown; nothing was done; send one with --cert FILE and --key FILE\n$/)
   t.regex((await run('status')).stderr, /The certificate has no scopes here/)
   const secret = join(cluster.directory, 'secret')
   const given = await run(

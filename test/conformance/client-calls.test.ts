@@ -35,7 +35,7 @@ test.serial(
       for (const url of absent) t.regex(error.message, new RegExp(`${url}: connect ECONNREFUSED`))
       t.true(error.message.includes(`${silent.url}: `))
     }
-    t.throws(() => open('http://'), { message: /no URL of a node/ })
+    t.throws(() => open('http://'), { message: /not the URL of a node/ })
     t.throws(() => open('ftp://x'), { message: /http or https/ })
     t.throws(() => open(absent, { timeoutMs: 0 }), { instanceOf: TypeError })
   },

@@ -60,10 +60,10 @@ async function ask(
 }
 
 const REFUSED: readonly (readonly [Pair | undefined, RegExp])[] = [
-  [undefined, /^This node serves nobody without a client certificate, and none was shown/],
-  [ended, /^The client's certificate has ended;/],
-  [stranger, /^The client's certificate is of an authority that this node does not trust;/],
-  [alone, /^The client's certificate is of no authority but itself;/],
+  [undefined, /^This node requires a client certificate, and none was shown/],
+  [ended, /^The client's certificate has expired;/],
+  [stranger, /^The client's certificate is signed by an authority that this node does not trust;/],
+  [alone, /^The client's certificate is self-signed;/],
   [forServers, /^The client's certificate is not made for clients/],
 ]
 

@@ -99,7 +99,7 @@ test('a call that throws on its way out gives its slot back', async (t) => {
 test('what is no URL, a near miss of an option and a path for a certificate are refused at once', async (t) => {
   const { server, db } = await opened(t)
   for (const url of [undefined, null, 7400, '7400', true, {}, [undefined], 'http://undefined:7400'])
-    t.throws(() => open(url as never), { instanceOf: TypeError, message: /is no URL of a node/ })
+    t.throws(() => open(url as never), { instanceOf: TypeError, message: /is not the URL of a node/ })
   await t.throwsAsync(connect(urlOf(server), { timeout: 5 } as never), { message: /did you mean timeoutMs/ })
   t.throws(() => open(urlOf(server), { transport: 'https' as never }), { message: /'websocket' or 'http'/ })
   t.throws(() => open(urlOf(server), { tls: { ca: ['certs/ca.pem'] } }), {
@@ -211,7 +211,7 @@ for (const [status, body] of [
     ]
     const writes = [bucket.set('s', ''), bucket.delete('d'), bucket.touch('t', { ttlMs: 5 }), bucket.clear()]
     for (const [index, error] of (await Promise.all([...reads, ...writes].map(rejection))).entries()) {
-      t.is(error.message, `HTTP ${status} from something that is no node of Rotunda`)
+      t.is(error.message, `HTTP ${status} from a server that is not a Rotunda node`)
       t.is(error.isIndeterminate, index >= reads.length)
     }
   })

@@ -142,7 +142,7 @@ test('over HTTP, a page in the place of a stream is named in the timeout', async
   let message = ''
   void rejection(db.bucket('b').mirror({ timeoutMs: 1_000 })).then((failure) => (message = failure.message))
   await clock.passUntil(() => message !== '')
-  t.regex(message, /not complete.*gateway\.example: .*HTTP 200 from something that is no node/)
+  t.regex(message, /not complete.*gateway\.example: .*HTTP 200 from a server that is not a Rotunda node/)
 })
 
 test('over HTTP, a cursor that is too long for a proxy leads to a restart', async (t) => {

@@ -168,7 +168,7 @@ test('JSON refuses what would come back different, with the path to it, and leav
   }
   const cyclic: Record<string, unknown> = {}
   cyclic.self = cyclic
-  t.regex((await rejection(bucket.set('k', cyclic))).message, /within itself/)
+  t.regex((await rejection(bucket.set('k', cyclic))).message, /circular value/)
   t.deepEqual(server.database.seen, [])
   await bucket.set('k', { a: undefined, b: -0 })
   const { value } = await bucket.get('k')

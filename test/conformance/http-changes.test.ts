@@ -124,7 +124,7 @@ test.serial(
 )
 
 for (const [query, about] of [
-  ['', /change says what is planned/],
+  ['', /change must be one of/],
   ['change=burn', /change/],
   ['change=join', /needs the parameter member/],
   ['change=join&member=', /member is the name/],
@@ -133,7 +133,7 @@ for (const [query, about] of [
   ['change=weight&member=n1&weight=heavy', /weight is a number/],
   ['change=weight&member=n1&weight=', /weight is a number/],
   ['change=copies&copies=16', /copies/],
-  ['change=leave&member=n1', /The last member cannot go/],
+  ['change=leave&member=n1', /The last member cannot leave or be removed/],
   ['change=leave&member=n1&colour=red', /colour/],
 ] as const)
   test(`no plan for ${query === '' ? 'nothing' : query}`, async (t) => {

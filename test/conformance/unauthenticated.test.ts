@@ -100,7 +100,7 @@ test('a client with a revoked token is told so, also by a node that demands none
         t.teardown(() => db.close())
         await t.throwsAsync(db.bucket('b').set('k', 1), {
           code: 'UNAUTHENTICATED',
-          message: /unknown, was revoked, or has ended/,
+          message: /unknown, was revoked, or has expired/,
         })
       }
   }

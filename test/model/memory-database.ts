@@ -231,7 +231,7 @@ export class MemoryDatabase implements Database {
     const q = 2 ** PARTITION_BITS
     const { n } = this
     if (request.kind === 'leave')
-      return { status: 'error', code: 'BAD_PARAM', message: 'The last member cannot go.' }
+      return { status: 'error', code: 'BAD_PARAM', message: 'The last member cannot leave or be removed.' }
     this.plans.push(request)
     return {
       status: 'ok',

@@ -132,7 +132,7 @@ test('a node that is only told whom to join begins nothing, and holds nobody up'
   t.deepEqual(room.begun, [])
   t.is(
     room.births.get('b')!.waitsFor,
-    'it waits for a:1 (not reached yet); it begins none itself, as --join does not name its own address, b:1',
+    'it waits for a:1 (not reached yet); it does not start one itself, as --join does not name its own address, b:1',
   )
   room.enter('a', ALL)
   room.connect('a', 'b', 'c')

@@ -111,8 +111,11 @@ test('a key that belongs to another certificate, or to a later one of the chain'
 })
 
 test('a certificate whose time is over, or has not come', (t) => {
-  t.regex(refused({}, Date.now() + 31 * DAY_MS), /^the certificate in C ended on \d{4}-\d\d-\d\d: renew it/)
-  t.regex(refused({}, Date.now() - 2 * DAY_MS), /^the certificate in C holds from .* this machine's clock/)
+  t.regex(refused({}, Date.now() + 31 * DAY_MS), /^the certificate in C expired on \d{4}-\d\d-\d\d: renew it/)
+  t.regex(
+    refused({}, Date.now() - 2 * DAY_MS),
+    /^the certificate in C is not valid until .* this machine's clock/,
+  )
 })
 
 test('a chain that some clients cannot follow is taken, with a warning', (t) => {
@@ -123,7 +126,7 @@ test('a chain that some clients cannot follow is taken, with a warning', (t) => 
   t.deepEqual(taken({ ...below, certificate: whole }).warnings, [])
   t.regex(
     taken({ ...below, certificate: Buffer.concat([own, authority]) }).warnings[0]!,
-    /certificate 2 in C is not of the authority/,
+    /certificate 2 in C does not belong to the authority/,
   )
 })
 

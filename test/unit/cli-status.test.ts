@@ -38,7 +38,7 @@ async function statusOf(t: ExecutionContext, shown: Readonly<Record<string, obje
 test('status: the versions in use, who keeps all from a higher one, and who was refused', async (t) => {
   t.deepEqual(await statusOf(t, pages), [
     '2 members as n1 sees them; N 2, R 2, W 2, 1 partitions, wire 1, storage 1',
-    'wire version 2 waits for n2, who speaks 1 at most',
+    'wire version 2 waits for n2, which speaks 1 at most',
     'refused: n9 speaks wire version 7 and n1 1 to 2: n9 is too new for n1',
   ])
 })

@@ -33,7 +33,7 @@ test("a member that is not there: the node's own words, and where to look", asyn
       t,
       await rotunda([...words.split(' '), '--url', url]),
       1,
-      /NOT_FOUND: No present member is named n9; see who is there with "rotunda status"$/m,
+      /NOT_FOUND: No present member is named n9; list the members with "rotunda status"$/m,
     )
 })
 
@@ -53,7 +53,7 @@ test('a node at the URL, but not at that path of it', async (t) => {
       t,
       await rotunda([...words.split(' '), '--url', `${url}/foo`]),
       1,
-      /nothing of Rotunda's is at http:.*\/foo.* check --url/,
+      /Rotunda has no route at http:.*\/foo.* check --url/,
     )
 })
 
@@ -73,7 +73,7 @@ test('a URL that goes on where the commands begin', async (t) => {
         t,
         await rotunda([...words.split(' '), '--url', url + path]),
         1,
-        /check --url, which ends where \/v1 begins \(http:\/\/127\.0\.0\.1:\d+\)$/m,
+        /check --url, which must end before \/v1 \(http:\/\/127\.0\.0\.1:\d+\)$/m,
       )
 })
 
@@ -115,7 +115,7 @@ test('what a network says is told with what to do', (t) => {
     told('ECONNREFUSED', 'http://h/'),
     /nothing listens at http:\/\/h, and --url names no port: .* 7400/,
   )
-  t.regex(told('EHOSTUNREACH'), /no way leads from here to http:\/\/h:1/)
+  t.regex(told('EHOSTUNREACH'), /there is no route to http:\/\/h:1/)
   t.regex(
     told('DEPTH_ZERO_SELF_SIGNED_CERT', 'https://h/'),
     /certificate of https:\/\/h is not trusted.*NODE_EXTRA_CA_CERTS/,
@@ -134,7 +134,7 @@ test('a change whose answer is lost may have been made, and a look may not', asy
     t,
     await rotunda(['put', 'b', 'k', 'v', '--url', url]),
     1,
-    /broke off .* may have been done all the same/,
+    /broke off .* may still have been carried out/,
   )
   isOneLine(t, await rotunda(['get', 'b', 'k', '--url', url]), 1, /broke off the connection: .* still up\?$/m)
 })

@@ -221,7 +221,7 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
   const split = await rotunda(['ring', 'split', '--url', url])
   t.is(
     split.stdout.toString(),
-    'There are 128 partitions. 3 partitions are on the way to other owners; "rotunda status" shows how far they are.\n',
+    'There are 128 partitions. 3 partitions are on the way to other owners; "rotunda status" shows the progress.\n',
   )
   const copies = await rotunda(['ring', 'copies', '5', '--url', url])
   t.regex(copies.stdout.toString(), /^The replication factor N is 5\. 3 partitions are/)
@@ -232,7 +232,7 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
     '/v1/cluster/copies',
   ])
   for (const [args, about] of [
-    [['copies', 'many'], /COPIES is a whole number/],
+    [['copies', 'many'], /COPIES must be a whole number/],
     [['plan', 'burn', 'n1'], /CHANGE is one of/],
     [['plan', 'weight', 'n1'], /takes member and weight/],
     [['plan', 'split', 'n1'], /takes nothing more/],
@@ -261,7 +261,7 @@ test('what the node calls a bad argument is one: exit code 2', async (t) => {
 })
 
 test('unusable arguments: one line, exit code 2', async (t) => {
-  isOneLine(t, await rotunda([]), 2, /tell it what to do: dev, start/)
+  isOneLine(t, await rotunda([]), 2, /name a command: dev, start/)
   isOneLine(t, await rotunda(['strat']), 2, /unknown command "strat"; the nearest known one is start/)
   isOneLine(t, await rotunda(['frobnicate']), 2, /unknown command "frobnicate"/)
   isOneLine(t, await rotunda(['rm', 'b', 'k']), 2, /unknown command "rm"; the nearest known one is delete/)
@@ -331,5 +331,5 @@ test('clusters are remembered for this user alone, with no secret', async (t) =>
   t.deepEqual(JSON.parse((await run('cluster list --json')).stdout.toString()), [])
   isOneLine(t, await run('cluster use prod'), 2, /no cluster is called "prod" here/)
   isOneLine(t, await run(`cluster add prod --url http://a:b@127.0.0.1:1`), 2, /has a password in it/)
-  isOneLine(t, await run('cluster'), 2, /cluster goes with another word: cluster add, /)
+  isOneLine(t, await run('cluster'), 2, /cluster needs a subcommand: cluster add, /)
 })

@@ -208,7 +208,7 @@ test('variables that nothing reads are named, each with the nearest one', (t) =>
   const unknown = (name: string) => resolved('start', { [name]: 'x' }).warnings
   const nearestTo = (name: string) => /known name is (\w+)$/.exec(unknown(name)[0] ?? '')?.[1]
   t.deepEqual(unknown('ROTUNDA_DATA_DIR'), [
-    'nothing reads ROTUNDA_DATA_DIR: the nearest known name is ROTUNDA_DATA',
+    'ROTUNDA_DATA_DIR is ignored: the nearest known name is ROTUNDA_DATA',
   ])
   t.is(nearestTo('ROTUNDA_DATA_DIRECTORY'), 'ROTUNDA_DATA')
   t.is(nearestTo('ROTUNDA_LISTEN_ADDR'), 'ROTUNDA_LISTEN')
@@ -405,7 +405,7 @@ test('a space around a path', refused, 'start', /^ROTUNDA_DATA is "\/srv\/kv ", 
   ROTUNDA_DATA: '/srv/kv ',
 })
 test('a missing operand', refused, 'get b', /get needs KEY; usage: rotunda get BUCKET KEY/)
-test('an operand too many', refused, 'get a b c', /get does not know what to do with "c"/)
+test('an operand too many', refused, 'get a b c', /get got an extra argument, "c"/)
 test(
   'an address without its flag',
   refused,
@@ -458,7 +458,7 @@ test('what others are told is an address that they can connect to', (t) => {
   for (const flags of ['--advertise 0.0.0.0:1', '--peer-advertise 0.0.0.0:1', '--peer-advertise [::]:1'])
     t.throws(() => nodeConfig(resolved(`start --name n --data d ${flags}`)), {
       instanceOf: UsageError,
-      message: /^--(peer-)?advertise is what others connect to/,
+      message: /^--(peer-)?advertise is the address that others connect to/,
     })
 })
 

@@ -71,7 +71,7 @@ test('what it means for clients', (t) => {
   t.is(meaning([true, true, true], 3), 'Each key has its 3 copies within reach.')
   t.is(
     meaning([true, true, false], 3),
-    'Clients go on: each key has at least 2 of its 3 copies within reach.',
+    'Clients are served: each key has at least 2 of its 3 copies within reach.',
   )
   t.regex(
     meaning([true, false, false], 3),
@@ -90,7 +90,7 @@ test('it has no good news for clients while their requests fail, or would', (t) 
     const members = cluster.members.map((member, index) => ({ ...member, report: reports[index] }))
     return verdictOf(cluster, ring, [], { asked: 'n0', members } as unknown as Survey).meaning
   }
-  t.regex(meaning({}), /^Clients go on/)
+  t.regex(meaning({}), /^Clients are served(:| by)/)
   for (const trouble of [{ freeBytes: 0 }, { stalledSeconds: 3 }, { state: 'fenced' }])
     t.is(
       meaning({ storage: { ...storage, ...trouble } }),
@@ -99,7 +99,10 @@ test('it has no good news for clients while their requests fail, or would', (t) 
   const causes = [{ code: 'QUORUM_UNMET', requests: 5 }]
   const writes = { kind: 'write', requests: 9, causes, lastFailedSeconds: 0, servedSince: 0 }
   t.is(meaning({ clients: [writes] }), 'Clients get errors: writes fail at n1.')
-  t.regex(meaning({ clients: [{ ...writes, lastFailedSeconds: 20, servedSince: 4 }] }), /^Clients go on/)
+  t.regex(
+    meaning({ clients: [{ ...writes, lastFailedSeconds: 20, servedSince: 4 }] }),
+    /^Clients are served(:| by)/,
+  )
   t.is(meaning({ reasons: ['a node is joining'] }), 'Clients of n1 are refused or kept waiting.')
-  t.is(meaning(undefined), 'It is not known what the clients of n1 get.')
+  t.is(meaning(undefined), 'It is not known whether the clients of n1 are served.')
 })

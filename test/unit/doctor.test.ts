@@ -227,7 +227,7 @@ test('a process of a member is told apart only while the first one is there, whi
   const missed = { misses: [down('n2/2')] }
   const [found, ...others] = away(survey(well('n1', {}, missed), well('n2', {}, missed), lost))
   t.is(found!.problem, 'n2/2 has been away for 5 min')
-  t.regex(found!.remedy, /^n2 starts it again by itself/)
+  t.regex(found!.remedy, /^n2 restarts it automatically/)
   t.deepEqual(others, [])
   const misses = [down('n2'), down('n2/2')]
   const first = { ...down('n2'), report: undefined }
@@ -258,13 +258,13 @@ test('who does not say how it is is not known, and not well', (t) => {
   const oldest = { ...member('n3', { speaks: { wire: [1, 2], storage: [1, 1] } }), report: undefined }
   const silent = { ...member('n4'), report: undefined }
   t.deepEqual(problems(unknown(survey(well('n1'), older, oldest, silent))), [
-    'n4 is up, but did not say how it is: its disk, clock and memory are not known',
-    'n2 and n3 run older builds: how disk, clock and memory are is not known',
+    'n4 is up, but did not report its condition: its disk, clock and memory are not known',
+    'n2 and n3 run older builds: the state of disk, clock and memory is unknown',
   ])
   t.deepEqual(unknown(survey(well('n1'), { ...silent, liveness: 'down' })), [])
   const vain = unknown(survey({ ...older, name: 'n1' }, oldest, silent))
   t.deepEqual(problems(vain), [
-    'n1 runs an older build: how disks, clocks and memory are is not known of any member',
+    'n1 runs an older build: the state of disks, clocks and memory is unknown for all members',
   ])
   t.regex(vain[0]!.remedy, / ask another one: --url http:\/\/n3:7400$/)
   const secure = { ...silent, tls: true }
@@ -318,10 +318,10 @@ test('clocks: told when they are apart for more than a second and what the way m
     well(name, {}, { clock: { aheadMs, uncertainMs } })
   t.deepEqual(clocks(survey(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
   t.deepEqual(problems(clocks(survey(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
-    "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL end early there",
+    "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL expire early there",
   ])
   t.deepEqual(problems(clocks(survey(at('n1', 70_000, 5), at('n2', 64_000, 5), at('n3', 70_000, 5)))), [
-    "n2's clock is 6.00 s behind n1's, give or take 0.01 s: values with a TTL end late there",
+    "n2's clock is 6.00 s behind n1's, give or take 0.01 s: values with a TTL expire late there",
   ])
   t.like(clocks(survey(at('n1', -9_000, 5), at('n2', 0, 5))), [{ members: ['n1', 'n2'] }])
   t.deepEqual(clocks(survey(at('n1', 5_000, 5))), [])
@@ -372,7 +372,7 @@ test('comparisons and deletes: after half an hour, where everybody is up', (t) =
 
 test('machines: open files, memory and swap, where the platform tells', (t) => {
   const given = (means: Partial<typeof MEANS>) => survey(well('n1', { means: { ...MEANS, ...means } }))
-  t.regex(openFiles(given({ openFilesLimit: 1_024 }))[0]!.problem, /1024 files, .* 576 connections/)
+  t.regex(openFiles(given({ openFilesLimit: 1_024 }))[0]!.problem, /1024 files, .* 576 client connections/)
   t.deepEqual(openFiles(given({})), [])
   t.deepEqual(memory(given({ memoryBytes: 900 * MB })), [])
   t.is(memory(given({ memoryBytes: 900 * MB + 1 })).length, 1)
@@ -419,14 +419,14 @@ test('certificates: from two weeks before their end', (t) => {
   const ending = (leftMs: number) =>
     survey(well('n1', { wallMs: 5 * day, certificateEndsMs: 5 * day + leftMs }))
   t.deepEqual(certificates(ending(14 * day)), [])
-  t.deepEqual(problems(certificates(ending(14 * day - 1))), ["n1's certificate ends in 13 days"])
-  t.deepEqual(problems(certificates(ending(day))), ["n1's certificate ends in 24 h"])
+  t.deepEqual(problems(certificates(ending(14 * day - 1))), ["n1's certificate expires in 13 days"])
+  t.deepEqual(problems(certificates(ending(day))), ["n1's certificate expires in 24 h"])
   t.is(certificates(ending(1))[0]!.urgency, 'soon')
   t.is(certificates(ending(0))[0]!.urgency, 'now')
   const ofClients = (leftMs: number) =>
     clientAuthorities(survey(well('n1', { wallMs: 5 * day, clientAuthoritiesEndMs: 5 * day + leftMs })))
   t.deepEqual(ofClients(14 * day), [])
-  t.deepEqual(problems(ofClients(3 * day)), ["the authority of n1's clients ends in 3 days"])
+  t.deepEqual(problems(ofClients(3 * day)), ["the authority of n1's clients expires in 3 days"])
   t.is(ofClients(0)[0]!.urgency, 'now')
   t.deepEqual(clientAuthorities(survey(well('n1'))), [])
 })
@@ -490,7 +490,7 @@ test('what the processes of a member share is told once, of the member', (t) => 
     well('n3'),
   )
   t.deepEqual(problems(clocks(hurried)), [
-    "n1's clock is 5.00 s ahead of n3's, give or take 0.01 s: values with a TTL end early there",
+    "n1's clock is 5.00 s ahead of n3's, give or take 0.01 s: values with a TTL expire early there",
   ])
 })
 

@@ -13,7 +13,7 @@ test('an engine that does not close is told of, once, and stays fenced', (t) => 
   world.timeline.advance(10 * limits.storageCloseMs)
   const [log, stuck, ...more] = world.events.slice(2)
   t.is(log, 'log storage-not-closed')
-  t.regex(stuck!, /^stuck: The storage engine scripted does not come to the end of its close.*30 seconds/)
+  t.regex(stuck!, /^stuck: The storage engine scripted has not finished closing.*30 seconds/)
   t.deepEqual(more, [])
   t.is(world.guard.state, 'fenced')
   t.is(world.engine.calls.at(-1), 'close')

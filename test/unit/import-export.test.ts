@@ -81,15 +81,20 @@ function isNone(t: ExecutionContext, line: string, why: RegExp): void {
   t.throws(() => entryIn(line), { name: 'InvalidEntry', message: why })
 }
 
-test('a number is no key', isNone, '{"key":17,"value":""}', /write it as a text, "17"$/)
+test('a number is no key', isNone, '{"key":17,"value":""}', /write it as a string, "17"$/)
 test('a line that is cut off', isNone, '{"key":"a","val', /column 12.*closing double quote/)
 test('single quotes', isNone, "{'key':'a'}", /column 2.*straight double quotes/)
-test('a field that nobody knows', isNone, '{"key":"a","value":"","ttl":5}', /"ttl"; there are key,/)
+test(
+  'a field that nobody knows',
+  isNone,
+  '{"key":"a","value":"","ttl":5}',
+  /"ttl" is unknown; the fields are key,/,
+)
 test('no value', isNone, '{"key":"a"}', /^it has no value$/)
-test('no base64', isNone, '{"key":"a","value64":"ä"}', /^its value64 is no base64$/)
+test('no base64', isNone, '{"key":"a","value64":"ä"}', /^its value64 is not base64$/)
 test('an empty list of versions', isNone, '{"key":"a","versions":[]}', /versions/)
 test('lines that end in CR alone', isNone, '{"key":"a","value":""}\r{"key":"b","value":""}\r', /CR alone/)
-test('CSV', isNone, 'key,value', /no JSON object such as/)
+test('CSV', isNone, 'key,value', /not a JSON object such as/)
 
 async function read(content: Uint8Array, pieceBytes = 3): Promise<(string | undefined)[]> {
   async function* pieces() {
@@ -116,9 +121,11 @@ test('lines as people save them', async (t) => {
 
 test('what cannot be read as lines is called by its name', async (t) => {
   await t.throwsAsync(read(gzipSync('abcdefgh').subarray(0, 20)), {
-    message: /^f is packed by gzip, and damaged/,
+    message: /^f is compressed with gzip, and damaged/,
   })
-  await t.throwsAsync(read(Buffer.from('28b52ffd00', 'hex')), { message: /^f is packed by zstd: unpack it/ })
+  await t.throwsAsync(read(Buffer.from('28b52ffd00', 'hex')), {
+    message: /^f is compressed with zstd: unpack it/,
+  })
   await t.throwsAsync(read(Buffer.from('{"key"', 'utf16le')), { message: /UTF-16 without/ })
 })
 
@@ -156,7 +163,7 @@ onPosix('no link leads an export out of its directory, and no key takes the plac
   await t.throwsAsync(make('file'), { name: 'InvalidEntry' })
   t.deepEqual([readdirSync(outside), readFileSync(join(outside, 'file'), 'utf8')], [['file'], 'old'])
   await make('a')
-  await t.throwsAsync(make('a/b'), { name: 'InvalidEntry', message: /^"a" is no directory/ })
+  await t.throwsAsync(make('a/b'), { name: 'InvalidEntry', message: /^"a" is a file or a link/ })
   await make('c/d')
   await t.throwsAsync(make('c'), { name: 'InvalidEntry', message: /directory has its name/ })
   await make('a', 'newer')

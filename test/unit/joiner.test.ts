@@ -32,7 +32,7 @@ function callOf(peerAddress: string, clusterId: string): Hello {
 
 test('one that gave a cluster up goes to any member that calls it, should the first have died meanwhile', (t) => {
   const { joiner, dialled } = joinerOf(['b:2'], OURS)
-  t.regex(joiner.waitsFor, /goes over to the cluster that knows it as a member/)
+  t.regex(joiner.waitsFor, /is switching to the cluster that knows it as a member/)
   joiner.sought(callOf('c:2', OURS))
   joiner.sought(callOf('c:2', OURS))
   joiner.sought(callOf('d:2', 'd'.repeat(32)))

@@ -263,7 +263,7 @@ test('a refusal is a sentence with both nodes, their builds and what they speak'
   const other = { ...B, name: 'n2', clusterId: 'd'.repeat(32) }
   t.regex(
     refusalText('other-cluster', A, other),
-    /^n2 belongs to cluster d+ and node-a to c+: two clusters never/,
+    /^n2 belongs to cluster d+ and node-a to c+: two clusters cannot/,
   )
 })
 

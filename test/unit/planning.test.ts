@@ -167,7 +167,7 @@ test('a split moves nothing, and what cannot be is refused with the reason', (t)
   t.regex(refusal({ kind: 'join', member: 'n2' })!, /n2 is there already/)
   t.regex(refusal({ kind: 'zone', member: 'n7', zone: 'a' })!, /No present member is named n7/)
   const alone = plan({ kind: 'leave', member: 'n1' }, cluster(1), new Trees(Q, true), ALL_THERE)
-  t.true(alone.status === 'error' && alone.message === 'The last member cannot go.')
+  t.true(alone.status === 'error' && alone.message === 'The last member cannot leave or be removed.')
 })
 
 test('nothing is remembered of a plan', (t) => {

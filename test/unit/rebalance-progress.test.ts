@@ -92,7 +92,7 @@ test('--wait adds up what has arrived at the members that can be asked', async (
   const { code, stdout } = await rotunda(['weight', 'n2', '2', '--wait', '--url', `http://${n1}`])
   t.is(code, 0)
   t.deepEqual(stdout.toString().split('\n'), [
-    'n2 has another weight. 144 partitions are on the way to other owners; "rotunda status" shows how far they are.',
+    'n2 has another weight. 144 partitions are on the way to other owners; "rotunda status" shows the progress.',
     '100 of 144 partitions still on the way to other owners, about 1.20 MB',
     'All partitions are where they belong.',
     '',

@@ -14,7 +14,7 @@ function thrownBy(act: () => unknown): unknown {
 test('what the system refuses is said with the file that it is about', (t) => {
   t.is(systemErrorText(thrownBy(() => readFileSync('/no/such/file'))), '/no/such/file is missing')
   const full = Object.assign(new Error('ENOSPC'), { code: 'ENOSPC', syscall: 'write' })
-  t.is(systemErrorText(full), 'there is no room left on the disk for what it needs (write)')
+  t.is(systemErrorText(full), 'there is no room left on the disk for a resource that it needs (write)')
 })
 
 test('errors of node:os, which wrap what the system said, are understood', (t) => {

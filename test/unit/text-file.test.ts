@@ -41,8 +41,8 @@ test(
 test('a character that is cut off', refused, Buffer.from('Größe').subarray(0, 3), /line 1, column 3/)
 test('UTF-16 without a mark', refused, Buffer.from(text, 'utf16le'), /UTF-16 without a byte-order mark/)
 test('the same in the other order', refused, bigEndian(text), /UTF-16 without a byte-order mark/)
-test('UTF-16 that ends within a character', refused, Buffer.from([0xff, 0xfe, 0x41]), /begins as UTF-16/)
-test('UTF-16 with half a pair', refused, Buffer.from(`${mark}a\ud83d`, 'utf16le'), /begins as UTF-16/)
+test('UTF-16 that ends within a character', refused, Buffer.from([0xff, 0xfe, 0x41]), /is not valid UTF-16/)
+test('UTF-16 with half a pair', refused, Buffer.from(`${mark}a\ud83d`, 'utf16le'), /is not valid UTF-16/)
 test('UTF-32', refused, Buffer.from([0xff, 0xfe, 0, 0, 0x41, 0, 0, 0]), /UTF-32/)
 
 test('the replacement character is one like any other', (t) => {

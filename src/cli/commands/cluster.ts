@@ -26,7 +26,7 @@ export async function addCluster({ operands, settings, given }: Invocation): Pro
   if (settings.json) await printJson({ name, ...own })
   else
     await printLine(
-      `${name} is ${own.url} from now on.\nAsk it with --cluster ${name}, or always after "rotunda cluster use ${name}".`,
+      `${name} is ${own.url} from now on.\nUse it with --cluster ${name}, or always after "rotunda cluster use ${name}".`,
     )
   return 0
 }
@@ -41,7 +41,7 @@ export async function listClusters({ settings }: Invocation): Promise<number> {
   if (settings.json)
     await printJson(names.map((name) => ({ name, ...clusters[name], inUse: name === inUse })))
   else if (rows.length > 0) await printLine(table(['NAME', 'URL', 'TOKEN FILE', ''], rows))
-  else printError('none is remembered: "rotunda cluster add NAME --url URL" adds one')
+  else printError('no cluster is saved: "rotunda cluster add NAME --url URL" adds one')
   return 0
 }
 
@@ -52,8 +52,11 @@ export async function useCluster({ operands, settings }: Invocation): Promise<nu
   save({ inUse: name, clusters })
   const url = name === null ? null : clusters[name]!.url
   if (settings.json) await printJson({ name, url })
-  else if (name === null) await printLine('Commands ask the usual address again, http://127.0.0.1:7400.')
-  else await printLine(`Commands ask ${name} from now on, ${url}; "rotunda cluster use" alone ends that.`)
+  else if (name === null) await printLine('Commands use the default address again, http://127.0.0.1:7400.')
+  else
+    await printLine(
+      `Commands use ${name} from now on, ${url}; "rotunda cluster use" without a name undoes that.`,
+    )
   return 0
 }
 
@@ -64,14 +67,13 @@ export async function removeCluster({ operands, settings }: Invocation): Promise
   const { [name]: removed, ...others } = clusters
   save({ inUse: inUse === name ? null : inUse, clusters: others })
   if (settings.json) await printJson({ name, ...removed })
-  else await printLine(`${name} is no longer remembered here. The cluster itself goes on.`)
+  else await printLine(`${name} is no longer saved here. The cluster itself keeps running.`)
   return 0
 }
 
 function demand(clusters: Clusters['clusters'], name: string): void {
   if (Object.hasOwn(clusters, name)) return
   const known = Object.keys(clusters)
-  const hint =
-    known.length === 0 ? 'none is remembered' : `the nearest that is remembered is ${nearest(name, known)}`
+  const hint = known.length === 0 ? 'none is remembered' : `the nearest saved name is ${nearest(name, known)}`
   throw new UsageError(`no cluster is called ${JSON.stringify(name)} here: ${hint}`)
 }

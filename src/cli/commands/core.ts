@@ -15,7 +15,7 @@ import { serve } from './start.js'
 const POLL_MS = 100
 
 export async function core(): Promise<number> {
-  if (process.send === undefined) throw new UsageError('core is for processes of rotunda start --cores alone')
+  if (process.send === undefined) throw new UsageError('core is an internal command of rotunda start --cores')
   // Ignore signals; the primary says when to stop. systemd signals all processes at once, but they must keep serving
   // during --drain.
   onStopSignals(

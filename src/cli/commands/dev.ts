@@ -210,7 +210,7 @@ async function choosePeerPort(preferred: number, taken: ReadonlySet<number>): Pr
   for (let port = preferred; port <= 65_535; port++) {
     if (!taken.has(port) && (await isPortFree(HOST, port))) return port
   }
-  throw new Fault(`no port above ${preferred} of ${HOST} is free for the nodes among themselves`)
+  throw new Fault(`no port above ${preferred} of ${HOST} is free for traffic between nodes`)
 }
 
 /** Nodes of an earlier, larger run. They are still members, and count as down. */
@@ -395,7 +395,7 @@ class Supervisor {
     const livedMs = performance.now() - node.startedAtMs
     const deaths = livedMs < STABLE_UPTIME_MS ? (this.#quickDeaths.get(name) ?? 0) + 1 : 1
     this.#quickDeaths.set(name, deaths)
-    const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others go on.`
+    const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others keep running.`
     if (deaths > MAX_QUICK_EXITS) {
       this.#options.say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
     } else {

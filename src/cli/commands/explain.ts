@@ -20,7 +20,9 @@ export async function explain({ settings, operands }: Invocation): Promise<numbe
 
 function encoded(text: string): string {
   if (text !== '.' && text !== '..') return encodeURIComponent(text)
-  throw new UsageError('what is between here and the node takes dots alone for a part of the path')
+  throw new UsageError(
+    'a proxy or URL parser between here and the node treats a name of only dots as a relative path',
+  )
 }
 
 function explainedText(key: string, { partition, preferenceList, replicas }: Explained): string {

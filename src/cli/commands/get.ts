@@ -19,7 +19,9 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
   const name = shownKey(bucket, key)
   if (answer.status === 404 && isMissing(answer)) {
     const typed = /^\w[\w.-]*$/.test(bucket) ? bucket : 'BUCKET'
-    const fault = new Fault(`nothing is stored at ${name}; "rotunda list ${typed}" shows what is in there`)
+    const fault = new Fault(
+      `nothing is stored at ${name}; "rotunda list ${typed}" shows the keys of the bucket`,
+    )
     if (!every || !answer.body.includes('"versions"')) throw fault
     await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
     throw fault
@@ -43,7 +45,7 @@ function isMissing({ headers, body }: HttpResponse): boolean {
 function showContext({ headers }: HttpResponse): void {
   const context = headers['rotunda-context']
   if (typeof context === 'string') process.stderr.write(`context: ${context}\n`)
-  else printError('this answer has no context: nothing was ever known of the key')
+  else printError('this answer has no context: no node has a record of the key')
 }
 
 /** On a terminal, also ends the line and shows the expiry. */

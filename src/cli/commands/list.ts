@@ -42,7 +42,7 @@ function keyListing(bucket: string, { json: asJson, key64, prefix, conflicts }: 
     // A search for conflicts examines this many keys, however few it finds.
     pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
     shown: asJson ? inJson : key64 ? bytesOf : lineOf,
-    whenEmpty: `no key ${conflicts ? 'with siblings ' : ''}is in ${bucket}${prefix ? ' that begins so' : ''}`,
+    whenEmpty: `no key ${conflicts ? 'with siblings ' : ''}is in ${bucket}${prefix ? ' with that prefix' : ''}`,
   }
 }
 
@@ -56,7 +56,7 @@ function bucketListing({ json: asJson, key64, prefix, conflicts }: Settings): Li
     pageSize: (wanted) => Math.min(wanted, limits.listPageBuckets),
     shown: (name) =>
       asJson || typeof name !== 'string' || UNPRINTABLE.test(name) ? plainJson(JSON.stringify(name)) : name,
-    whenEmpty: `no bucket that you may read holds keys${prefix ? ' and begins so' : ''}`,
+    whenEmpty: `no bucket that you may read holds keys${prefix ? ' and has that prefix' : ''}`,
   }
 }
 

@@ -24,7 +24,7 @@ export interface Changed {
 
 const DONE: Readonly<Record<string, string>> = {
   leave: 'is leaving: its partitions are transferred to other members, and then it stops',
-  remove: 'is removed, for ever',
+  remove: 'is removed permanently',
   weight: 'has another weight',
   zone: 'has another zone',
 }
@@ -67,7 +67,7 @@ export async function record(
 
 function movingText(moving: number): string {
   if (moving === 0) return 'No partition moves.'
-  return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} on the way to other owners; "rotunda status" shows how far they are.`
+  return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} on the way to other owners; "rotunda status" shows the progress.`
 }
 
 export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
@@ -91,7 +91,7 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   if (loss === undefined) return
   printError(`warning: ${forecastText(member, loss)}`)
   if (loss.partitions === 0 || !process.stdin.isTTY || !process.stderr.isTTY) return
-  printError(`going on in ${LAST_CHANCE_SECONDS} s; press Ctrl-C to cancel`)
+  printError(`continuing in ${LAST_CHANCE_SECONDS} s; press Ctrl-C to cancel`)
   await sleep(LAST_CHANCE_SECONDS * 1_000)
 }
 
@@ -121,8 +121,8 @@ function forced({ settings }: Invocation): { force?: true } {
 export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
-  const start = `start that with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
-  const told = () => `${member} is replaced, for ever. Its place waits for ${by}: ${start}.`
+  const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
+  const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.`
   return record('replace', invocation, { member, by, ...forced(invocation) }, told)
 }
 
@@ -130,7 +130,7 @@ export async function weight(invocation: Invocation): Promise<number> {
   const [, text] = invocation.operands as [string, string]
   const number = Number(text)
   if (text.trim() === '' || !(number > 0 && Number.isFinite(number)))
-    throw new UsageError(`WEIGHT is a number above 0, not ${text}`)
+    throw new UsageError(`WEIGHT must be a number above 0, not ${text}`)
   return change('weight', invocation, { weight: number })
 }
 

@@ -58,7 +58,7 @@ export async function copies(invocation: Invocation): Promise<number> {
 
 function wholeNumber(text: string, name: string): number {
   if (/^[1-9][0-9]{0,8}$/.test(text)) return Number(text)
-  throw new UsageError(`${name} is a whole number from 1 on, not ${text}`)
+  throw new UsageError(`${name} must be a whole number of at least 1, not ${text}`)
 }
 
 /** `rotunda ring plan`: what a change would move, and how evenly members would be loaded before and after it. */
@@ -137,7 +137,7 @@ export async function plan(invocation: Invocation): Promise<number> {
 function planText(plan: Plan, member: string): string {
   const { moves, members, moving } = plan
   const already =
-    moving > 0 && `${moving} partitions are on their way already; this begins where they arrive.`
+    moving > 0 && `${moving} partitions are already moving; this plan starts from their new owners.`
   const moved = table(
     ['FROM', 'TO', 'PARTITIONS', 'BYTES, ABOUT'],
     moves.map(({ from, to, partitions, bytes }) => [

@@ -55,7 +55,7 @@ async function statusNow({
   if (asJson) return jsonText(cluster)
   // Users with several saved clusters need to see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
-  if (cluster.waitsFor != null) return `${which}No member of a cluster yet: ${cluster.waitsFor}`
+  if (cluster.waitsFor != null) return `${which}Not a member of a cluster yet: ${cluster.waitsFor}`
   const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
   const [arrived, warnings] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
@@ -190,7 +190,7 @@ function upgradeBlockers({ members, versions }: ClusterJson): string[] {
     const behind = present.filter((member) => highest(member) < best).map(({ name }) => name)
     if (behind.length === 0) return []
     const verb = behind.length === 1 ? 'speaks' : 'speak'
-    return [`${what} version ${best} waits for ${behind.join(', ')}, who ${verb} ${versions[what]} at most`]
+    return [`${what} version ${best} waits for ${behind.join(', ')}, which ${verb} ${versions[what]} at most`]
   }
   return [...wait('wire'), ...wait('storage')]
 }

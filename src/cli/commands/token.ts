@@ -56,7 +56,7 @@ export async function createToken(invocation: Invocation): Promise<number> {
     )
   if (!made.demanded)
     printError(
-      'until this node is started with --require-auth, it also serves requests without a token, all but those about tokens',
+      'until this node is started with --require-auth, it also serves requests without a token, except those that manage tokens',
     )
   return 0
 }
@@ -133,7 +133,7 @@ export async function revokeToken({ operands, settings }: Invocation): Promise<n
   const answer = await ask(url, { method: 'POST', path: `${PATH}/revoke`, query, body, timeoutMs })
   const revoked = json<Token>(answer, url, ['id', 'name'])
   if (settings.json) await printJson(revoked)
-  else await printLine(`${revoked.name} is revoked, for ever.`)
+  else await printLine(`${revoked.name} is revoked permanently.`)
   return 0
 }
 

@@ -49,7 +49,7 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   }
   // The cursor may cover a line that was never written.
   if (process.stderr.isTTY && !isPrinting && events.cursor !== undefined)
-    printError(`to go on from here: --cursor=${events.cursor}`)
+    printError(`to resume from here: --cursor=${events.cursor}`)
   return 0
 }
 

@@ -12,7 +12,7 @@ export async function connectClient(
   options: Pick<ClientOptions, 'timeoutMs' | 'onEvent'>,
 ): Promise<Client> {
   if (url.username !== '' || url.password !== '')
-    throw new Fault('this command shows no user and password to a proxy; give it the address of a node')
+    throw new Fault('this command cannot send a user and password to a proxy; give it the address of a node')
   // Probe over HTTP first, so that connection errors read the same as in other commands.
   await ask(url, { method: 'GET', path: '/health/live' })
   try {

@@ -22,7 +22,7 @@ export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = proc
   if (found === undefined || (found === '' && path === undefined)) return
   if (!/^[!-~]+$/.test(found)) {
     const origin = path === undefined ? TOKEN_VARIABLE : `--token-file: the file ${path}`
-    throw new UsageError(`${origin} is to hold one API token and nothing else`)
+    throw new UsageError(`${origin} must hold one API token and nothing else`)
   }
   token = found
   if (path !== undefined && isReadableByAll(statSync(path)))
@@ -94,7 +94,7 @@ export function useClientCertificate(certPath: string | undefined, keyPath = cer
     createSecureContext(pair)
   } catch (error) {
     const why = (error as Error).message.replace(/^.*:/, '')
-    throw new UsageError(`--cert ${certPath} and --key ${keyPath} are no certificate with its key (${why})`)
+    throw new UsageError(`--cert ${certPath} and --key ${keyPath} are not a certificate and its key (${why})`)
   }
   clientCertificate = pair
 }

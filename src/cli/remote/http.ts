@@ -58,12 +58,12 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     const why = signal.aborted
-      ? `${url.origin} did not answer within ${allowedMs} ms: is a node of Rotunda there, and up?`
+      ? `${url.origin} did not answer within ${allowedMs} ms: is a Rotunda node running there?`
       : unreachable(url, error)
     // Other errors happen before the request is sent.
     const isOpen =
       httpRequest.method !== 'GET' && (signal.aborted || code === 'ECONNRESET' || code === 'EPIPE')
-    throw new Fault(isOpen ? `${why} What was asked may have been done all the same.` : why)
+    throw new Fault(isOpen ? `${why} The request may still have been carried out.` : why)
   }
 }
 
@@ -103,7 +103,7 @@ export function unreachable(url: URL, error: unknown): string {
   switch (code) {
     case 'ECONNREFUSED':
       return url.port === ''
-        ? `nothing listens at ${origin}, and --url names no port: nodes take 7400 unless they are told otherwise`
+        ? `nothing listens at ${origin}, and --url names no port: the default port of a node is 7400`
         : `nothing listens at ${origin}: start a cluster with "rotunda dev", or name a node with --url or ROTUNDA_URL`
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
@@ -111,7 +111,7 @@ export function unreachable(url: URL, error: unknown): string {
     case 'EHOSTUNREACH':
     case 'ENETUNREACH':
     case 'ETIMEDOUT':
-      return `no way leads from here to ${origin} (${code}): check --url, the network and its firewalls`
+      return `there is no route to ${origin} (${code}): check --url, the network and its firewalls`
     case 'ECONNRESET':
     case 'EPIPE':
       return `${origin} broke off the connection: is it a node of Rotunda, and still up?`
@@ -125,12 +125,12 @@ export function unreachable(url: URL, error: unknown): string {
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
       return `the certificate of ${origin} is not trusted here: name the file of its authority with --ca, or in NODE_EXTRA_CA_CERTS`
     case 'ERR_TLS_CERT_ALTNAME_INVALID':
-      return `the certificate of ${origin} is for other names than ${hostname}: call the node by one of them in --url`
+      return `the certificate of ${origin} is for other names than ${hostname}: use one of them in --url`
     case 'CERT_HAS_EXPIRED':
-      return `the certificate of ${origin} has ended: renew it, and the node takes the new one by itself`
+      return `the certificate of ${origin} has expired: renew it; the node reloads it automatically`
     default:
       return code.startsWith('HPE_')
-        ? `what listens at ${origin} does not speak HTTP: check the port in --url`
+        ? `the server at ${origin} does not speak HTTP: check the port in --url`
         : `${origin} cannot be asked: ${message || code || 'unknown reason'}`
   }
 }
@@ -145,9 +145,9 @@ interface ErrorBody {
 const ADVICE: Partial<Record<ErrorCode, string>> = {
   UNAUTHENTICATED:
     'name a file with one by --token-file, or set ROTUNDA_TOKEN; "rotunda token create" makes the first with --secret-file',
-  NOT_FOUND: 'see who is there with "rotunda status"',
+  NOT_FOUND: 'list the members with "rotunda status"',
   QUORUM_UNMET: 'see which nodes are up with "rotunda status"',
-  NOT_READY: 'see how things are with "rotunda status"',
+  NOT_READY: 'check the cluster with "rotunda status"',
   OVERLOADED: 'try again in a moment',
   BAD_CONTEXT: 'read the key again and use the context of that answer',
   TOO_MANY_SIBLINGS: 'see them with "rotunda get --versions"',
@@ -169,7 +169,7 @@ function adviceFor(code: string, message: string): string | undefined {
 
 /** The advice about tokens does not apply. Other certificate errors include their own. */
 function certificateAdvice(message: string): string | undefined {
-  return /none was shown/.test(message) ? 'show one with --cert FILE and --key FILE' : undefined
+  return /none was shown/.test(message) ? 'send one with --cert FILE and --key FILE' : undefined
 }
 
 /** The error to throw for an unexpected response. */
@@ -211,7 +211,7 @@ function noPath({ origin, pathname }: URL): Fault {
   const [before] = pathname.split(/\/v1(?:\/|$)/) as [string]
   const meant = before === pathname ? '' : ` (${origin}${before})`
   return new Fault(
-    `nothing of Rotunda's is at ${origin}${pathname}: check --url, which ends where /v1 begins${meant}`,
+    `Rotunda has no route at ${origin}${pathname}: check --url, which must end before /v1${meant}`,
   )
 }
 

@@ -97,7 +97,7 @@ export class MemberRoutes {
     const twin = this.#members.find((other) => other.id !== id && other.address === address)
     if (twin !== undefined && address !== '')
       throw new Fault(
-        `${twin.name} and ${name} tell clients the same address, ${address}, and nobody could say which of them answers there: give each its own with --advertise, or start ${name} with this build`,
+        `${twin.name} and ${name} tell clients the same address, ${address}, so it is unclear which of them answers there: give each its own with --advertise, or start ${name} with this build`,
       )
     for (const url of [this.#addressOf(member), this.#url]) {
       if (url === undefined) continue

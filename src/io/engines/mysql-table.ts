@@ -50,7 +50,7 @@ export async function takeTable(session: MysqlSession, table: string, durable: b
       `CREATE TABLE ${quoted(table)} (k VARBINARY(${MAX_KEY_BYTES}) NOT NULL PRIMARY KEY, v LONGBLOB NOT NULL) ENGINE = InnoDB ROW_FORMAT = DYNAMIC`,
     )
   else if (String(kinds[0]![0]).toLowerCase() !== 'innodb')
-    throw new EngineError('unavailable', `the table ${table} in ${database} is not one of InnoDB's`)
+    throw new EngineError('unavailable', `the table ${table} in ${database} is not an InnoDB table`)
 }
 
 /** The name of a table that was set aside at `wallMs`. */

@@ -259,7 +259,7 @@ export class DialAttempt implements OpenDial {
       if (!opened) return this.#fail('unreachable', noPeerText(ending.text))
       const reason = failureOf(ending.cause)
       const isDoubt = reason === 'refused' && this.challenged
-      this.#fail(reason, isDoubt ? `it did not take our proof: the two secrets may differ` : ending.text)
+      this.#fail(reason, isDoubt ? `it rejected our proof: the two secrets may differ` : ending.text)
     }
   }
 
@@ -294,7 +294,7 @@ export class DialAttempt implements OpenDial {
     const socket = this.#socket!
     this.#socket = undefined
     socket.onEnd = () => {}
-    socket.end('abandoned', 'another node lives there')
+    socket.end('abandoned', 'another node listens there')
     this.#connect('data', hello.peerAddress)
     return true
   }
@@ -328,7 +328,7 @@ export class DialAttempt implements OpenDial {
   ): void {
     const wrong = (hello?: Hello): void => {
       const who = hello === undefined ? peerId : `${hello.name}, ${peerId}`
-      this.#fail('wrong-node', `another node (${who}) lives there`)
+      this.#fail('wrong-node', `another node (${who}) listens there`)
     }
     const { links, isNamed } = this.#deps
     const seeks = this.#expected?.name
@@ -438,7 +438,7 @@ export class DialAttempt implements OpenDial {
 function noPeerText(text: string): string {
   if (text.includes('ECONNREFUSED')) return `nothing listens there (${text})`
   const isOther = /^(Unexpected server response|Parse Error)/.test(text)
-  return isOther ? `this is not where a node listens for others, --peer-listen (${text})` : text
+  return isOther ? `this is not a node's peer port, --peer-listen (${text})` : text
 }
 
 function failureOf(cause: EndCause): DialFailure {

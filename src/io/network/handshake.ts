@@ -133,9 +133,9 @@ export function mustEncrypt(mine: Hello, theirs: Hello): boolean {
 export function refusalText(verdict: Verdict, mine: Hello, theirs: Hello): string {
   if (verdict === 'no-common-version') return mismatch(announced(mine), announced(theirs)) ?? verdict
   if (verdict === 'other-cluster')
-    return `${theirs.name} belongs to cluster ${theirs.clusterId} and ${mine.name} to ${mine.clusterId}: two clusters never become one`
+    return `${theirs.name} belongs to cluster ${theirs.clusterId} and ${mine.name} to ${mine.clusterId}: two clusters cannot be merged`
   if (verdict === 'in-the-clear')
-    return `${theirs.name} and ${mine.name} both encrypt their links, and this connection was in the clear: where that goes on, something between them keeps TLS away`
+    return `${theirs.name} and ${mine.name} both encrypt their links, and this connection was in the clear: if this continues, something between them blocks TLS`
   return verdict
 }
 

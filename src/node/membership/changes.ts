@@ -282,14 +282,14 @@ const MOVING = 'Partitions are still moving because of an earlier change; nothin
 const ALONE =
   'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
 const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'
-const LAST = 'The last member cannot go.'
+const LAST = 'The last member cannot leave or be removed.'
 
 function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: string } {
   return { ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) }
 }
 
 function nameTakenText(by: string): string {
-  return `A member named ${by} is there already, with partitions of its own: a place is kept for a machine that has not joined yet.`
+  return `A member named ${by} already exists and owns partitions: the replacement must be a machine that has not joined yet.`
 }
 
 function refused(message: string): Failure {
@@ -357,14 +357,14 @@ export function amountRefusal(kind: 'split' | 'copies', amount: number, table: T
 }
 
 function splitRefusal(partitions: number, now: number): Failure | undefined {
-  if (now === limits.partitions) return refusedAmount(`There are ${now} partitions, and never more`)
+  if (now === limits.partitions) return refusedAmount(`There are ${now} partitions, which is the maximum`)
   if (!isPartitionCount(partitions))
     return refusedAmount(
       `The number of partitions is a power of two up to ${limits.partitions}, not ${partitions}`,
     )
   return partitions > now
     ? undefined
-    : refusedAmount(`There are ${now} partitions already, and never fewer than there were`)
+    : refusedAmount(`There are ${now} partitions already, and the number cannot be reduced`)
 }
 
 function refusedAmount(message: string): Failure {

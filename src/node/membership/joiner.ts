@@ -94,7 +94,7 @@ export class Joiner {
     if (conflict !== undefined) return conflict
     if (this.#up.length > 0) return `the node waits to be let into the cluster: ${this.#reason}`
     if (this.#deps.knownIn !== undefined)
-      return 'the node goes over to the cluster that knows it as a member, and waits for one of its nodes to answer'
+      return 'the node is switching to the cluster that knows it as a member, and waits for one of its nodes to answer'
     return `no cluster has been found yet: ${this.#bootstrap.waitsFor}`
   }
 
@@ -281,7 +281,7 @@ export class ForeignClusterCheck {
     const hearsOthers = peers.ids.length > 0
     const known = `${name} (${peerAddress}) knows this node as a member of its cluster`
     if (isStray({ state, self, hearsOthers, wallMs: this.#clock.wallMs() }))
-      return `${known}, but this node has begun or joined another one on an empty disk`
+      return `${known}, but this node has started or joined another one on an empty disk`
     const isNew = this.warning === undefined
     this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`
     this.#heardMs = this.#clock.monotonicMs()
@@ -297,5 +297,5 @@ export class ForeignClusterCheck {
 
 /** Advice for a node that has stored keys in the wrong cluster. Only the operator knows whether they matter. */
 export function recoveryAdvice(mistake: string, through: string): string {
-  return `${mistake}. It has taken keys there, so it does not change over by itself. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
+  return `${mistake}. It has stored keys there, so it does not switch automatically. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

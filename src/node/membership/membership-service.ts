@@ -539,7 +539,8 @@ class OwnCores {
   #warn(): void {
     if (this.#hasWarned) return
     this.#hasWarned = true
-    const reason = 'a member runs a version that knows nothing of cores; upgrade it, and this one uses more'
+    const reason =
+      'a member runs a version without support for --cores; upgrade it, and this node uses more cores'
     this.#deps.log.warn('cores-wait', { reason })
   }
 }

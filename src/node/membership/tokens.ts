@@ -142,7 +142,7 @@ export class TokenService implements Service {
     const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
     if (late.length > 0) {
       this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
-      const message = 'The change was not written here in time; it is in force all the same.'
+      const message = 'The change was not written here in time; it is still in effect.'
       for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
     }
     const { peers } = this.#deps
@@ -202,13 +202,11 @@ export class TokenService implements Service {
     if (known !== undefined && isSameToken(known, record)) return 'known'
     if (known !== undefined && (records.includes(known) || wins(known, record)))
       return refusal(
-        'The name, scopes and end of a token cannot be changed: create another token and revoke this one',
+        'The name, scopes and expiry of a token cannot be changed: create another token and revoke this one',
       )
     if (live.some(({ name }) => name === record.name)) return refusal('There is a token of this name already')
     if (records.length < limits.tokens && encodeTokens(records).length < limits.tokensBytes) return 'new'
-    return refusal(
-      `A cluster knows at most ${limits.tokens} tokens, revoked ones without an end date included`,
-    )
+    return refusal(`A cluster knows at most ${limits.tokens} tokens, revoked ones without an expiry included`)
   }
 
   #publish(record: TokenRecord): void {
@@ -276,7 +274,9 @@ export class TokenService implements Service {
       if (value !== undefined) this.#learn(decodeTokens(value))
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#deps.log.warn('tokens-unreadable', { reason: `${error.message}; other members tell them anew` })
+      this.#deps.log.warn('tokens-unreadable', {
+        reason: `${error.message}; other members will send them again`,
+      })
     }
     this.#write()
   }

@@ -141,7 +141,7 @@ function actOf(request: PlanRequest, membership: Membership, peers: Connected): 
   if ('status' in known) return known
   if (departed(state).has(known.id)) return refused(`${request.member} is leaving already`)
   const isGoing = request.kind === 'leave' || request.kind === 'remove'
-  if (isGoing && ring.table.hosts.length === 1) return refused('The last member cannot go')
+  if (isGoing && ring.table.hosts.length === 1) return refused('The last member cannot leave or be removed')
   return memberActOf(request, known.id, weightAndZone(state, known.id))
 }
 

@@ -503,8 +503,8 @@ class TurnQueue implements Turn {
 
 const MESSAGES: Readonly<Record<StorageFaultKind, string>> = {
   overloaded: 'too many writes wait for the disk',
-  full: 'the disk has less room left than the floor',
-  stalled: 'the disk does not move',
+  full: 'free disk space is below --free-space-floor',
+  stalled: 'the disk does not complete writes',
   fenced: 'the storage is fenced after a failed write',
   closed: 'the storage is closed',
   failed: 'the write failed on the disk',
@@ -556,7 +556,7 @@ export function newStats(): GuardStats {
 /** Reports that the engine hangs in its close. The guard stays fenced or closing. */
 function reportStuck({ name }: Engine, log: Log, listener: GuardListener): void {
   const seconds = limits.storageCloseMs / 1_000
-  const reason = `The storage engine ${name} does not come to the end of its close, which it began ${seconds} seconds ago, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`
+  const reason = `The storage engine ${name} has not finished closing after ${seconds} seconds, and holds the data directory until this process ends. Everything that was acknowledged as durable is on the disk: start the node again.`
   log.error('storage-not-closed', { reason })
   listener.stuck?.(reason)
 }

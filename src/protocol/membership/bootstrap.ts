@@ -211,7 +211,7 @@ export class Bootstrap {
     const waits = missing.length > 0 ? `it waits for ${missing.join(' and ')}` : ''
     if (!this.isListed) {
       const { ownAddress } = this.#deps
-      return `${waits || 'the others have none yet'}; it begins none itself, as --join does not name its own address, ${ownAddress}`
+      return `${waits || 'the others have none yet'}; it does not start one itself, as --join does not name its own address, ${ownAddress}`
     }
     if (waits !== '') return waits
     if (this.#votedFor !== undefined) return `it waits for ${titleOf(this.#votedFor)} to begin`
@@ -233,7 +233,7 @@ export class Bootstrap {
     const other = this.#newcomers.get(leadsTo ?? '')
     if (other === undefined && leadsTo !== self) return why
     const [who, known] = other === undefined ? ['this node', ownAddress] : [other.name, other.peerAddress]
-    return `it leads to ${who}, which tells others to dial ${known}: write that into --join, or start ${who} with --peer-advertise ${address} if nobody else is behind it`
+    return `it leads to ${who}, which tells others to dial ${known}: write that into --join, or start ${who} with --peer-advertise ${address} if no other node is behind that address`
   }
 
   /** The latest connection wins, because an earlier process at this address may have died unnoticed. */

@@ -128,7 +128,7 @@ export function removalMessage(state: ClusterState, id: string): string {
   const by = successorOf(state, id)
   const name = by === undefined ? undefined : (factsOf(state, by)?.name ?? by)
   const what = name === undefined ? 'was removed from the cluster' : `was replaced by ${name}`
-  return `This node ${what}, for ever. It serves nothing, and its data directory is left as it is; to use the machine again, start it with an empty one. Keep this one: it may hold writes that the cluster lacks. "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them into the cluster.`
+  return `This node ${what}, permanently. It serves nothing, and its data directory is left as it is; to use the machine again, start it with an empty one. Keep this one: it may hold writes that the cluster lacks. "rotunda backup --data DIR OUT" reads them, and "rotunda restore OUT" merges them into the cluster.`
 }
 
 export const MOVING = 'Partitions are still moving because of an earlier change.'

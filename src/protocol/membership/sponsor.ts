@@ -365,7 +365,7 @@ export class Sponsor {
 }
 
 const TOO_OLD =
-  'Members of this cluster use several cores, which this version knows nothing of: install a later one.'
+  'Members of this cluster use several cores, which this version does not support: install a later one.'
 const IN_ALREADY = 'Another member has let it in, which is on its way to the disk here.'
 const EMPTY = new Uint8Array(0)
 

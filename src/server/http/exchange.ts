@@ -392,7 +392,7 @@ function announcedLength(exchange: Exchange, limitBytes: number, what: string): 
     if (coding.toLowerCase() === 'chunked') return undefined
     throw new RotundaError(
       'NOT_IMPLEMENTED',
-      'Of all transfer codings only chunked is understood; nothing was written.',
+      'The only supported transfer coding is chunked; nothing was written.',
     )
   }
   const text = fields['content-length']

@@ -46,7 +46,7 @@ function refusalOf(error: ParserError): Refusal {
     case 'HPE_INVALID_METHOD':
       return isRequestLine(error)
         ? { code: 'NOT_IMPLEMENTED', message: 'The node knows no such method; nothing was written.' }
-        : { code: 'BAD_REQUEST', message: 'This is no method of HTTP.' }
+        : { code: 'BAD_REQUEST', message: 'This is not an HTTP method.' }
     default:
       return { code: 'BAD_REQUEST' }
   }

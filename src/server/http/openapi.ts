@@ -21,7 +21,7 @@ const TOKEN: Json = {
   type: 'http',
   scheme: 'bearer',
   description:
-    'An API token: `rotunda_` and 43 characters. Where the nodes demand none (`--require-auth`), requests without one are served as well, those for tokens apart.',
+    'An API token: `rotunda_` and 43 characters. Without `--require-auth`, nodes also serve requests that have no token, except those that manage tokens.',
 }
 
 export function openapiDocument(routes: readonly RouteAt[], version: string): Json {
@@ -116,7 +116,7 @@ function pieceOf(name: string, path: string): Json {
   const inBase64 = path.includes('64/{bucket}')
   const bytes = inBase64
     ? 'any kind in base64url without padding.'
-    : 'UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers swallow "." and "..": those are for kv64.'
+    : 'UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers remove "." and "..": use kv64 for those.'
   return {
     name,
     in: 'path',
@@ -147,8 +147,7 @@ const ERROR = new NamedSchema(
     {
       error: {
         ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }),
-        description:
-          'Numbers that explain the error stand beside the code, such as needed, got, n, limitBytes.',
+        description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: { type: 'number' },
       },
     },
@@ -156,7 +155,7 @@ const ERROR = new NamedSchema(
   ),
 )
 
-const REQUEST_ID = { description: 'Names this answer in the log.', schema: TEXT }
+const REQUEST_ID = { description: 'Identifies this answer in the log.', schema: TEXT }
 const RETRY_AFTER = { description: 'Seconds to wait before trying again.', schema: COUNT }
 const ALLOW = { description: 'The methods that the path takes.', schema: TEXT }
 
@@ -172,7 +171,7 @@ function errorHeaders(codes: readonly ErrorCode[]): Json {
 function describeCode(code: ErrorCode): string {
   const { retry, mayBeWritten, sentence } = ERRORS[code]
   const again = retry ? ' The same request may succeed later.' : ''
-  const written = mayBeWritten ? ' A write that got this answer may have happened all the same.' : ''
+  const written = mayBeWritten ? ' A write that got this answer may still have happened.' : ''
   return `\`${code}\`: ${sentence}${again}${written}`
 }
 

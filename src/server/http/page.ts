@@ -57,7 +57,7 @@ function file(name: string, type: string, summary: string): Route {
     summary,
     answers: {
       200: { content: { [type]: { schema: TEXT } } },
-      304: { description: 'It is the one that `If-None-Match` names.' },
+      304: { description: 'The file matches `If-None-Match`.' },
     },
     errors: ['NOT_FOUND'],
     work({ exchange }) {

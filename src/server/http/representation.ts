@@ -47,7 +47,7 @@ function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): H
   return headers
 }
 
-export const EXPIRES = { description: 'When the value ends; absent if it never does.', schema: TIME }
+export const EXPIRES = { description: 'When the value expires; absent if it never does.', schema: TIME }
 
 /** Adds `Rotunda-Expires` if the value expires. */
 export function withExpires(headers: HeaderList, expiryMs: number | undefined): HeaderList {
@@ -80,8 +80,8 @@ function metaObject(meta: Attributes['meta']): Record<string, string> {
 
 /** Bucket and key, as bytesMember writes them. */
 export const NAMED_KEY = {
-  bucket: { ...TEXT, description: 'Where it is UTF-8.' },
-  bucket64: { ...BASE64URL, description: 'Where it is not.' },
+  bucket: { ...TEXT, description: 'Present if the bytes are UTF-8.' },
+  bucket64: { ...BASE64URL, description: 'Present if the bytes are not UTF-8.' },
   key: TEXT,
   key64: BASE64URL,
 }
@@ -261,10 +261,10 @@ const LIST_HEADERS: Json = {
   },
   'Rotunda-Context': CONTEXT,
   'Last-Modified': {
-    description: 'When the (latest) version was taken, by the clock of the node that took it; for people.',
+    description: "When the (latest) version was written, by its coordinator's clock; for display only.",
     schema: TEXT,
   },
-  'Cache-Control': { description: 'Never used without asking again.', schema: { const: 'no-cache' } },
+  'Cache-Control': { description: 'Caches must revalidate before each use.', schema: { const: 'no-cache' } },
   Vary: VARY,
   'X-Content-Type-Options': {
     description: 'Browsers take the content type as it is.',

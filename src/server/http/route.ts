@@ -229,7 +229,7 @@ function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
     content = undefined
   }
   if (typeof content !== 'object' || content === null || Array.isArray(content))
-    throw badBody(`The body is to be a JSON object, like ${JSON.stringify(example)}`)
+    throw badBody(`The body must be a JSON object, like ${JSON.stringify(example)}`)
   return content as Record<string, unknown>
 }
 

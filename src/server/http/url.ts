@@ -243,7 +243,7 @@ export function decodePercent(raw: string, from: number, to: number, component: 
   checkLength(component, length)
   const decoded = length === bytes.length ? bytes : bytes.subarray(0, length)
   if (beyondAscii && !isUtf8(decoded)) {
-    refuse(component, 'is not UTF-8; bytes that are not are reached by /v1/kv64')
+    refuse(component, 'is not UTF-8; use /v1/kv64 for other bytes')
   }
   return decoded
 }
@@ -326,7 +326,7 @@ export class Query<Known extends ParameterTable = ParameterTable> {
         const names = this.#names.join(', ') || 'none'
         throw badParameter(`Unknown parameter ${quoted(url.slice(at, nameEnd))}; this request takes ${names}`)
       }
-      if (texts.has(name)) throw badParameter(`The parameter ${name} is there twice`)
+      if (texts.has(name)) throw badParameter(`The parameter ${name} is given twice`)
       texts.set(name, url.slice(nameEnd + 1, end))
     }
     return texts
@@ -449,7 +449,7 @@ function ttlMsIn(text: string): number | undefined {
 
 /** The TTL of a put, parsed into milliseconds. */
 export const TTL = parameter<number | 'none'>(
-  'The value ends after this many seconds; none: never. Default: ttlSeconds of the bucket.',
+  'The value expires after this many seconds; none: never. Default: ttlSeconds of the bucket.',
   { anyOf: [TTL_SECONDS, { const: 'none' }] },
   `${TTL_SYNTAX}, or none`,
   (text) => (text === 'none' ? text : ttlMsIn(text)),
@@ -458,7 +458,7 @@ export const TTL = parameter<number | 'none'>(
 /** The TTL of a touch, parsed into milliseconds. */
 export const TOUCH_TTL: Parameter<number | undefined> = {
   ...parameter(
-    'Versions that have an end live for at least this many seconds from now.',
+    'Versions that have an expiry live for at least this many seconds from now.',
     TTL_SECONDS,
     TTL_SYNTAX,
     ttlMsIn,
@@ -467,7 +467,7 @@ export const TOUCH_TTL: Parameter<number | undefined> = {
 }
 
 export const EXPIRES_AT = parameter(
-  'The value ends at this time. Not together with ttl.',
+  'The value expires at this time. Not together with ttl.',
   TIME,
   TIME_SYNTAX,
   timeMsOf,
@@ -477,7 +477,7 @@ const ID = { type: 'string', pattern: '^[0-9a-f]{32}$' }
 
 /** Undefined means the node that receives the request. */
 export const MEMBER = parameter(
-  'The id of the member that is meant: any other one passes the request on to it. Default: whoever is asked.',
+  'The id of the target member; any other node forwards the request to it. Default: the node that is asked.',
   ID,
   'the id of a member, 32 hex digits',
   (text) => (fits(ID, text) ? text : undefined),

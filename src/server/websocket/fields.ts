@@ -51,7 +51,7 @@ export function prefixField({ prefix }: Fields): Uint8Array {
 
 /** The value of a put. Text is its UTF-8. */
 export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
-  const bytes = bytesOf(value, 'value', 'BAD_PARAM') ?? refuse('value', 'text or bytes, and must be there')
+  const bytes = bytesOf(value, 'value', 'BAD_PARAM') ?? refuse('value', 'text or bytes, and is required')
   if (bytes.length <= maxBytes) return bytes
   throw new RotundaError(
     'TOO_LARGE',
@@ -108,7 +108,7 @@ export function ttlField(fields: Fields): number | 'none' | undefined {
 
 /** The time to live of a touch, in milliseconds. */
 export function touchTtlField({ ttl }: Fields): number {
-  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, and must be there`)
+  return ttlMsOf(ttl) ?? refuse('ttl', `${TTL_SYNTAX}, and is required`)
 }
 
 /** In wall milliseconds. */

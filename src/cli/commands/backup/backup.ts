@@ -29,7 +29,7 @@ export async function backup({ settings, operands }: Invocation): Promise<number
     else await printLine(summary(directory, manifest))
     if (absent.length === 0) return 0
     printError(
-      `${absent.join(', ')} could not be asked for everything: what only they held is not in the backup. Take another one, into another directory, when they answer again`,
+      `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup, into another directory, when they answer again`,
     )
     return 1
   } finally {
@@ -86,13 +86,15 @@ async function prepareManifest(directory: string, members: Members): Promise<man
 
 function checkResumable(directory: string, found: manifests.Manifest, members: Members): manifests.Manifest {
   if (found.ended !== null)
-    throw new Fault(`${directory} holds the backup of ${found.begun}, which is whole: name another directory`)
+    throw new Fault(
+      `${directory} holds the backup of ${found.begun}, which is complete: name another directory`,
+    )
   if (found.directory !== undefined)
     throw new Fault(
-      `the backup begun in ${directory} is of the data directory ${found.directory}: name another directory`,
+      `the unfinished backup in ${directory} is of the data directory ${found.directory}: name another directory`,
     )
   if (found.cluster !== members.clusterId)
-    throw new Fault(`the backup begun in ${directory} is of another cluster: name another directory`)
+    throw new Fault(`the unfinished backup in ${directory} is of another cluster: name another directory`)
   return found
 }
 

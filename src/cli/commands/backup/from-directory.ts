@@ -53,7 +53,7 @@ function databasesIn(data: string): string[] {
     for (const aside of subdirectories(directory, (name) => setAsideAtMs(name) !== undefined))
       printError(`${aside} is not included: name it with --data for a backup of its own`)
   const found = all.filter(hasData)
-  if (found.length === 0) throw new UsageError(`--data: ${data} is no data directory of a node`)
+  if (found.length === 0) throw new UsageError(`--data: ${data} is not a node's data directory`)
   return found
 }
 

@@ -94,12 +94,12 @@ export async function load(directory: string): Promise<Manifest | undefined> {
     if (code === 'ENOENT') return undefined
     if (code === 'ENOTDIR')
       throw new Fault(
-        `${directory} is a file, and a backup a directory: "rotunda import" stores lines of JSON`,
+        `${directory} is a file, but a backup is a directory: "rotunda import" stores lines of JSON`,
       )
     throw new Fault(`${path} cannot be read: ${(error as Error).message}`)
   }
   const manifest = whole(text)
-  if (manifest === undefined) throw new Fault(`${path} is damaged, or no manifest of a backup`)
+  if (manifest === undefined) throw new Fault(`${path} is damaged, or is not a backup manifest`)
   if (manifest.format !== FORMAT)
     throw new Fault(`${path} has format ${String(manifest.format)}, which this version does not know`)
   return manifest

@@ -102,7 +102,7 @@ export class Members {
       const cluster = await clusterOf(url)
       // Another node may listen at its address by now.
       if (cluster.clusterId !== this.clusterId)
-        throw new Fault(`the node at ${url.origin} is of another cluster`)
+        throw new Fault(`the node at ${url.origin} belongs to another cluster`)
       const answer = await page(url, '/v1/cluster/ring')
       const ring = json<RingJson>(answer, url, ['members', 'partitions', 'ringDigest'])
       if (ring.ringDigest === cluster.ringDigest) {
@@ -174,6 +174,6 @@ async function page(url: URL, path: string): Promise<HttpResponse> {
 
 async function clusterOf(url: URL): Promise<ClusterJson> {
   const cluster = json<ClusterJson>(await page(url, '/v1/cluster'), url, ['clusterId', 'members', 'self'])
-  if (cluster.clusterId === '') throw new Fault(`the node at ${url.origin} is no member of a cluster yet`)
+  if (cluster.clusterId === '') throw new Fault(`the node at ${url.origin} is not a member of a cluster yet`)
   return cluster
 }

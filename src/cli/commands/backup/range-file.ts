@@ -85,7 +85,7 @@ export function encodeHead({ backup, cluster, range }: RangeHead): {
 /** Reads the head's length and CRC from the first PREFIX_BYTES. All decoders throw WireError. */
 export function decodePrefix(bytes: Uint8Array): { readonly length: number; readonly seed: number } {
   const reader = new ByteReader(bytes)
-  if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new WireError('it does not begin as one')
+  if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new WireError('it is not a backup file')
   const found = { length: reader.u32(), seed: reader.u32() }
   if (found.length > MAX_HEAD_BYTES) throw new WireError('its head is damaged')
   return found
@@ -344,9 +344,9 @@ class Reading {
     const file = this.#file.copy().digest('hex')
     const end = decodeEnd(Buffer.concat([hashed, await this.#take(FILE_HASH_BYTES)]))
     if ((await this.#peek(1)).length > 0) this.#damage.push('something follows its end')
-    if (end.file !== file) this.#damage.push('the checksum of the file is not that of its bytes')
+    if (end.file !== file) this.#damage.push('its checksum does not match')
     if (end.rows !== this.intact || end.content !== this.#content.digest('hex'))
-      this.#damage.push('its rows are not those that its end tells of')
+      this.#damage.push('its rows do not match its trailer')
     this.end = end
   }
 

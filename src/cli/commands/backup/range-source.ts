@@ -209,7 +209,7 @@ function joined(rows: readonly CopiedRow[], further: readonly CopiedRow[]): Copi
 
 export function join(one: Uint8Array, other: Uint8Array): Uint8Array {
   const joined = joinObjects(one, other)
-  if (joined === undefined) throw new RetryLater('an owner showed a damaged object')
+  if (joined === undefined) throw new RetryLater('an owner sent a damaged object')
   return joined
 }
 

@@ -66,7 +66,7 @@ export async function restore({ settings, operands }: Invocation): Promise<numbe
     const target = await RestoreTarget.find(members, manifest, allowReaped)
     const progress = await RestoreProgress.load(directory, of)
     const skipped = progress.size
-    if (skipped > 0) printError(`goes on where it was stopped: ${skipped} of ${RANGES} ranges are done`)
+    if (skipped > 0) printError(`continuing where it stopped: ${skipped} of ${RANGES} ranges are done`)
     const bar = new ProgressBar('Restore', RANGES)
     const counts = { keys: 0, written: 0, known: 0, held: 0 }
     const work = { directory, manifest, salvage, target, progress, bar, counts, damaged: [] }
@@ -89,7 +89,7 @@ async function found(directory: string, salvage: boolean): Promise<manifests.Man
   if (manifest === undefined) throw new Fault(`${directory} holds no backup: it has no manifest`)
   if (manifest.ended === null && !salvage)
     throw new Fault(
-      `the backup in ${directory} was never ended: "rotunda backup" goes on with it, and --salvage restores what is there`,
+      `the backup in ${directory} is unfinished: "rotunda backup" continues it, and --salvage restores what is there`,
     )
   return manifest
 }
@@ -136,7 +136,7 @@ function contradictions(
   if (head?.backup !== backup || head.range !== range)
     return ['it belongs to another backup or another range']
   const told = ranges[range]
-  return told === undefined || told.file === end.file ? [] : ['it is not the file that the manifest tells of']
+  return told === undefined || told.file === end.file ? [] : ['it does not match the manifest']
 }
 
 /** Prints the report. Returns exit code 1 if part of the backup was not restored. */
@@ -161,8 +161,8 @@ function heldText(held: number, canTell: boolean): string {
   const keys =
     held === 1 ? '1 key was left out: its value' : `${count(held)} keys were left out: their values`
   const why = canTell
-    ? 'may have been deleted since the backup was begun, for tombstone GC has removed tombstones near them since'
-    : 'may have been deleted since the backup was begun, and no member has been there since then to tell'
+    ? 'may have been deleted since the backup started: tombstone GC has since removed tombstones near them'
+    : 'may have been deleted since the backup started: no member has been in the cluster long enough to tell'
   return `${keys} ${why}. Nothing of them was written; --allow-reaped restores them too`
 }
 
@@ -217,7 +217,7 @@ class RestoreTarget {
     const here = routes.filter(({ isHere }) => isHere)
     const able = here.filter(({ mark, knowsAll }) => mark !== undefined || knowsAll)
     if (here.length === 0)
-      throw new Fault('no member of the cluster can be asked: see how they are with "rotunda status"')
+      throw new Fault('no member of the cluster can be asked: check them with "rotunda status"')
     return new RestoreTarget(members, able.length > 0 ? able : here, able.length > 0, allowReaped)
   }
 
@@ -243,8 +243,7 @@ class RestoreTarget {
       last = json<Outcome>(answer, this.#members.url, ['written', 'known', 'held', 'failed'])
       if (last.failed === 0) return last
     }
-    if (last === undefined)
-      throw new Fault('no member takes the rows: see how they are with "rotunda status"')
+    if (last === undefined) throw new Fault('no member takes the rows: check them with "rotunda status"')
     throw new Fault(
       `${last.failed} of ${count} rows did not reach a quorum of their owners: see which nodes are up with "rotunda status"`,
     )

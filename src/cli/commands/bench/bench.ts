@@ -45,9 +45,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
     },
     () => {
       process.stderr.write('\n')
-      printError(
-        `stopped at once: keys stay in the bucket ${BUCKET}; the next bench after a while deletes them`,
-      )
+      printError(`stopped at once: keys stay in the bucket ${BUCKET}; a later bench deletes them`)
       process.exit(EXIT_INTERRUPTED)
     },
   )
@@ -107,9 +105,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
       deleted++
     })
   } catch (error) {
-    printError(
-      `keys stay in the bucket ${BUCKET}; the next bench after a while deletes them: ${(error as Error).message}`,
-    )
+    printError(`keys stay in the bucket ${BUCKET}; a later bench deletes them: ${(error as Error).message}`)
   } finally {
     line.end()
   }
@@ -208,7 +204,7 @@ function remarks(load: Load, { rate, inFlight }: Workload, { busy, isLocal }: Ci
         ]
       : []),
     ...(busy > BUSY
-      ? [`This process computed ${share} % of the time: the cluster may do more. Run several at once.`]
+      ? [`This process was busy ${share} % of the time: the cluster may be faster. Run several at once.`]
       : []),
     ...(isLocal
       ? ['Client and node share this machine and its processors, and no network is between them.']

@@ -103,7 +103,7 @@ export function entryIn(line: string): Entry {
   const fields = parsed(line)
   const key = bytesOf(fields, 'key', 'key64')
   if (typeof key !== 'string' && !(key instanceof Uint8Array))
-    throw new InvalidEntry(`its key is ${JSON.stringify(key)}: write it as a text, "${String(key)}"`)
+    throw new InvalidEntry(`its key is ${JSON.stringify(key)}: write it as a string, "${String(key)}"`)
   if (key.length === 0) throw new InvalidEntry('its key is empty')
   const { versions } = fields
   if (versions === undefined) {
@@ -111,13 +111,13 @@ export function entryIn(line: string): Entry {
     return { key: Buffer.from(key), versions: [versionIn(fields, () => sourceOf(line, 'value'))] }
   }
   const isList = Array.isArray(versions) && versions.length > 0
-  if (!isList) throw new InvalidEntry('its versions are no list of some')
+  if (!isList) throw new InvalidEntry('its versions must be a list that is not empty')
   refuseUnknown(fields, ['key', 'key64', 'versions'])
   const sources = elementsOf(sourceOf(line, 'versions'))
   return {
     key: Buffer.from(key),
     versions: versions.map((version: unknown, index) => {
-      if (!isObject(version)) throw new InvalidEntry('one of its versions is no object')
+      if (!isObject(version)) throw new InvalidEntry('one of its versions is not an object')
       refuseUnknown(version, OF_VERSION)
       return versionIn(version, () => sourceOf(sources[index]!, 'value'))
     }),
@@ -136,21 +136,21 @@ function parsed(line: string): Fields {
     throw new InvalidEntry(mistakeIn(line))
   }
   if (isObject(value)) return value
-  throw new InvalidEntry('it is no JSON object such as {"key": "a", "value": "b"}')
+  throw new InvalidEntry('it is not a JSON object such as {"key": "a", "value": "b"}')
 }
 
 /** Uses our own parser, whose messages are the same on every Node version. */
 function mistakeIn(line: string): string {
   if (/\}\s*\r\s*\{/.test(line))
-    return 'lines end in CR alone here, as on old Macs; write them anew with LF: tr "\\r" "\\n" <FILE >NEW'
+    return 'lines end in CR alone here, as on old Macs; convert them to LF: tr "\\r" "\\n" <FILE >NEW'
   const isObjects = line.trimStart().startsWith('{')
-  if (!isObjects) return 'it is no JSON object such as {"key": "a", "value": "b"}'
+  if (!isObjects) return 'it is not a JSON object such as {"key": "a", "value": "b"}'
   try {
     parseJsonObject(line)
-    return 'it is no JSON'
+    return 'it is not JSON'
   } catch (error) {
     if (!(error instanceof JsonSyntaxError)) throw error
-    return `it is no JSON (column ${error.at + 1}): ${error.message.replace('the file ends', 'the line ends')}`
+    return `it is not JSON (column ${error.at + 1}): ${error.message.replace('the file ends', 'the line ends')}`
   }
 }
 
@@ -158,7 +158,7 @@ function refuseUnknown(fields: Fields, known: readonly string[]): void {
   const unknown = Object.keys(fields).find((name) => !known.includes(name))
   if (unknown !== undefined)
     throw new InvalidEntry(
-      `nothing is known of its field ${JSON.stringify(unknown.slice(0, 40))}; there are ${known.join(', ')}`,
+      `its field ${JSON.stringify(unknown.slice(0, 40))} is unknown; the fields are ${known.join(', ')}`,
     )
 }
 
@@ -170,11 +170,11 @@ function bytesOf(fields: Fields, name: string, name64: string): unknown {
     throw new InvalidEntry(`it has both ${name} and ${name64}`)
   if (encoded === undefined) {
     if (typeof plain === 'string' && /\p{Surrogate}/u.test(plain))
-      throw new InvalidEntry(`its ${name} has half of a surrogate pair, which has no bytes`)
+      throw new InvalidEntry(`its ${name} has half of a surrogate pair, which UTF-8 cannot encode`)
     return plain
   }
   if (typeof encoded !== 'string' || !/^[\w+/-]*={0,2}$/.test(encoded))
-    throw new InvalidEntry(`its ${name64} is no base64`)
+    throw new InvalidEntry(`its ${name64} is not base64`)
   return Buffer.from(encoded, 'base64')
 }
 
@@ -185,12 +185,12 @@ function versionIn(fields: Fields, source: () => string): Version {
   const value = isBytes ? given : Buffer.from(isJson ? source() : given)
   const { contentType = isJson ? JSON_TYPE : undefined, contentEncoding, meta } = fields
   for (const [name, text] of Object.entries({ contentType, contentEncoding }))
-    if (text !== undefined && typeof text !== 'string') throw new InvalidEntry(`its ${name} is no text`)
+    if (text !== undefined && typeof text !== 'string') throw new InvalidEntry(`its ${name} is not a string`)
   if (
     meta !== undefined &&
     !(isObject(meta) && Object.values(meta).every((text) => typeof text === 'string'))
   )
-    throw new InvalidEntry('its meta is no object of texts')
+    throw new InvalidEntry('its meta is not an object of strings')
   return { value, contentType, contentEncoding, meta, ...expiryIn(fields) } as Version
 }
 

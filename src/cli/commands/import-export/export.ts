@@ -24,7 +24,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   const stopped = () => {
     line.end()
     sink.abandon()
-    printError('stopped: what was exported is not whole')
+    printError('stopped: the export is incomplete')
     process.exit(EXIT_INTERRUPTED)
   }
   process.once('SIGINT', stopped)
@@ -42,7 +42,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   const { keys, bytes, leftOut } = reader
   leftOut.printError()
   if (keys + leftOut.count === 0)
-    printError(`no key is in ${bucket}${settings.prefix ? ' that begins so' : ''}`)
+    printError(`no key is in ${bucket}${settings.prefix ? ' with that prefix' : ''}`)
   const told = settings.json
     ? jsonText({
         ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },

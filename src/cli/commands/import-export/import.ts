@@ -41,7 +41,7 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   const line = new LiveLine(() => progress(writer, source.share(), seconds()))
   const stopped = () => {
     line.end()
-    printError(`stopped: ${count(writer.keys, 'key')} stored; the same command again stores them all`)
+    printError(`stopped: ${count(writer.keys, 'key')} stored; run the same command again to store them all`)
     process.exit(EXIT_INTERRUPTED)
   }
   process.once('SIGINT', stopped)
@@ -50,7 +50,7 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   } catch (error) {
     if (!(error instanceof Fault) || writer.keys === 0) throw error
     throw new Fault(
-      `${error.message}; ${count(writer.keys, 'key')} stored before: begin it again for the others`,
+      `${error.message}; ${count(writer.keys, 'key')} stored before: run it again to store the rest`,
     )
   } finally {
     process.off('SIGINT', stopped)
@@ -62,7 +62,7 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   if (writer.expired > 0)
     printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
   if (keys + leftOut.count === 0)
-    printError(`nothing is in ${from}${settings.prefix ? ' that begins so' : ''}`)
+    printError(`nothing is in ${from}${settings.prefix ? ' with that prefix' : ''}`)
   const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
   else await printLine(summaryText(bucket, writer, seconds()))
@@ -92,7 +92,7 @@ async function sourceOf(from: string): Promise<Source> {
   })
   if (there.isDirectory()) {
     if ((await backupIn(from).catch(() => undefined)) !== undefined)
-      throw new Fault(`${from} is a backup: "rotunda restore" brings it back, with all its buckets`)
+      throw new Fault(`${from} is a backup: "rotunda restore" restores it, with all its buckets`)
     return { items: itemsOfFiles(from), share: () => undefined }
   }
   const stream = createReadStream(from, { highWaterMark: 256 * 1024 })
@@ -105,7 +105,7 @@ async function* itemsOfLines(stream: AsyncIterable<Buffer>, name: string): Async
   for await (const { number, text } of linesOf(stream, name)) {
     if (number === 1 && text?.trimStart().startsWith('['))
       throw new Fault(
-        `${name} holds a list, and it takes one JSON object a line: jq -c '.[]' FILE | rotunda import BUCKET -`,
+        `${name} holds a list, but import takes one JSON object a line: jq -c '.[]' FILE | rotunda import BUCKET -`,
       )
     if (text?.trim() !== '') yield itemOf(`line ${number}`, text)
   }
@@ -289,17 +289,17 @@ async function found(directory: Buffer, path: Buffer, isLink: boolean): Promise<
     const { size: bytes } = there
     if (there.isDirectory())
       return { path, bytes, reason: 'it is a link to a directory, and those are not followed' }
-    if (!there.isFile()) return { path, bytes, reason: 'it is no file' }
+    if (!there.isFile()) return { path, bytes, reason: 'it is not a file' }
     if (bytes <= limits.valueBytesCeiling) return { path, bytes }
     return {
       path,
       bytes,
-      reason: `it has ${bytes} bytes, and no value has more than ${limits.valueBytesCeiling}`,
+      reason: `it has ${bytes} bytes, but a value can have at most ${limits.valueBytesCeiling}`,
     }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     const leadsNowhere = isLink && (code === 'ENOENT' || code === 'ELOOP')
-    const reason = leadsNowhere ? 'it is a link that leads nowhere' : `it ${whyUnreadable(error as Error)}`
+    const reason = leadsNowhere ? 'it is a broken link' : `it ${whyUnreadable(error as Error)}`
     return { path, bytes: 0, reason }
   }
 }

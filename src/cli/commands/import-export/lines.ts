@@ -55,7 +55,7 @@ async function* cut(source: AsyncIterable<Buffer>, name: string): AsyncGenerator
     begun.push(part.subarray(start))
     begunBytes += part.length - start
     if (begunBytes > LONGEST_LINE_BYTES)
-      throw new Fault(`${name} has a line longer than any entry can be: it takes one JSON object a line`)
+      throw new Fault(`${name} has a line longer than any entry can be: import takes one JSON object a line`)
   }
   if (begun.length > 0) yield Buffer.concat(begun)
 }
@@ -68,7 +68,7 @@ async function plain(source: AsyncIterable<Buffer>, name: string): Promise<Async
   const packed = PACKED.find(([bytes]) => begins(bytes))
   if (packed !== undefined)
     throw new Fault(
-      `${name} is packed by ${packed[1]}: unpack it first, ${packed[2]} FILE | rotunda import BUCKET -`,
+      `${name} is compressed with ${packed[1]}: unpack it first, ${packed[2]} FILE | rotunda import BUCKET -`,
     )
   if (begins('fffe0000') || begins('0000feff')) throw new Fault(`${name} is in UTF-32: save it as UTF-8`)
   if (begins('fffe')) return recoded(all, 'utf-16le', name)
@@ -101,7 +101,7 @@ async function* unpacked(source: AsyncIterable<Buffer>, name: string): AsyncGene
     yield* packed.pipe(gunzip) as AsyncIterable<Buffer>
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code?.startsWith('Z_') !== true) throw error
-    throw new Fault(`${name} is packed by gzip, and damaged or cut off: ${(error as Error).message}`)
+    throw new Fault(`${name} is compressed with gzip, and damaged or cut off: ${(error as Error).message}`)
   }
 }
 
@@ -116,6 +116,6 @@ async function* recoded(
     yield Buffer.from(decoder.decode())
   } catch (error) {
     if (!(error instanceof TypeError)) throw error
-    throw new Fault(`${name} begins as UTF-16 does, and is none: save it as UTF-8`)
+    throw new Fault(`${name} has a UTF-16 byte-order mark, but is not valid UTF-16: save it as UTF-8`)
   }
 }

@@ -104,7 +104,9 @@ export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.pla
     !part.includes('\0') &&
     !(platform === 'win32' && NOT_ON_WINDOWS.test(part))
   if (parts.length > 0 && parts.every(fits)) return parts
-  throw new InvalidEntry('it cannot be the name of a file; a FILE instead of a directory takes every key')
+  throw new InvalidEntry(
+    'it is not a valid file name; export to a FILE instead of a directory to get every key',
+  )
 }
 
 export async function toDirectory(to: string): Promise<Sink> {
@@ -135,7 +137,7 @@ class Files {
   async write(parts: readonly string[], versions: Entry['versions']): Promise<void> {
     if (versions.length > 1)
       throw new InvalidEntry(
-        `it has ${versions.length} siblings, and a file holds one; a FILE instead of a directory takes them all`,
+        `it has ${versions.length} siblings, and a file holds one; export to a FILE instead of a directory to get them all`,
       )
     const name = parts.at(-1)!
     const path = join(await this.#directory(parts.slice(0, -1)), name)
@@ -154,8 +156,8 @@ class Files {
   async #removeExisting(path: string, name: string): Promise<void> {
     const there = await lstat(path)
     if (there.isDirectory())
-      throw new InvalidEntry('a directory has its name, for keys that go on behind a slash')
-    if (!there.isFile()) throw new InvalidEntry('something that is no file has its name')
+      throw new InvalidEntry('a directory has its name, because other keys continue it after a slash')
+    if (!there.isFile()) throw new InvalidEntry('its name is taken by something that is not a file')
     await this.#isSame(path, name)
     await rm(path)
   }
@@ -180,7 +182,7 @@ class Files {
     } catch (error) {
       if (!isThere(error)) throw asInvalidEntry(error)
       if (!(await lstat(path)).isDirectory())
-        throw new InvalidEntry(`${JSON.stringify(parts.join('/'))} is no directory, but a file or a link`)
+        throw new InvalidEntry(`${JSON.stringify(parts.join('/'))} is a file or a link, not a directory`)
       await this.#isSame(path, name)
     }
     return path
@@ -215,6 +217,6 @@ function isThere(error: unknown): boolean {
 function asInvalidEntry(error: unknown): unknown {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENAMETOOLONG' || code === 'EILSEQ' || code === 'EINVAL'
-    ? new InvalidEntry('its name is too long for the file system, or has signs that it does not take')
+    ? new InvalidEntry('its name is too long for the file system, or has characters that it does not allow')
     : error
 }

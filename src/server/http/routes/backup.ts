@@ -41,7 +41,7 @@ export const readBackupPage = defineRoute({
   needs: 'admin',
   isPart: true,
   summary: 'A page of rows of one member, for a backup',
-  description: 'Its own rows only: a backup puts those of all owners together, as `rotunda backup` does.',
+  description: "Only this member's rows: a backup combines those of all owners, as `rotunda backup` does.",
   query: {
     member: MEMBER,
     of: word('Rows with their objects, rows with digests of them, or hints for owners that are away.', [
@@ -50,7 +50,7 @@ export const readBackupPage = defineRoute({
       'kept',
     ]),
     from: rowKey('The first row key, in hex. Default: the very first.'),
-    to: rowKey('Where to stop, excluded. Default: behind the last.'),
+    to: rowKey('Where to stop, exclusive. Default: after the last row.'),
     timeout: TIMEOUT,
   },
   admits: true,
@@ -94,7 +94,7 @@ type Mark = { readonly history: string; readonly rounds: number }
 
 /** Read with `rounds`, which means nothing alone. */
 const MARK: Parameter<Mark | undefined> = {
-  description: 'This member’s history of tombstone GC when the backup was begun.',
+  description: 'This member’s history of tombstone GC when the backup started.',
   schema: HISTORY,
   read: (history, _, texts) => markIn(history, texts.get('rounds')),
 }
@@ -114,20 +114,24 @@ export const restoreRows = defineRoute({
   operation: 'restore',
   needs: 'admin',
   isPart: true,
-  summary: 'Take rows of a backup into the cluster',
+  summary: 'Restore rows of a backup into the cluster',
   description:
-    'Each is joined with what the owners of its key hold, so nothing newer is lost and the same rows may be sent again. A key of which something may have been deleted since the backup is left out, unless `reaped` allows it.',
+    'Each row is merged with the versions on the owners of its key, so nothing newer is lost and the same rows may be sent again. A key of which something may have been deleted since the backup is left out, unless `reaped` allows it.',
   query: {
     member: MEMBER,
     history: MARK,
-    rounds: rawText('How far it had come then.', COUNT),
-    reaped: word('Also values that may have been deleted since.', ['allow']),
+    rounds: rawText('The number of rounds in that history when the backup started.', COUNT),
+    reaped: word('Also restore values that may have been deleted since the backup.', ['allow']),
     timeout: TIMEOUT,
   },
   body: { what: 'A batch of rows', maxBytes: limits.restoredBytes, content: ROWS, read: rowsIn },
   admits: true,
   answers: {
-    200: { description: 'What became of the rows.', headers: MEMBER_HEADER, content: inJson(RESTORED) },
+    200: {
+      description: 'The number of rows for each outcome.',
+      headers: MEMBER_HEADER,
+      content: inJson(RESTORED),
+    },
   },
   errors: ['NOT_PASSED_ON'],
   work({ exchange, query, body: rows, sinceMs }) {
@@ -152,7 +156,7 @@ function rowsIn(body: Uint8Array): readonly CopiedRow[] {
     if (!(error instanceof WireError)) throw error
     throw new RotundaError(
       'BAD_PARAM',
-      `The body is no batch of rows: ${error.message}; nothing was written.`,
+      `The body is not a batch of rows: ${error.message}; nothing was written.`,
     )
   }
 }

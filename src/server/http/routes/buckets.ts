@@ -125,7 +125,7 @@ const BUCKET_SCHEMA = new NamedSchema(
       resolve: RESOLVE,
       ttlSeconds: { anyOf: [TTL_SECONDS, { type: 'null' }] },
     },
-    { bucket: TEXT, bucket64: { ...BASE64URL, description: 'Instead of bucket, where it is no UTF-8.' } },
+    { bucket: TEXT, bucket64: { ...BASE64URL, description: 'Instead of bucket, if the name is not UTF-8.' } },
   ),
 )
 
@@ -148,8 +148,8 @@ function property<Value>(schema: Json, is: string, description: string): Field<V
 
 const IS_QUORUM = `is ${QUORUM_SYNTAX}`
 const PROPERTIES = {
-  r: property<QuorumChoice>(QUORUM, IS_QUORUM, 'For reads that do not say.'),
-  w: property<QuorumChoice>(QUORUM, IS_QUORUM, 'For writes that do not say.'),
+  r: property<QuorumChoice>(QUORUM, IS_QUORUM, 'The default r for reads.'),
+  w: property<QuorumChoice>(QUORUM, IS_QUORUM, 'The default w for writes.'),
   sloppy: property<boolean>(
     FLAG,
     'is true or false',
@@ -163,7 +163,7 @@ const PROPERTIES = {
   ttlSeconds: property<number>(
     TTL_SECONDS,
     `is ${TTL_SYNTAX}, or null`,
-    'The time to live of puts that name none.',
+    'The default time to live for puts.',
   ),
 }
 
@@ -183,7 +183,7 @@ const BUCKETS = new NamedSchema(
     buckets: listOf({ oneOf: [TEXT, closedObject({ bucket64: BASE64URL })] }, 'In byte order.'),
     cursor: {
       type: ['string', 'null'],
-      description: 'For the next page; null after the last. Go on after an empty page.',
+      description: 'For the next page; null after the last. Continue after an empty page.',
     },
   }),
 )
@@ -193,7 +193,7 @@ export const listBuckets = defineRoute({
   description:
     'A token sees the buckets that it may read. A large bucket that was emptied is listed until its tombstones are gone.',
   ...ofOperation('buckets', {
-    prefix: rawText('What the names begin with, percent-encoded.'),
+    prefix: rawText('A prefix of the bucket names, percent-encoded.'),
     limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
     cursor: rawText('From the page before. Empty: from the start.'),
     timeout: TIMEOUT,
@@ -223,7 +223,7 @@ export const putBucket = defineRoute({
   needs: 'admin',
   summary: 'Set the properties of a bucket',
   description:
-    'They replace what was set before; what is left out is the default. Answered once this node has them on its disk; the others hear of them at once.',
+    'They replace the previous properties; omitted ones take their defaults. The node answers once they are on its disk, and tells the other members at once.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'BucketProperties',
@@ -295,7 +295,7 @@ const CLEARED = new NamedSchema(
       progress: listOf(COUNT, 'The count after each second, sent while the clear works.'),
       cursor: {
         type: ['string', 'null'],
-        description: 'Of a single step: for the next one; null after the last.',
+        description: 'For a single step: the cursor of the next step; null after the last.',
       },
       error: {
         type: 'object',

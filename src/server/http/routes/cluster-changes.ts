@@ -29,7 +29,7 @@ import { badParameter, decoded, number, type Parameter, type Texts, TIMEOUT, wor
 
 const MEMBER = {
   member: field<string>(
-    { type: 'string', minLength: 1, description: 'Its name, or its id.' },
+    { type: 'string', minLength: 1, description: "The member's name or id." },
     'is the name or the id of a member',
   ),
 }
@@ -125,7 +125,7 @@ function change({ kind, summary, description, schema, example, fields }: Change)
     operation: 'cluster',
     needs: 'admin',
     summary,
-    description: `${description} Answered once this node has it on its disk; the others hear of it at once, and rows move afterwards.`,
+    description: `${description} The node answers once the change is on its disk. It tells the other members at once, and rows move afterwards.`,
     query: { timeout: TIMEOUT },
     body: jsonBody({
       name: schema,
@@ -133,7 +133,7 @@ function change({ kind, summary, description, schema, example, fields }: Change)
       example,
       fields,
       surplus: (name) =>
-        ofMember ? `${kind} takes no ${name}` : `${Object.keys(fields)} is all that is taken, not ${name}`,
+        ofMember ? `${kind} takes no ${name}` : `This request takes only ${Object.keys(fields)}, not ${name}`,
     }),
     admits: true,
     answers: {
@@ -171,7 +171,7 @@ export const leave = change({
 
 export const remove = change({
   kind: 'remove',
-  summary: 'A dead member is removed, for ever',
+  summary: 'Remove a dead member permanently',
   description: 'Refused while any member reaches it, and unless a majority of the members takes part.',
   schema: 'MemberRemoved',
   example: { member: 'n2' },
@@ -180,9 +180,9 @@ export const remove = change({
 
 export const replace = change({
   kind: 'replace',
-  summary: 'The place of a dead member is given to a machine that is to come',
+  summary: 'Reserve the place of a dead member for a new machine',
   description:
-    'A machine that joins under the name `by` owns what the dead member owned. Refused like a removal, and where `by` is a member already.',
+    "A machine that joins under the name `by` takes over the dead member's partitions. Refused like a removal, and if `by` is a member already.",
   schema: 'MemberReplaced',
   example: { member: 'n2', by: 'n4' },
   fields: { ...MEMBER, by: BY, force: FORCE },
@@ -190,7 +190,7 @@ export const replace = change({
 
 export const weight = change({
   kind: 'weight',
-  summary: 'A member gets another weight',
+  summary: "Change a member's weight",
   description: 'Its share of the data.',
   schema: 'MemberWeight',
   example: { member: 'n2', weight: 2 },
@@ -199,7 +199,7 @@ export const weight = change({
 
 export const zone = change({
   kind: 'zone',
-  summary: 'A member gets another zone',
+  summary: "Change a member's zone",
   description: 'Replicas are spread over zones.',
   schema: 'MemberZone',
   example: { member: 'n2', zone: 'a' },
@@ -208,9 +208,9 @@ export const zone = change({
 
 export const split = change({
   kind: 'split',
-  summary: 'There are more partitions',
+  summary: 'Split the partitions',
   description:
-    'Each becomes several, which its owners own: no row moves, and no request fails. Without a number there are twice as many.',
+    'Each partition becomes several with the same owners: no row moves, and no request fails. By default their number doubles.',
   schema: 'ClusterSplit',
   example: { partitions: 1024 },
   fields: { partitions: optional(PARTITIONS) },
@@ -229,7 +229,7 @@ export const acknowledgeLoss = defineRoute({
   method: 'POST',
   operation: 'cluster',
   needs: 'admin',
-  summary: 'A loss of data is acknowledged',
+  summary: 'Acknowledge a loss of data',
   description:
     'All members stop reporting that the removal of this member left partitions without any copy (`condition.losses`). No data is restored.',
   query: { timeout: TIMEOUT },
@@ -238,12 +238,12 @@ export const acknowledgeLoss = defineRoute({
     what: 'An acknowledgement',
     example: { member: 'n2' },
     fields: MEMBER,
-    surplus: (name) => `member is all that is taken, not ${name}`,
+    surplus: (name) => `This request takes only member, not ${name}`,
   }),
   admits: true,
   answers: {
     200: {
-      description: 'It is on this node’s disk; the others hear of it at once.',
+      description: 'The acknowledgement is on this node’s disk; it tells the other members at once.',
       content: inJson(new NamedSchema('LossAcknowledged', object({ acknowledged: { const: true } }))),
     },
   },
@@ -281,7 +281,7 @@ const CHANGE: Parameter<Kind> = {
   required: true,
   read(raw, name, texts) {
     const kind = KIND.read(raw, name, texts)
-    if (kind === undefined) throw badParameter(`change says what is planned: ${KINDS.join(', ')}`)
+    if (kind === undefined) throw badParameter(`The parameter change must be one of: ${KINDS.join(', ')}`)
     checkOthers(kind, texts)
     return kind
   },
@@ -320,7 +320,8 @@ const BEFORE_AND_AFTER = object({ before: COUNT, after: COUNT })
 const SHARE: Json = {
   ...object({ partitions: COUNT, due: { type: 'number', minimum: 0 } }),
   type: ['object', 'null'],
-  description: 'Copies of partitions that it owns, and how many by its weight. null: not a member then.',
+  description:
+    'The partition copies that the member owns, and its target by weight. null: it is not a member then.',
 }
 const BYTES: Json = {
   type: ['integer', 'null'],
@@ -337,7 +338,7 @@ const PLAN = new NamedSchema(
       n: BEFORE_AND_AFTER,
       moving: {
         ...COUNT,
-        description: 'Partitions on their way already; the plan begins where they arrive.',
+        description: 'Partitions that are already moving; the plan starts from their new owners.',
       },
       moves: listOf(
         object({
@@ -347,7 +348,7 @@ const PLAN = new NamedSchema(
           bytes: BYTES,
         }),
       ),
-      movedPartitions: { ...COUNT, description: 'Copies of partitions that somebody gets.' },
+      movedPartitions: { ...COUNT, description: 'Partition copies that get a new owner.' },
       movedBytes: BYTES,
       bytesKnownOf: {
         ...COUNT,
@@ -375,20 +376,21 @@ export const showPlan = defineRoute({
   method: 'GET',
   operation: 'cluster',
   needs: 'status',
-  summary: 'What a change would move, before anybody makes it',
+  summary: 'Preview what a change would move',
   query: {
     change: CHANGE,
-    member: text(
-      'Whom it concerns, by name or id; of a join the name of the machine that is to come.',
-      NAME,
-      nameIn,
-    ),
-    by: text('Of a replacement: the name of the new machine.', NAME, nameIn),
-    weight: text('Of a member that comes, or gets another weight.', WEIGHT.schema, (weight, name) =>
+    member: text('The member, by name or id; for a join, the name of the new machine.', NAME, nameIn),
+    by: text('For a replacement: the name of the new machine.', NAME, nameIn),
+    weight: text("The weight of a new member, or a member's new weight.", WEIGHT.schema, (weight, name) =>
       WEIGHT.read(weight.trim() === '' ? weight : Number(weight), name),
     ),
-    zone: text('Of a member that comes, or gets another zone.', ZONE.schema, ZONE.read),
-    partitions: number('Of a split; absent: twice as many as there are.', 1, limits.partitions, undefined),
+    zone: text("The zone of a new member, or a member's new zone.", ZONE.schema, ZONE.read),
+    partitions: number(
+      'For a split: the new number of partitions. Default: double the present one.',
+      1,
+      limits.partitions,
+      undefined,
+    ),
     copies: number('N.', 1, limits.replicas, undefined),
   },
   answers: { 200: { content: inJson(PLAN) } },

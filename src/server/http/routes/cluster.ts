@@ -31,26 +31,30 @@ function described(schema: Json, description: string): Json {
 
 const STORAGE = object({
   state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
-  stalledSeconds: described(COUNT, 'For so long a write has been under way that should have ended.'),
+  stalledSeconds: described(COUNT, 'How long an overdue write has been in progress.'),
   tablesDamaged: COUNT,
-  rowsDamaged: described(COUNT, 'Rows that could not be trusted, since the node started.'),
+  rowsDamaged: described(COUNT, 'Damaged rows found since the node started.'),
   fences: described(
     COUNT,
-    'How often it was closed and checked because a write failed, since the node started.',
+    'How often the database was closed and checked because a write failed, since the node started.',
   ),
   freeBytes: AMOUNT,
-  floorBytes: described(COUNT, 'With less room it takes no rows.'),
+  floorBytes: described(COUNT, 'The node stores no rows when less space is free.'),
   shrinking: {
     ...object({ bytes: COUNT, seconds: COUNT }),
     type: ['object', 'null'],
-    description: 'By so much the room has steadily shrunk in so many seconds; null: it is too early to tell.',
+    description:
+      'The steady loss of free space, in bytes over a number of seconds; null: it is too early to tell.',
   },
 })
 
 const HINTS = object({
   bytes: COUNT,
   limitBytes: COUNT,
-  stillSeconds: described(COUNT, 'Since one was replayed, or none was held, or a member came or went.'),
+  stillSeconds: described(
+    COUNT,
+    'Time since a hint was replayed, no hints were held, or a member came or went.',
+  ),
 })
 
 const EXPIRY_BLOCKER = object({
@@ -67,7 +71,10 @@ const EXPIRY = {
       EXPIRY_BLOCKER,
       'The members without which values are removed. Their keys wait for them.',
     ),
-    growthBytesPerHour: described(COUNT, 'Of those values, keys without a value and hints together.'),
+    growthBytesPerHour: described(
+      COUNT,
+      'The growth of those values, keys without a value and hints together.',
+    ),
   }),
   type: ['object', 'null'],
   description: 'What expiry leaves on its disk. null: it has met no value with an expiry since it started.',
@@ -77,17 +84,17 @@ const RESOURCES = {
   ...object({
     openFilesLimit: AMOUNT,
     memoryBytes: COUNT,
-    memoryLimitBytes: described(COUNT, 'Of the machine, or of the container.'),
-    swappedBytes: described(AMOUNT, 'Of the process’s memory, what lies on a disk.'),
+    memoryLimitBytes: described(COUNT, 'The memory of the machine or container.'),
+    swappedBytes: described(AMOUNT, 'The process’s memory that is in swap.'),
     cores: described(COUNT, 'Processor cores that it may use.'),
   }),
   type: ['object', 'null'],
-  description: 'What the machine lets the process have. null: not known.',
+  description: 'The resources available to the process. null: not known.',
 }
 
 const CLIENTS = object<keyof ClientsJson>({
   kind: { enum: ['read', 'write'] },
-  requests: described(COUNT, 'All of this kind, served or not.'),
+  requests: described(COUNT, 'All requests of this kind, served or not.'),
   causes: listOf(object({ code: TEXT, requests: COUNT }), 'The failed ones by error code.'),
   lastFailedSeconds: COUNT,
   servedSince: described(COUNT, 'Requests served since the last failure.'),
@@ -123,31 +130,28 @@ const CONDITION = new NamedSchema(
     reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
     knownElsewhere: {
       type: ['string', 'null'],
-      description: 'Another cluster that takes this node for its member, in a sentence or two.',
+      description: 'Describes another cluster that counts this node as its member.',
     },
-    exposure: listOf(TEXT, 'What others on the network can do to it or its clients.'),
+    exposure: listOf(TEXT, 'Security warnings: how the node or its clients are exposed on the network.'),
     storage: STORAGE,
     hints: HINTS,
     reapingStillSeconds: described(
       COUNT,
-      'Since tombstone GC removed a tombstone, or there was none, or a member came or went.',
+      'Time since tombstone GC removed a tombstone, there were none, or a member came or went.',
     ),
     expiry: EXPIRY,
-    comparedSeconds: described(
-      COUNT,
-      'For so long some partition has not been found alike with another owner.',
-    ),
+    comparedSeconds: described(COUNT, 'The longest time since a partition was found equal on another owner.'),
     inTheClear: listOf(
       TEXT,
-      'Members whose links are not encrypted although this node encrypts, by id: of builds that cannot, or told not to.',
+      'Members whose links are not encrypted although this node encrypts, by id: their build cannot encrypt, or encryption is turned off.',
     ),
     certificateEndsMs: described(
       AMOUNT,
-      'When the certificate ends that clients are shown, in milliseconds since 1970; null: there is none.',
+      "When the node's TLS certificate expires, in milliseconds since 1970; null: there is none.",
     ),
     clientAuthoritiesEndMs: described(
       AMOUNT,
-      'The same of the last authority whose certificates clients may show; null: they are asked for none.',
+      'When the last authority for client certificates expires; null: clients are not asked for certificates.',
     ),
     means: RESOURCES,
     busyPercent: described(
@@ -177,7 +181,7 @@ const KEY_REQUESTS = new NamedSchema(
     reads: COUNT,
     writes: COUNT,
     failures: { ...COUNT, description: 'Those that were answered with a status of 500 or more.' },
-    limitsSeconds: listOf({ type: 'number' }, 'Of the classes into which they are sorted by duration.'),
+    limitsSeconds: listOf({ type: 'number' }, 'The bounds of the latency classes.'),
     counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
   }),
 )
@@ -241,7 +245,7 @@ const MEMBER_SHOWN = new NamedSchema(
       liveness: { enum: ['self', 'up', 'suspected', 'down'], description: 'As this node sees it.' },
       silentSeconds: {
         ...AMOUNT,
-        description: 'Since this node heard it last; null: not since its own start.',
+        description: 'Time since this node last heard from the member; null: not since this node started.',
       },
       incomplete: { ...FLAG, description: 'Its rows are being fetched from the other owners.' },
       speaks: {
@@ -249,7 +253,7 @@ const MEMBER_SHOWN = new NamedSchema(
         description: 'The lowest and the highest version that its build speaks, as it said last.',
       },
     },
-    { replacedBy: { ...TEXT, description: 'Who has its place now, if it was replaced.' } },
+    { replacedBy: { ...TEXT, description: 'The member that replaced it, if any.' } },
   ),
 )
 
@@ -258,7 +262,8 @@ const MOVE_BLOCKER = object({
   name: TEXT,
   task: {
     enum: ['hand-over', 'let-go', 'receive'],
-    description: 'Transfer rows to pending owners; acknowledge the cutover to them; be there.',
+    description:
+      'The task: transfer rows to pending owners, acknowledge the cutover, or be reachable to receive rows.',
   },
   partitions: COUNT,
   isThere: { ...FLAG, description: 'It answers this node.' },
@@ -267,26 +272,26 @@ const MOVE_BLOCKER = object({
 const MOVE = new NamedSchema(
   'Move',
   object<keyof MoveJson>({
-    partitions: { ...COUNT, description: 'That the present change gives other owners.' },
-    left: { ...COUNT, description: 'Those of them that have not come there yet.' },
-    perSecond: { ...AMOUNT, description: 'As this node has seen it lately; null: it cannot tell.' },
+    partitions: { ...COUNT, description: 'Partitions that get new owners in the current change.' },
+    left: { ...COUNT, description: 'Partitions that have not reached their new owners yet.' },
+    perSecond: { ...AMOUNT, description: 'The recent pace, as seen by this node; null: unknown.' },
     leftSeconds: { ...AMOUNT, description: 'How long it will take at that pace.' },
     rowsSent: {
       ...COUNT,
       description:
-        'Rows of partitions that move which this node has sent to other owners since it started; one that went to two counts twice.',
+        'Rows of moving partitions that this node has sent since it started; a row sent to two owners counts twice.',
     },
     bytesSent: { ...COUNT, description: 'The bytes of these rows.' },
     bytesMoving: {
       type: ['integer', 'null'],
       minimum: 0,
       description:
-        'About so many bytes of objects have the partitions that new owners do not have whole, once for each of these owners; those that this node does not hold are taken for the mean of the others. null: it cannot tell.',
+        'The estimated bytes of objects in partitions that new owners do not fully hold yet, counted once for each new owner. Partitions that this node does not hold count as the mean of the others. null: unknown.',
     },
-    bytesArrived: { ...COUNT, description: 'Of them, those that this node has as a new owner.' },
+    bytesArrived: { ...COUNT, description: 'The part of those bytes that this node holds as a new owner.' },
     waitsFor: listOf(
       MOVE_BLOCKER,
-      'Members that have something to do before partitions go on; those who hold up most first.',
+      'Members that the moving partitions wait for, sorted by how many they hold up.',
     ),
   }),
 )
@@ -299,7 +304,7 @@ const GC_HISTORY: Json = {
     {
       history: HISTORY,
       rounds: COUNT,
-      fromFoundation: { ...FLAG, description: 'It goes back to the foundation of the cluster.' },
+      fromFoundation: { ...FLAG, description: 'The history goes back to the creation of the cluster.' },
     },
     {
       run: {
@@ -311,7 +316,7 @@ const GC_HISTORY: Json = {
   ),
   type: ['object', 'null'],
   description:
-    'How far this member’s history of tombstone GC has come. A backup notes it; a restore tells by it which of its keys may have been deleted since.',
+    'This member’s position in its history of tombstone GC. A backup records it; a restore uses it to find which of its keys may have been deleted since.',
 }
 
 const GC_BLOCKER = object({
@@ -343,26 +348,30 @@ const CLUSTER = new NamedSchema(
     tombstones: { ...COUNT, description: 'Keys of which this node holds nothing but tombstones.' },
     reapingStoppedBy: listOf(GC_BLOCKER, 'Members that tombstone GC on this node waits for.'),
     transfers: { ...COUNT, description: 'Partitions on their way to other owners.' },
-    toHandOver: { ...COUNT, description: 'Those of them that this node has still to transfer.' },
-    move: { description: 'How far they are; null where none moves.', oneOf: [{ type: 'null' }, MOVE] },
+    toHandOver: { ...COUNT, description: 'The moving partitions that this node still has to transfer.' },
+    move: {
+      description: 'The progress of rebalancing; null if no partition is moving.',
+      oneOf: [{ type: 'null' }, MOVE],
+    },
     reapHistory: GC_HISTORY,
     waitsFor: {
       type: ['string', 'null'],
-      description: 'What the node waits for while it is no member of a cluster yet, in a sentence.',
+      description: 'What the node waits for while it is not a member of a cluster yet, in a sentence.',
     },
     versions: {
       ...object({ wire: COUNT, storage: COUNT }),
       description: 'The versions that all members use together.',
     },
-    features: listOf(TEXT, 'What clients may use because every member can honour it: expiry.'),
+    features: listOf(TEXT, 'The features that every member supports: expiry.'),
     refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
     members: listOf(MEMBER_SHOWN),
     condition: {
-      description: 'How the node is that answers; null: it is no member yet, or its build does not say.',
+      description:
+        'The condition of the answering node; null: it is not a member yet, or its build does not report it.',
       oneOf: [{ type: 'null' }, CONDITION],
     },
     requests: {
-      description: 'For keys, at the node that was asked; null: the answer is that of another member.',
+      description: 'Requests for keys at the node that was asked; null: another member gave the answer.',
       oneOf: [{ type: 'null' }, KEY_REQUESTS],
     },
   }),

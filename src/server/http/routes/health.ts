@@ -57,6 +57,6 @@ export function forHaproxy(route: Route): Route {
   return {
     ...route,
     method: 'OPTIONS',
-    summary: `${route.summary} The same for HAProxy, which asks so by default.`,
+    summary: `${route.summary} The same check for HAProxy, which uses this method by default.`,
   }
 }

@@ -153,13 +153,13 @@ function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFam
   const daysLeft = (certificate.endsMs - clock.wallMs()) / DAY_MS
   const { clientAuthoritiesEndMs } = certificate
   return [
-    gauge(`${PREFIX}tls_certificate_days_left`, 'Days until the certificate ends', daysLeft),
+    gauge(`${PREFIX}tls_certificate_days_left`, 'Days until the certificate expires', daysLeft),
     ...(clientAuthoritiesEndMs === undefined
       ? []
       : [
           gauge(
             `${PREFIX}tls_client_ca_days_left`,
-            'Days until the last authority of clients ends',
+            'Days until the last authority of clients expires',
             (clientAuthoritiesEndMs - clock.wallMs()) / DAY_MS,
           ),
         ]),

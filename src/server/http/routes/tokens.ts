@@ -31,11 +31,11 @@ const SCOPE = {
 
 const SCOPES_FIELD = field<readonly string[]>(
   { type: 'array', minItems: 1, maxItems: limits.tokenScopes, items: SCOPE },
-  `is a list of 1 to ${limits.tokenScopes} scopes: status, read, write, admin, or read:PREFIX for buckets whose names begin so, or read=BUCKET for one`,
+  `is a list of 1 to ${limits.tokenScopes} scopes: status, read, write, admin, or read:PREFIX for buckets with that prefix, or read=BUCKET for one`,
 )
 
 const ENDS: Field<number> = {
-  schema: { ...TIME, description: 'From then on the token opens nothing. It has no end without it.' },
+  schema: { ...TIME, description: 'When the token expires. Default: never.' },
   read(value, name) {
     const ms = typeof value === 'string' && beginsWithDay(value) ? Date.parse(value) : Number.NaN
     if (ms > 0 && ms <= LATEST_MS) return ms
@@ -56,7 +56,7 @@ const MEMBERS = {
       {
         type: 'boolean',
         description:
-          'It is for whoever shows a certificate of this name (docs/tls.md), and no token is in the answer.',
+          'The scopes go to clients with a certificate of this name (docs/tls.md), and the answer has no token.',
       },
       'is true or false',
     ),
@@ -67,7 +67,7 @@ const MEMBERS = {
         {
           type: 'string',
           pattern: HASH,
-          description: `SHA-256 of a token that the asker has made himself: ${TOKEN_PREFIX} and 32 random bytes in base64url. It is not in the answer then.`,
+          description: `SHA-256 of a token that the caller has generated: ${TOKEN_PREFIX} and 32 random bytes in base64url. It is not in the answer then.`,
         },
         'is the SHA-256 of a token, in 64 hex digits',
       ),
@@ -78,12 +78,12 @@ const MEMBERS = {
 
 const SHOWN = object(
   {
-    id: { ...TEXT, description: 'The beginning of its hash.' },
+    id: { ...TEXT, description: "The first digits of the token's hash." },
     name: TEXT,
     scopes: listOf(TEXT),
     madeAt: TIME,
     endsAt: { type: ['string', 'null'], format: 'date-time' },
-    byCertificate: { ...FLAG, description: 'It is for whoever shows a certificate of this name.' },
+    byCertificate: { ...FLAG, description: 'The scopes apply to clients with a certificate of this name.' },
   },
   {},
 )
@@ -94,9 +94,9 @@ const MADE = new NamedSchema(
   object(
     {
       ...SHOWN.properties,
-      demanded: { ...FLAG, description: 'This node serves nobody without a valid token.' },
+      demanded: { ...FLAG, description: 'This node requires a valid token.' },
     },
-    { token: { ...TEXT, description: 'The token. Nobody can show it again.' } },
+    { token: { ...TEXT, description: 'The token. It cannot be shown again.' } },
   ),
 )
 
@@ -147,7 +147,7 @@ export const makeToken = defineRoute({
   takesProof: true,
   summary: 'Make an API token',
   description:
-    'Answered once this node has its hash on its disk; the others hear of it at once. A known `hash` with another name, other scopes or another end is refused. `rotunda token create` makes the token itself and sends its hash alone. Besides an admin token, whoever knows the secret of the cluster may ask: docs/tokens.md says how.',
+    "The node answers once the hash is on its disk, and tells the other members at once. A known `hash` with another name, other scopes or another expiry is refused. `rotunda token create` generates the token itself and sends only its hash. The caller needs an admin token or proof of the cluster's secret: see docs/tokens.md.",
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'TokenWanted',
@@ -188,7 +188,8 @@ export const makeToken = defineRoute({
 
 /** Generates a token, but never for a proof: an eavesdropper could replay it and get one too. */
 function tokenFor({ server, owesProof }: Exchange): string {
-  if (owesProof) throw badBody('With a proof of the secret a token is made by the asker, who sends its hash')
+  if (owesProof)
+    throw badBody('With a proof of the secret, the caller must generate the token and send its hash')
   return `${TOKEN_PREFIX}${Buffer.from(server.random.bytes(TOKEN_BYTES)).toString('base64url')}`
 }
 
@@ -196,15 +197,15 @@ export const revokeToken = defineRoute({
   method: 'POST',
   operation: 'cluster',
   needs: 'operator',
-  summary: 'Revoke an API token, for ever',
-  description: 'It opens nothing more on this node at once, and on the others within seconds.',
+  summary: 'Revoke an API token permanently',
+  description: 'This node refuses the token at once, and the others within seconds.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'TokenNamed',
     what: 'The name of a token',
     example: { token: 'shop' },
     fields: { token: field<string>({ type: 'string', minLength: 1 }, 'is the name of a token, or its id') },
-    surplus: (name) => `token is all that is taken, not ${name}`,
+    surplus: (name) => `This request takes only token, not ${name}`,
   }),
   admits: true,
   answers: { 200: { description: 'Revoked.', content: inJson(TOKEN) } },

@@ -162,7 +162,7 @@ const GET = ofOperation('get', {
   r: R,
   timeout: TIMEOUT,
   versions: word(
-    'true: a list in any case, of all that is there: equal versions and tombstones too.',
+    'true: always answer with a list of all versions, including equal ones and tombstones.',
     ['true', 'false'],
     'false',
   ),
@@ -234,7 +234,7 @@ const PUT = ofOperation('put', {
   timeout: TIMEOUT,
   return: word('body: answer with the merged result as GET shows it.', ['body']),
   replace: word(
-    'true: replace what a quorum shows now, so that puts one after the other leave one value. Not together with a context.',
+    'true: replace the versions that a quorum read sees now, so that consecutive puts leave one value. Not together with a context.',
     ['true', 'false'],
     'false',
   ),
@@ -245,7 +245,7 @@ const PUT_QUERY = new Query(PUT.query)
 
 const WRITTEN = {
   description:
-    'Done, on as many nodes as W asks. The context covers this write, all that the given context covered, and versions already replaced; never a live version that is another one and that the given context did not cover.',
+    'Stored on W nodes. The context covers this write, everything that the given context covered, and versions already replaced. It never covers another live version that the given context did not cover.',
   headers: { 'Rotunda-Context': CONTEXT },
 }
 
@@ -253,7 +253,7 @@ export const putValue: Route = {
   ...PUT,
   summary: 'Write a key',
   description:
-    'Conditional headers are a 400: what a write replaces is said by its context. The body may be chunked.',
+    'Conditional headers are a 400: the context says what a write replaces. The body may be chunked.',
   query: PUT_QUERY,
   headers: { ...WRITE_HEADERS, 'Content-Encoding': CONTENT_ENCODING, Accept: ACCEPT },
   body: {
@@ -309,12 +309,12 @@ const TOUCH_QUERY = new Query(TOUCH.query)
 
 export const touchValue: Route = {
   ...TOUCH,
-  summary: 'Touch a key: let it live longer',
+  summary: 'Touch a key: extend its time to live',
   description:
-    'Raises the end of every live version that has one. It makes no sibling, brings nothing back and shortens no life.',
+    'Extends the expiry of every live version that has one. It creates no sibling, revives no expired value and never shortens an expiry.',
   query: TOUCH_QUERY,
   answers: {
-    204: { description: 'Done, on as many nodes as W asks.', headers: { 'Rotunda-Expires': EXPIRES } },
+    204: { description: 'Stored on W nodes.', headers: { 'Rotunda-Expires': EXPIRES } },
   },
   errors: ['NOT_FOUND', 'QUORUM_UNMET', 'STORAGE_FULL'],
   answer: touch,
@@ -343,7 +343,7 @@ export const deleteValue: Route = {
   ...DELETE,
   summary: 'Delete a key',
   description:
-    'With a context it removes what that has seen; without one, what a quorum shows now. Where nothing is live it writes nothing.',
+    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing.',
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
   answers: { 204: WRITTEN },

@@ -17,8 +17,8 @@ import { bucketOf, keyOf, Query, rawText, word } from '../url.js'
 import { prefixIn } from './buckets.js'
 
 const PARAMETERS = {
-  initial: word('Of a watch. false: do not show what is there first.', ['true', 'false'], 'true'),
-  cursor: rawText('Of a watch: the id of an event, after which it goes on.'),
+  initial: word('For a watch. false: show only changes, not the existing keys.', ['true', 'false'], 'true'),
+  cursor: rawText('For a watch: the id of the event to resume after.'),
 }
 const OF_KEY = new Query(PARAMETERS)
 const OF_PREFIX = new Query({ ...PARAMETERS, prefix: rawText('') })
@@ -49,7 +49,7 @@ const CUT_OFF: Refusal = {
 /** The route, which also serves a watch of what it reads. */
 export function withWatch(route: Route, exact: boolean): Route {
   const { query, headers, answers } = route
-  const lastId = { description: 'Of a watch: as the parameter cursor, and before it.', schema: TEXT }
+  const lastId = { description: 'For a watch: like the parameter cursor, and overrides it.', schema: TEXT }
   return {
     ...route,
     // For the OpenAPI document. Each kind of request refuses the parameters of the other.
