@@ -36,17 +36,17 @@ const directory = freshDirectory()
 /** Returns the time at which the first value expires. */
 async function fill(db: Client): Promise<number> {
   const sessions = db.bucket<Uint8Array>('sessions', { codec: 'bytes' })
-  const firstEndMs = Date.now() + 1_000 * (given.fillSeconds ?? keys / 4_000)
+  const firstExpiryMs = Date.now() + 1_000 * (given.fillSeconds ?? keys / 4_000)
   let next = 0
   const write = async () => {
     for (let key = next++; key < keys; key = next++) {
-      const ttlMs = Math.floor(firstEndMs + (key / keys) * MINUTE_MS - Date.now())
+      const ttlMs = Math.floor(firstExpiryMs + (key / keys) * MINUTE_MS - Date.now())
       if (ttlMs <= 0) throw new Error(`only ${key} values were written in time: raise --fill-seconds`)
       await sessions.put(`s${key}`, randomBytes(given.valueBytes), { context: null, ttlMs })
     }
   }
   await Promise.all(Array.from({ length: WRITERS }, write))
-  return firstEndMs
+  return firstExpiryMs
 }
 
 /** The size of the data files, without RocksDB's write-ahead logs, which hold the steady load. */
@@ -82,8 +82,8 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
     rate: given.rate,
   })
   await load.fill(2_000)
-  const firstEndMs = await fill(db)
-  const sinceLastEnd = () => ((Date.now() - firstEndMs - MINUTE_MS) / 1_000).toFixed(0)
+  const firstExpiryMs = await fill(db)
+  const sinceLastEnd = () => ((Date.now() - firstExpiryMs - MINUTE_MS) / 1_000).toFixed(0)
 
   /** Returns how many rows have gone. A round's leader counts a row when all owners have dropped it. */
   async function window(into: Histogram): Promise<number> {
@@ -100,10 +100,10 @@ async function bench(cluster: Cluster, db: Client): Promise<void> {
   }
 
   const [uncounted, quiet, busy] = [new Histogram(), new Histogram(), new Histogram()]
-  const quietUntilMs = firstEndMs + limits.expiryGraceMs - WINDOW_MS
+  const quietUntilMs = firstExpiryMs + limits.expiryGraceMs - WINDOW_MS
   while (Date.now() < quietUntilMs) await window(Date.now() < quietUntilMs - MINUTE_MS ? uncounted : quiet)
   while ((await window(busy)) < keys)
-    if (Date.now() > firstEndMs + GIVE_UP_MS) throw new Error('they do not go')
+    if (Date.now() > firstExpiryMs + GIVE_UP_MS) throw new Error('they do not go')
   const seconds = sinceLastEnd()
   // The engine compacts now: these windows show the space coming back.
   for (let count = 0; count < 4; count++) await window(uncounted)

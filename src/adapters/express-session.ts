@@ -26,7 +26,7 @@ interface Origin extends Omit<LiveSession, 'data'> {
 interface Change {
   readonly isSave: boolean
   readonly data: SessionData
-  readonly endMs: number
+  readonly expiryMs: number
   /** Absent for a new session. */
   readonly origin: Origin | undefined
   /** True if it may begin a session under the id of a destroyed one. */
@@ -80,11 +80,11 @@ function milliseconds(name: string, given: number): number {
 }
 
 /** A touch leaves the stored cookie as it was saved. This gives it the session's present expiry. */
-function withPresentExpiry({ data, endMs }: StoredSession): SessionData {
-  if (!data.cookie?.expires || !Number.isFinite(endMs)) return data
+function withPresentExpiry({ data, expiryMs }: StoredSession): SessionData {
+  if (!data.cookie?.expires || !Number.isFinite(expiryMs)) return data
   const savedMs = new Date(data.cookie.expires).getTime()
   const leastMs = Date.now() + Math.min(data.cookie.originalMaxAge ?? LEAST_MAX_AGE_MS, LEAST_MAX_AGE_MS)
-  const expiresMs = Math.max(Math.abs(endMs - savedMs) < DRIFT_MS ? savedMs : endMs, leastMs)
+  const expiresMs = Math.max(Math.abs(expiryMs - savedMs) < DRIFT_MS ? savedMs : expiryMs, leastMs)
   // Text, as JSON has it: the middleware makes the Date.
   return {
     ...data,
@@ -206,11 +206,11 @@ export class RotundaStore extends Store {
   }
 
   async #set(id: string, session: SessionData): Promise<void> {
-    const endMs = this.#endOf(session)
+    const expiryMs = this.#endOf(session)
     const revision = await this.#enqueue(id, session, true)
     // A request may save again after a logout. A plain object that a program sets again is a new session.
     if ('save' in session)
-      this.#remember(session, this.#originFrom(id, { data: session, revision, endMs, isTouchable: false }))
+      this.#remember(session, this.#originFrom(id, { data: session, revision, expiryMs, isTouchable: false }))
   }
 
   async #touch(id: string, session: SessionData): Promise<void> {
@@ -221,13 +221,14 @@ export class RotundaStore extends Store {
       origin = this.#originFrom(id, stored)
     }
     const rewrite = async () => void (await this.#enqueue(id, session, false))
-    const endMs = this.#endOf(session)
-    const ttlMs = endMs - Date.now()
+    const expiryMs = this.#endOf(session)
+    const ttlMs = expiryMs - Date.now()
     const lifeMs = this.#lifeOf(session)
     // The handler has lowered `cookie.maxAge`, and the cluster's touch shortens nothing.
     if (ttlMs <= 0 || lifeMs < origin.lifeMs - DRIFT_MS) return await rewrite()
     // An expiry far beyond the new one may come from a clock that is ahead of ours, and is no reason to skip.
-    if (Math.abs(endMs - origin.endMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS))) return
+    if (Math.abs(expiryMs - origin.expiryMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS)))
+      return
     await (origin.isTouchable ? this.#records.touch(id, ttlMs, rewrite) : rewrite())
   }
 
@@ -274,7 +275,7 @@ export class RotundaStore extends Store {
     const data = JSON.parse(JSON.stringify(session))
     const origin = this.#originOf(id, session)
     const mayReuseId = !isFastifySession(id, session)
-    const change = { isSave, data, endMs: this.#endOf(session), origin, mayReuseId }
+    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId }
     const last = this.#batches.get(id)
     if (last?.gathering === undefined) {
       const changes = [change]
@@ -315,14 +316,14 @@ export class RotundaStore extends Store {
   }
 
   #saved(saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
-    const { data, endMs } = saves.at(-1)!
+    const { data, expiryMs } = saves.at(-1)!
     const revision = (stored?.revision ?? 0) + 1
     const isUnseen =
       stored !== undefined && saves.every(({ origin }) => origin && origin.revision !== stored.revision)
     const concurrent = isUnseen ? [stored, ...saves] : saves
-    if (this.#merge === undefined || concurrent.length === 1) return { data, endMs, revision }
+    if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision }
     // These would be siblings if other processes had saved them, so the application's merge gets them as such, in order.
-    const values = concurrent.map((one) => ({ value: one.data, until: one.endMs }))
+    const values = concurrent.map((one) => ({ value: one.data, until: one.expiryMs }))
     const firstMs = Date.now() - values.length
     const versions = values.map((value, index) => ({
       value,
@@ -330,7 +331,7 @@ export class RotundaStore extends Store {
       meta: {},
       writtenAt: new Date(firstMs + index),
     }))
-    return { data: this.#merge(values, versions).value, endMs, revision }
+    return { data: this.#merge(values, versions).value, expiryMs, revision }
   }
 
   /** The stored data with a new expiry. It comes sooner only if a handler has shortened the cookie's life. */
@@ -338,8 +339,13 @@ export class RotundaStore extends Store {
     const shortened = touches.findLast(
       ({ data, origin }) => this.#lifeOf(data) < (origin?.lifeMs ?? this.#lifeOf(stored.data)) - DRIFT_MS,
     )
-    if (shortened === undefined) return { ...stored, endMs: Math.max(stored.endMs, touches.at(-1)!.endMs) }
-    return { ...stored, data: { ...stored.data, cookie: shortened.data.cookie }, endMs: shortened.endMs }
+    if (shortened === undefined)
+      return { ...stored, expiryMs: Math.max(stored.expiryMs, touches.at(-1)!.expiryMs) }
+    return {
+      ...stored,
+      data: { ...stored.data, cookie: shortened.data.cookie },
+      expiryMs: shortened.expiryMs,
+    }
   }
 
   #originFrom(id: string, { data, ...stored }: LiveSession): Origin {

@@ -29,7 +29,7 @@ export interface StoredSession {
   readonly data: SessionData
   readonly revision: number
   /** When it expires, in milliseconds since 1970. */
-  readonly endMs: number
+  readonly expiryMs: number
 }
 
 export interface LiveSession extends StoredSession {
@@ -105,16 +105,20 @@ export class SessionRecords {
   }
 
   /** Replaces what `read` found. If it found a logout, this begins a new session under the same id. */
-  async write(id: string, { data, revision, endMs }: StoredSession, read: SessionRead): Promise<void> {
+  async write(id: string, { data, revision, expiryMs }: StoredSession, read: SessionRead): Promise<void> {
     if (read.logout !== undefined) await this.#logouts.delete(id, { context: read.logout })
     const { context } = read
-    const ttlMs = endMs - Date.now()
+    const ttlMs = expiryMs - Date.now()
     if (ttlMs <= 0) return await this.destroy(id, 0)
-    const record = { value: data, revision, until: endMs }
+    const record = { value: data, revision, until: expiryMs }
     await this.#expiry.attempt(
       ttlMs,
       () =>
-        this.#sessions.put(id, { ...record, expires: endMs, until: endMs + GRACE_MS }, { context, ttlMs }),
+        this.#sessions.put(
+          id,
+          { ...record, expires: expiryMs, until: expiryMs + GRACE_MS },
+          { context, ttlMs },
+        ),
       () => this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY }),
     )
     if (read.session !== undefined && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
@@ -153,7 +157,7 @@ export class SessionRecords {
     return {
       data: merged.value,
       revision: Math.max(...records.map(({ revision = 0 }) => revision)),
-      endMs: Math.max(...versions.map(endOf)),
+      expiryMs: Math.max(...versions.map(endOf)),
       isTouchable: stored.length === 1 && expiresByCluster(stored[0]!),
     }
   }

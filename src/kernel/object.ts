@@ -313,7 +313,7 @@ export function liveFrom(bytes: Uint8Array, at: number): number {
 }
 
 /** The earliest expiry time in the object at offset `at`, in wall milliseconds; 0 if no version expires. */
-export function earliestEndMs(bytes: Uint8Array, at = 0): number {
+export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
   const reader = pastClock(bytes, at)
   let earliest = 0
   for (let left = countOf(reader); left > 0; left--) {
@@ -324,8 +324,8 @@ export function earliestEndMs(bytes: Uint8Array, at = 0): number {
       reader.varint()
       reader.u48()
       reader.skip(reader.byte())
-      const endMs = Math.max(1, reader.u48())
-      if (earliest === 0 || endMs < earliest) earliest = endMs
+      const expiryMs = Math.max(1, reader.u48())
+      if (earliest === 0 || expiryMs < earliest) earliest = expiryMs
     }
     if (reader.at > next) reader.fail('A sibling is longer than it says')
     reader.skip(next - reader.at)
@@ -394,8 +394,8 @@ export function hasConflict(object: Uint8Array): boolean {
  * Its clock still covers what is hidden, so it is for answers only and must never be merged into a replica.
  */
 export function visibleObject(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
-  const endMs = earliestEndMs(object)
-  const hidesSome = (endMs > 0 && endMs <= nowMs) || (newest && siblingCount(object) > 1)
+  const expiryMs = earliestExpiryMs(object)
+  const hidesSome = (expiryMs > 0 && expiryMs <= nowMs) || (newest && siblingCount(object) > 1)
   return hidesSome ? rewritten(object, (out) => binding.visibleObject(object, nowMs, newest, out)) : object
 }
 
@@ -404,9 +404,9 @@ export function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean)
   return rewritten(object, (out) => binding.withoutEnded(object, nowMs, newest, out))
 }
 
-/** The object with every end between `nowMs` and `endMs` raised to `endMs`. */
-export function touchObject(object: Uint8Array, nowMs: number, endMs: number): Uint8Array {
-  return rewritten(object, (out) => binding.touchObject(object, nowMs, endMs, out))
+/** The object with every expiry between `nowMs` and `expiryMs` raised to `expiryMs`. */
+export function touchObject(object: Uint8Array, nowMs: number, expiryMs: number): Uint8Array {
+  return rewritten(object, (out) => binding.touchObject(object, nowMs, expiryMs, out))
 }
 
 function rewritten(object: Uint8Array, write: (out: Buffer) => number): Uint8Array {

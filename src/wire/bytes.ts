@@ -307,9 +307,9 @@ export function readRowKey(body: ByteReader, length: number): Buffer {
 
 /** An expiry time in wall milliseconds. Objects store it in 48 bits. */
 export function readExpiryMs(body: ByteReader): number {
-  const endMs = body.u53()
-  if (endMs === 0 || endMs >= 2 ** 48) throw new WireError('an expiry is out of range')
-  return endMs
+  const expiryMs = body.u53()
+  if (expiryMs === 0 || expiryMs >= 2 ** 48) throw new WireError('an expiry is out of range')
+  return expiryMs
 }
 
 export function readStatus(body: ByteReader): ReplicaStatus {

@@ -27,7 +27,7 @@ export interface GcKey {
 /** Which values of a row have expired. */
 export interface Expiry {
   /** Those that end at this wall time or before. */
-  readonly endMs: number
+  readonly expiryMs: number
   /** The bucket has `resolve: newest`: values hidden behind an expired one go too. */
   readonly newest: boolean
 }
@@ -37,7 +37,7 @@ export interface Removal {
   /** The object afterwards. Empty if that holds large values: a hint then has to equal the owners' object. */
   readonly left: Uint8Array
   /** The versions that go, with their ends. */
-  readonly versions: readonly { readonly dot: Dot; readonly endMs: number }[]
+  readonly versions: readonly { readonly dot: Dot; readonly expiryMs: number }[]
 }
 
 /** Asks every member whether it is *clean*: it holds nothing of these keys except these objects. */
@@ -188,10 +188,10 @@ function writeRemoval(writer: ByteWriter, key: GcKey): void {
   writer.u32(left.length)
   writer.raw(left)
   writer.u32(versions.length)
-  for (const { dot, endMs } of versions) {
+  for (const { dot, expiryMs } of versions) {
     writer.raw(dot.actor)
     writer.u53(dot.counter)
-    writer.u53(endMs)
+    writer.u53(expiryMs)
   }
 }
 
@@ -202,7 +202,7 @@ function readRemoval(body: ByteReader): GcKey {
   if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
   const versions = []
   for (let count = body.u32(); count > 0; count--)
-    versions.push({ dot: { actor: body.raw(ACTOR_BYTES), counter: body.u53() }, endMs: body.u53() })
+    versions.push({ dot: { actor: body.raw(ACTOR_BYTES), counter: body.u53() }, expiryMs: body.u53() })
   return { ...key, removal: { left, versions } }
 }
 
@@ -210,7 +210,7 @@ function writeKind(writer: ByteWriter, { expiry, skipsHistory }: GcKey): void {
   if (expiry === undefined) writer.u8(skipsHistory ? KIND.skipsHistory : KIND.plain)
   else {
     writer.u8(expiry.newest ? KIND.expiryOfNewest : KIND.expiry)
-    writer.u53(expiry.endMs)
+    writer.u53(expiry.expiryMs)
   }
 }
 
@@ -219,5 +219,5 @@ function withKind(body: ByteReader, { rowKey, digest }: GcKey): GcKey {
   if (kind === KIND.plain) return { rowKey, digest }
   if (kind === KIND.skipsHistory) return { rowKey, digest, skipsHistory: true }
   if (kind > KIND.expiryOfNewest) throw new WireError('a key of tombstone GC is of an unknown kind')
-  return { rowKey, digest, expiry: { endMs: readExpiryMs(body), newest: kind === KIND.expiryOfNewest } }
+  return { rowKey, digest, expiry: { expiryMs: readExpiryMs(body), newest: kind === KIND.expiryOfNewest } }
 }

@@ -16,7 +16,7 @@ const shortText = fc.string({ maxLength: 40 })
 const rowKey = fc
   .tuple(bytes(2, 2), bytes(20, 1), bytes(60, 1))
   .map(([hash, bucket, key]) => Buffer.concat([hash, Buffer.from([bucket.length]), bucket, key]))
-const endMs = fc.integer({ min: 1, max: 2 ** 48 - 1 })
+const expiryMs = fc.integer({ min: 1, max: 2 ** 48 - 1 })
 const nodes = fc.nat(4).chain((count) => bytes(16 * count, 16 * count))
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
 const position = record({ log: u48, seq: u48 })
@@ -99,8 +99,8 @@ export const message = fc.oneof(
       .oneof(
         fc.constant({}),
         fc.constant({ kind: 'replace', blind: true }),
-        record({ expiryMs: endMs }),
-        record({ expiryMs: endMs, kind: fc.constant('touch') }),
+        record({ expiryMs }),
+        record({ expiryMs, kind: fc.constant('touch') }),
       )
       .map((more) => ({ ...write, ...more })),
   ),
@@ -193,7 +193,7 @@ export const message = fc.oneof(
       fc.oneof(
         record({ rowKey, digest: bytes(16, 16) }),
         record({ rowKey, digest: bytes(16, 16), skipsHistory: fc.constant(true) }),
-        record({ rowKey, digest: bytes(16, 16), expiry: record({ endMs, newest: fc.boolean() }) }),
+        record({ rowKey, digest: bytes(16, 16), expiry: record({ expiryMs, newest: fc.boolean() }) }),
       ),
       { maxLength: 5 },
     ),
@@ -208,10 +208,10 @@ export const message = fc.oneof(
       record({
         rowKey,
         digest: bytes(16, 16),
-        expiry: record({ endMs, newest: fc.boolean() }),
+        expiry: record({ expiryMs, newest: fc.boolean() }),
         removal: record({
           left: fc.constantFrom(NOTHING, Buffer.from(objectOf('x'))),
-          versions: fc.array(record({ dot: record({ actor: bytes(14, 14), counter: u48 }), endMs }), {
+          versions: fc.array(record({ dot: record({ actor: bytes(14, 14), counter: u48 }), expiryMs }), {
             maxLength: 3,
           }),
         }),

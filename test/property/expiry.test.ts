@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import {
   compareMetadata,
   decodeObject,
-  earliestEndMs,
+  earliestExpiryMs,
   makeRowKey,
   mergeObjects,
   mergeRow,
@@ -64,11 +64,11 @@ function treeRootOf(object: Uint8Array): string {
 
 test('a touch raises live ends only, wins every merge but with a delete, and shows in metadata and trees', (t) => {
   fc.assert(
-    fc.property(objects, time, time, (object, nowMs, endMs) => {
-      const touched = touchObject(object, nowMs, endMs)
-      const ends = endsOf(object).map((end) => (end > nowMs ? Math.max(end, endMs) : end))
+    fc.property(objects, time, time, (object, nowMs, expiryMs) => {
+      const touched = touchObject(object, nowMs, expiryMs)
+      const ends = endsOf(object).map((end) => (end > nowMs ? Math.max(end, expiryMs) : end))
       t.deepEqual(endsOf(touched), ends)
-      t.is(earliestEndMs(touched), ends.filter(Boolean).sort((a, b) => a - b)[0] ?? 0)
+      t.is(earliestExpiryMs(touched), ends.filter(Boolean).sort((a, b) => a - b)[0] ?? 0)
       t.deepEqual([join(object, touched), join(touched, object)], [touched, touched])
       const isSame = Buffer.compare(object, touched) === 0
       t.is(compareMetadata(object, metadataOf(touched)), isSame ? RELATION.EQUAL : RELATION.SECOND_NEWER)

@@ -15,7 +15,7 @@ export interface ReadSibling {
   readonly tombstone: boolean
   readonly operation: string
   readonly wallMs: number
-  readonly endMs?: number | undefined
+  readonly expiryMs?: number | undefined
   /** `[type][length][bytes]` one after another; most have none. */
   readonly extensions: Uint8Array
   readonly value: Uint8Array
@@ -244,10 +244,10 @@ function takeSibling(cursor: Cursor): ReadSibling {
   const dot = `${actor}.${cursor.varint()}`
   const wallMs = cursor.u48()
   const operation = cursor.text(cursor.u8(), 'latin1')
-  const endMs = (flags & 4) === 0 ? undefined : cursor.u48()
+  const expiryMs = (flags & 4) === 0 ? undefined : cursor.u48()
   cursor.skip(cursor.varint())
   const extensions = (flags & 8) === 0 ? NOTHING : cursor.part(cursor.varint()).rest()
-  return { dot, tombstone: (flags & 1) !== 0, operation, wallMs, endMs, extensions, value: cursor.rest() }
+  return { dot, tombstone: (flags & 1) !== 0, operation, wallMs, expiryMs, extensions, value: cursor.rest() }
 }
 
 /** Those in the extension of this type, in hex. */

@@ -5,7 +5,7 @@ import { digestOf, rowObject, touchObject } from '../../src/kernel/index.js'
 import { hintAgrees, removalOf } from '../../src/protocol/hints/expiry.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
-const EXPIRY = { endMs: 100, newest: false }
+const EXPIRY = { expiryMs: 100, newest: false }
 const ENDED = { value: 'ended', expiryMs: 100 }
 const NOTHING = new Uint8Array(0)
 

@@ -44,7 +44,7 @@ function coordinator() {
       state: { changes: [{ kind: 'join', member: SELF }], facts: [{ id: SELF, incomplete: false }] },
     },
     replica: {
-      expiryIndex: { nextEndMs: Number.POSITIVE_INFINITY },
+      expiryIndex: { nextExpiryMs: Number.POSITIVE_INFINITY },
       gcWatchList: new GcWatchList(),
       tombstones: {
         count: graves.length,

@@ -11,7 +11,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { decodeObject, digestOf, earliestEndMs } from '../../kernel/index.js'
+import { decodeObject, digestOf, earliestExpiryMs } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { removalOf } from '../../protocol/hints/expiry.js'
@@ -19,7 +19,7 @@ import { type Membership, resolvesNewest } from '../../protocol/membership/membe
 import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
 import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
-import { indexedEndMs } from '../storage/format.js'
+import { indexedExpiryMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { ExpiryEntry } from './expiry-index.js'
 
@@ -82,16 +82,18 @@ export class ExpiredRows {
 
   /** How long the next entry has been waiting beyond the grace period. */
   get lagMs(): number {
-    const { nextEndMs } = this.#deps.replica.expiryIndex
+    const { nextExpiryMs } = this.#deps.replica.expiryIndex
     const { pastMs, doubtedBeforeMs } = this.#clock
-    return nextEndMs === 0 ? 0 : Math.max(0, pastMs - Math.max(nextEndMs, doubtedBeforeMs))
+    return nextExpiryMs === 0 ? 0 : Math.max(0, pastMs - Math.max(nextExpiryMs, doubtedBeforeMs))
   }
 
   /** True if `find` may find something. Call it at every tick. */
   isDue(nowMs: number): boolean {
     const { expiryIndex } = this.#deps.replica
     const pastMs = this.pastMs()
-    return nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextEndMs <= pastMs || this.#rewinds(nowMs))
+    return (
+      nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextExpiryMs <= pastMs || this.#rewinds(nowMs))
+    )
   }
 
   /**
@@ -107,7 +109,7 @@ export class ExpiredRows {
     replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
       governor.spend('reaping', (1 + due.length / ENTRIES_PER_UNIT) / this.urgency())
       const { doubtedBeforeMs } = this.#clock
-      if (due.length > 0 && due[0]!.endMs < doubtedBeforeMs) {
+      if (due.length > 0 && due[0]!.expiryMs < doubtedBeforeMs) {
         replica.expiryIndex.skip(doubtedBeforeMs)
         return done([])
       }
@@ -164,7 +166,7 @@ export class ExpiredRows {
   blocked(): void {
     const { expiryIndex } = this.#deps.replica
     this.pause()
-    if (expiryIndex.nextEndMs === 0) expiryIndex.read(0, 1, () => {})
+    if (expiryIndex.nextExpiryMs === 0) expiryIndex.read(0, 1, () => {})
   }
 
   /** Backs off when nothing can be removed. */
@@ -181,7 +183,7 @@ export class ExpiredRows {
     this.#rewindMs = nowMs + REWIND_EVERY * everyMs
     this.#anyOwnerUntilMs = this.#passedMs
     this.#passedMs = replica.expiryIndex.rewind()
-    return replica.expiryIndex.nextEndMs === 0
+    return replica.expiryIndex.nextExpiryMs === 0
   }
 
   /** The entries that are this node's to look at, as many as fit into a round. */
@@ -193,7 +195,7 @@ export class ExpiredRows {
       if (mine.length >= maxKeys || bytes >= limits.gcKeyBytes) break
       this.#last = entry
       const first = ring.ownersOf(entry.rowKey).find((owner) => !without.includes(owner))
-      if (entry.endMs > this.#anyOwnerUntilMs && first !== self) continue
+      if (entry.expiryMs > this.#anyOwnerUntilMs && first !== self) continue
       mine.push(entry)
       bytes += entry.rowKey.length
     }
@@ -208,18 +210,18 @@ export class ExpiredRows {
     const { replica, membership } = this.#deps
     const { rowKey } = entry
     if (!known || incomplete || replica.isBusy(rowKey)) return undefined
-    const firstEndMs = object === undefined ? 0 : earliestEndMs(object)
-    if (object === undefined || indexedEndMs(firstEndMs) !== entry.endMs) {
-      replica.expiryIndex.correct(entry, firstEndMs)
+    const firstExpiryMs = object === undefined ? 0 : earliestExpiryMs(object)
+    if (object === undefined || indexedExpiryMs(firstExpiryMs) !== entry.expiryMs) {
+      replica.expiryIndex.correct(entry, firstExpiryMs)
       return undefined
     }
     const { ring, self } = membership
     const owners = ring.ownersOf(rowKey)
     if (!owners.includes(self) || ring.moving.has(ring.partitionOf(rowKey))) return undefined
-    let endMs = firstEndMs
+    let lastExpiryMs = firstExpiryMs
     for (const { expiryMs = 0 } of decodeObject(object).siblings)
-      if (expiryMs <= pastMs) endMs = Math.max(endMs, expiryMs)
-    const expiry = { endMs, newest: resolvesNewest(membership, rowKey) }
+      if (expiryMs <= pastMs) lastExpiryMs = Math.max(lastExpiryMs, expiryMs)
+    const expiry = { expiryMs: lastExpiryMs, newest: resolvesNewest(membership, rowKey) }
     return { rowKey, isLive: true, digest: digestOf(object), owners, expiry }
   }
 }

@@ -4,15 +4,15 @@
  * Entries are written and removed in the same batch as their rows (storage/format.ts). Rows without an expiry have
  * none, and an empty index is read at most once per start. An entry only says where to look: the row decides.
  */
-import { rowEndMs } from '../../kernel/index.js'
-import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/format.js'
+import { rowExpiryMs } from '../../kernel/index.js'
+import { expiryKey, indexedExpiryMs, splitExpiryKey, successor } from '../storage/format.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
 
 export interface ExpiryEntry {
   /** The entry's key in the index. */
   readonly key: Uint8Array
   /** Wall milliseconds, rounded up to a second. */
-  readonly endMs: number
+  readonly expiryMs: number
   readonly rowKey: Uint8Array
 }
 
@@ -23,19 +23,19 @@ export class ExpiryIndex {
   readonly #guard: StorageGuard
   /** Entries before this key have been passed. */
   #cursor: Uint8Array = NOTHING
-  #nextEndMs: number
+  #nextExpiryMs: number
   /** How many more rewinds may find something. Two after a write: the first may come before the disk has it. */
   #rewindsLeft = 0
   #isUsed = false
 
   constructor(guard: StorageGuard, hasRows: boolean) {
     this.#guard = guard
-    this.#nextEndMs = hasRows ? 0 : NEVER
+    this.#nextExpiryMs = hasRows ? 0 : NEVER
   }
 
   /** No entry after the cursor ends before this. 0: the index has to be read to know. */
-  get nextEndMs(): number {
-    return this.#nextEndMs
+  get nextExpiryMs(): number {
+    return this.#nextExpiryMs
   }
 
   /** True once an entry was written or read. */
@@ -44,21 +44,21 @@ export class ExpiryIndex {
   }
 
   /** An entry was written, or may have been. */
-  added(endMs: number): void {
-    this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
+  added(expiryMs: number): void {
+    this.#nextExpiryMs = Math.min(this.#nextExpiryMs, indexedExpiryMs(expiryMs))
     this.#rewindsLeft = 2
     this.#isUsed = true
   }
 
   /** Reads up to `maxRows` entries from the cursor on, and gives those that end by `untilMs`. The cursor stays. */
   read(untilMs: number, maxRows: number, done: (due: readonly ExpiryEntry[]) => void): void {
-    this.#nextEndMs = NEVER
+    this.#nextExpiryMs = NEVER
     this.#guard.scanRecords('expiry', { from: this.#cursor, maxRows }, ({ records, failed }) => {
       const entries = records.map(({ key }) => ({ key, ...splitExpiryKey(key) }))
       if (failed) this.#rewindsLeft = 2
       if (entries.length > 0) this.#isUsed = true
-      this.#nextEndMs = Math.min(this.#nextEndMs, entries[0]?.endMs ?? NEVER)
-      done(failed ? [] : entries.filter(({ endMs }) => endMs <= untilMs))
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, entries[0]?.expiryMs ?? NEVER)
+      done(failed ? [] : entries.filter(({ expiryMs }) => expiryMs <= untilMs))
     })
   }
 
@@ -68,26 +68,26 @@ export class ExpiryIndex {
     this.#rewindsLeft = Math.max(1, this.#rewindsLeft)
   }
 
-  /** Moves the cursor over all entries that end before `endMs`, without reading them. */
-  skip(endMs: number): void {
-    this.#cursor = expiryKey(endMs, NOTHING)
+  /** Moves the cursor over all entries that end before `expiryMs`, without reading them. */
+  skip(expiryMs: number): void {
+    this.#cursor = expiryKey(expiryMs, NOTHING)
     this.#rewindsLeft = Math.max(1, this.#rewindsLeft)
   }
 
   /** Starts again at the first entry, if any may be left behind the cursor. Returns the end up to which entries had been passed. */
   rewind(): number {
-    const { endMs } = splitExpiryKey(this.#cursor)
-    if (this.#rewindsLeft === 0) return endMs
+    const { expiryMs } = splitExpiryKey(this.#cursor)
+    if (this.#rewindsLeft === 0) return expiryMs
     this.#rewindsLeft--
     this.#cursor = NOTHING
-    this.#nextEndMs = 0
-    return endMs
+    this.#nextExpiryMs = 0
+    return expiryMs
   }
 
-  /** Replaces an entry that does not match its row, which ends at `endMs` (0: never, or there is no row). */
-  correct({ key, rowKey }: ExpiryEntry, endMs: number): void {
+  /** Replaces an entry that does not match its row, which ends at `expiryMs` (0: never, or there is no row). */
+  correct({ key, rowKey }: ExpiryEntry, expiryMs: number): void {
     const stale = { type: 'record', space: 'expiry', key, value: undefined } as const
-    this.#guard.write(endMs === 0 ? [stale] : [stale, this.#entry(rowKey, endMs)], () => {})
+    this.#guard.write(expiryMs === 0 ? [stale] : [stale, this.#entry(rowKey, expiryMs)], () => {})
   }
 
   /**
@@ -97,14 +97,14 @@ export class ExpiryIndex {
   repair(rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array }[], wallMs: number): void {
     const entries: WriteOperation[] = []
     for (const { rowKey, row } of rows) {
-      const endMs = rowEndMs(row)
-      if (endMs > 0 && endMs <= wallMs) entries.push(this.#entry(rowKey, endMs))
+      const expiryMs = rowExpiryMs(row)
+      if (expiryMs > 0 && expiryMs <= wallMs) entries.push(this.#entry(rowKey, expiryMs))
     }
     if (entries.length > 0) this.#guard.write(entries, () => {})
   }
 
-  #entry(rowKey: Uint8Array, endMs: number): WriteOperation {
-    this.added(endMs)
-    return { type: 'record', space: 'expiry', key: expiryKey(endMs, rowKey), value: NOTHING }
+  #entry(rowKey: Uint8Array, expiryMs: number): WriteOperation {
+    this.added(expiryMs)
+    return { type: 'record', space: 'expiry', key: expiryKey(expiryMs, rowKey), value: NOTHING }
   }
 }

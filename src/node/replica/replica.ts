@@ -241,7 +241,7 @@ export class Replica {
     else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.invalidate(rowKey)
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
-    for (const { endMs } of commits) if (endMs > 0) this.expiryIndex.added(endMs)
+    for (const { expiryMs } of commits) if (expiryMs > 0) this.expiryIndex.added(expiryMs)
     if (fault === undefined) this.onCommitted(commits)
     for (const commit of commits) this.#queues.committed(commit, reason, this.#effects)
     for (const { queue } of commits) this.#heldRows.release(queue)

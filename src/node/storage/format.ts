@@ -46,25 +46,25 @@ export function recordKey(space: RecordSpace, key: Uint8Array): Buffer {
   return tagged(RECORD_SPACES[space], key)
 }
 
-const END_BYTES = 6
+const EXPIRY_BYTES = 6
 
 /** Rounds an expiry time up to a second, so that a busy key moves in the expiry index at most once a second. */
-export function indexedEndMs(endMs: number): number {
-  return Math.min(Math.ceil(endMs / 1_000) * 1_000, 2 ** 48 - 1)
+export function indexedExpiryMs(expiryMs: number): number {
+  return Math.min(Math.ceil(expiryMs / 1_000) * 1_000, 2 ** 48 - 1)
 }
 
 /** A row's key in the space `expiry`. */
-export function expiryKey(endMs: number, rowKey: Uint8Array): Buffer {
-  const key = Buffer.allocUnsafe(END_BYTES + rowKey.length)
-  key.writeUIntBE(indexedEndMs(endMs), 0, END_BYTES)
-  key.set(rowKey, END_BYTES)
+export function expiryKey(expiryMs: number, rowKey: Uint8Array): Buffer {
+  const key = Buffer.allocUnsafe(EXPIRY_BYTES + rowKey.length)
+  key.writeUIntBE(indexedExpiryMs(expiryMs), 0, EXPIRY_BYTES)
+  key.set(rowKey, EXPIRY_BYTES)
   return key
 }
 
-export function splitExpiryKey(key: Uint8Array): { endMs: number; rowKey: Uint8Array } {
-  let endMs = 0
-  for (let at = 0; at < END_BYTES; at++) endMs = endMs * 256 + (key[at] ?? 0)
-  return { endMs, rowKey: key.subarray(END_BYTES) }
+export function splitExpiryKey(key: Uint8Array): { expiryMs: number; rowKey: Uint8Array } {
+  let expiryMs = 0
+  for (let at = 0; at < EXPIRY_BYTES; at++) expiryMs = expiryMs * 256 + (key[at] ?? 0)
+  return { expiryMs, rowKey: key.subarray(EXPIRY_BYTES) }
 }
 
 export function isTreePage(key: Uint8Array): boolean {
@@ -417,12 +417,17 @@ function appendRow(
  */
 function appendExpiry(
   batch: BatchOperation[],
-  { rowKey, endMs = 0, endBeforeMs = 0 }: { rowKey: Uint8Array; endMs?: number; endBeforeMs?: number },
+  {
+    rowKey,
+    expiryMs = 0,
+    expiryBeforeMs = 0,
+  }: { rowKey: Uint8Array; expiryMs?: number; expiryBeforeMs?: number },
   commit: number,
 ): void {
-  if (endBeforeMs > 0 && indexedEndMs(endBeforeMs) !== indexedEndMs(endMs))
-    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(endBeforeMs, rowKey)), moreFollow: true })
-  if (endMs > 0) batch.push(recordOperation(recordKey('expiry', expiryKey(endMs, rowKey)), NOTHING, commit))
+  if (expiryBeforeMs > 0 && indexedExpiryMs(expiryBeforeMs) !== indexedExpiryMs(expiryMs))
+    batch.push({ type: 'del', key: recordKey('expiry', expiryKey(expiryBeforeMs, rowKey)), moreFollow: true })
+  if (expiryMs > 0)
+    batch.push(recordOperation(recordKey('expiry', expiryKey(expiryMs, rowKey)), NOTHING, commit))
 }
 
 function indexOperation(rowKey: Uint8Array): BatchOperation {

@@ -152,8 +152,8 @@ export type WriteOperation =
       readonly row: Uint8Array
       readonly isNew: boolean
       /** The earliest expiry in this row and in the one it replaces, for the expiry index. Absent or 0 means never. */
-      readonly endMs?: number
-      readonly endBeforeMs?: number
+      readonly expiryMs?: number
+      readonly expiryBeforeMs?: number
       /** The row that this replaces. Its size tells the engine when to compact. */
       readonly before?: RowRead
     }
@@ -161,7 +161,7 @@ export type WriteOperation =
   | {
       readonly type: 'drop'
       readonly rowKey: Uint8Array
-      readonly endBeforeMs?: number
+      readonly expiryBeforeMs?: number
       readonly before?: RowRead
     }
   /** Rewrites an unreadable index row. */

@@ -68,7 +68,7 @@ export class GcResponder {
     const { id, state, keys } = message
     const without = message.type === 'removalAsk' ? message.without : []
     const pastMs = this.#deps.pastMs()
-    const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.endMs > pastMs)
+    const early = keys.filter(({ expiry }) => expiry !== undefined && expiry.expiryMs > pastMs)
     // Refuse the whole round, so that the coordinator waits for this clock and does not move on to later ends.
     const isTooEarly = early.length > 0 && early.length === keys.length
     const refused = keys.length > limits.gcKeys || isTooEarly ? ReplicaStatus.refused : this.#refusal(state)

@@ -8,7 +8,7 @@
 import { limits } from '../../common/limits.js'
 import {
   decodeObject,
-  earliestEndMs,
+  earliestExpiryMs,
   ROW_FLAGS,
   rowFlags,
   rowObject,
@@ -18,7 +18,7 @@ import type { Clock } from '../../ports/clock.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import { encodeExpiry } from '../../wire/watch.js'
 import { type Replica, readEach } from '../replica/replica.js'
-import { expiryKey, indexedEndMs, splitExpiryKey, successor } from '../storage/format.js'
+import { expiryKey, indexedExpiryMs, splitExpiryKey, successor } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 
 export interface ExpiryNoticesDeps {
@@ -29,7 +29,7 @@ export interface ExpiryNoticesDeps {
 
 interface Due {
   readonly rowKey: Uint8Array
-  endsMs: number[]
+  expiriesMs: number[]
   /** The encoded `RowExpiry` of its last end. Empty if a value is left then, or the row may not be as it was read. */
   expiry: Uint8Array
 }
@@ -62,7 +62,7 @@ export class ExpiryNotices {
   /** Entries up to this end are being read or have been. A later commit with such an end goes to `#due` directly. */
   #horizonMs = 0
   /** No entry after `#from` ends before this. 0: the index has to be read to know. */
-  #nextEndMs = 0
+  #nextExpiryMs = 0
   #toldUpToMs = 0
 
   /** Tells the ends after `sinceMs`. */
@@ -87,13 +87,13 @@ export class ExpiryNotices {
     for (const due of this.#due.values()) due.expiry = NOTHING
   }
 
-  /** A row was written whose first value ends at `endMs`; 0: never. */
-  committed(rowKey: Uint8Array, row: Uint8Array, endMs: number): void {
+  /** A row was written whose first value ends at `expiryMs`; 0: never. */
+  committed(rowKey: Uint8Array, row: Uint8Array, expiryMs: number): void {
     if (this.#due.size > 0) this.#due.delete(nameOfRow(rowKey))
     this.#written?.add(nameOfRow(rowKey))
-    if (endMs === 0) return
-    if (indexedEndMs(endMs) > this.#horizonMs)
-      this.#nextEndMs = Math.min(this.#nextEndMs, indexedEndMs(endMs))
+    if (expiryMs === 0) return
+    if (indexedExpiryMs(expiryMs) > this.#horizonMs)
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, indexedExpiryMs(expiryMs))
     // The notice of the commit covers ends that have passed. Watches have timers for near ones, if there is no room.
     else if (this.#due.size < limits.watchExpiries)
       this.#add(
@@ -111,21 +111,21 @@ export class ExpiryNotices {
     if (this.#written !== undefined) return
     // The clock was set back.
     if (wallMs + 2 * AHEAD_MS < this.#horizonMs) this.#begin(wallMs)
-    if (this.#nextEndMs > indexedEndMs(wallMs) && this.#soonestMs > wallMs)
+    if (this.#nextExpiryMs > indexedExpiryMs(wallMs) && this.#soonestMs > wallMs)
       this.#toldUpToMs = Math.max(0, wallMs)
-    if (this.#nextEndMs <= wallMs + AHEAD_MS) this.#read(wallMs + AHEAD_MS)
+    if (this.#nextExpiryMs <= wallMs + AHEAD_MS) this.#read(wallMs + AHEAD_MS)
   }
 
   #tellDue(wallMs: number, tell: (rowKey: Uint8Array, expiry: Uint8Array) => void): void {
     let left = TOLD_AT_ONCE
     this.#soonestMs = NEVER
     for (const [name, due] of this.#due) {
-      if (due.endsMs[0]! <= wallMs && left-- > 0) {
-        due.endsMs = due.endsMs.filter((endMs) => endMs > wallMs)
-        if (due.endsMs.length === 0 || this.#due.size > LATER_ROWS) this.#due.delete(name)
-        tell(due.rowKey, due.endsMs.length > 0 ? NOTHING : due.expiry)
+      if (due.expiriesMs[0]! <= wallMs && left-- > 0) {
+        due.expiriesMs = due.expiriesMs.filter((expiryMs) => expiryMs > wallMs)
+        if (due.expiriesMs.length === 0 || this.#due.size > LATER_ROWS) this.#due.delete(name)
+        tell(due.rowKey, due.expiriesMs.length > 0 ? NOTHING : due.expiry)
       }
-      this.#soonestMs = Math.min(this.#soonestMs, due.endsMs[0] ?? NEVER)
+      this.#soonestMs = Math.min(this.#soonestMs, due.expiriesMs[0] ?? NEVER)
     }
   }
 
@@ -134,7 +134,7 @@ export class ExpiryNotices {
     this.#toldUpToMs = this.#sinceMs
     this.#from = expiryKey(this.#sinceMs, NOTHING)
     this.#horizonMs = this.#sinceMs
-    this.#nextEndMs = 0
+    this.#nextExpiryMs = 0
   }
 
   #read(untilMs: number): void {
@@ -142,16 +142,16 @@ export class ExpiryNotices {
     const written = new Set<string>()
     this.#written = written
     this.#horizonMs = Math.max(this.#horizonMs, untilMs)
-    this.#nextEndMs = NEVER
+    this.#nextExpiryMs = NEVER
     this.#deps.guard.scanRecords(
       'expiry',
       { from: this.#from, maxRows: PAGE_ROWS },
       ({ records, next, failed }) => {
         const entries = failed ? [] : records.map(({ key }) => ({ key, ...splitExpiryKey(key) }))
-        const soon = entries.filter(({ endMs }) => endMs <= untilMs)
+        const soon = entries.filter(({ expiryMs }) => expiryMs <= untilMs)
         const later = entries[soon.length]
         const hasMore = later === undefined && next !== undefined
-        this.#nextEndMs = failed || hasMore ? 0 : Math.min(this.#nextEndMs, later?.endMs ?? NEVER)
+        this.#nextExpiryMs = failed || hasMore ? 0 : Math.min(this.#nextExpiryMs, later?.expiryMs ?? NEVER)
         if (hasMore) this.#from = next
         else if (soon.length > 0) this.#from = successor(soon.at(-1)!.key)
         const rowKeys = soon.map(({ rowKey }) => rowKey)
@@ -159,8 +159,8 @@ export class ExpiryNotices {
           kind: 'scan',
           each: ({ object, incomplete }, index) => {
             const name = nameOfRow(rowKeys[index]!)
-            const endMs = object === undefined ? 0 : earliestEndMs(object)
-            const isSoon = endMs > 0 && endMs <= untilMs
+            const expiryMs = object === undefined ? 0 : earliestExpiryMs(object)
+            const isSoon = expiryMs > 0 && expiryMs <= untilMs
             if (isSoon && !this.#due.has(name))
               this.#add(rowKeys[index]!, object!, this.#sinceMs, !incomplete && !written.has(name))
             return true
@@ -178,7 +178,7 @@ export class ExpiryNotices {
   #readPast(from: Uint8Array, left: number): void {
     this.#deps.guard.scanRecords('expiry', { from, maxRows: PAGE_ROWS }, ({ records, next, failed }) => {
       const entries = failed ? [] : records.map(({ key }) => splitExpiryKey(key))
-      const rowKeys = entries.flatMap(({ rowKey, endMs }) => (endMs < this.#sinceMs ? [rowKey] : []))
+      const rowKeys = entries.flatMap(({ rowKey, expiryMs }) => (expiryMs < this.#sinceMs ? [rowKey] : []))
       readEach(this.#deps, rowKeys, {
         kind: 'scan',
         each: ({ object }, index) => {
@@ -200,10 +200,10 @@ export class ExpiryNotices {
    */
   #add(rowKey: Uint8Array, object: Uint8Array, sinceMs: number, isCertain: boolean): void {
     const values = decodeObject(object).siblings.filter(({ tombstone }) => !tombstone)
-    const endsMs = values
+    const expiriesMs = values
       .flatMap(({ expiryMs = 0 }) => (expiryMs > sinceMs ? [expiryMs] : []))
       .sort((one, other) => one - other)
-    const lastMs = endsMs.at(-1)
+    const lastMs = expiriesMs.at(-1)
     if (lastMs === undefined) return
     const remainder =
       isCertain && values.every(({ expiryMs }) => expiryMs) ? visibleObject(object, lastMs, false) : undefined
@@ -211,7 +211,7 @@ export class ExpiryNotices {
       remainder && remainder.length <= REMAINDER_BYTES
         ? encodeExpiry({ expiryMs: lastMs, remainder })
         : NOTHING
-    this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), endsMs, expiry })
-    this.#soonestMs = Math.min(this.#soonestMs, endsMs[0]!)
+    this.#due.set(nameOfRow(rowKey), { rowKey: Buffer.from(rowKey), expiriesMs, expiry })
+    this.#soonestMs = Math.min(this.#soonestMs, expiriesMs[0]!)
   }
 }

@@ -140,10 +140,10 @@ export class Publisher implements Service {
   /** Called with rows that reads can see now. */
   committed(commits: readonly KeyCommit[]): void {
     for (const commit of commits) {
-      const { rowKey, row, endMs } = commit
+      const { rowKey, row, expiryMs } = commit
       if (row === undefined) continue
       if (!this.#isFilling(commit)) this.#changed(rowKey, row)
-      this.#expiry?.committed(rowKey, row, endMs)
+      this.#expiry?.committed(rowKey, row, expiryMs)
     }
     this.#flush()
   }

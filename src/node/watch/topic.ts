@@ -9,7 +9,7 @@
  */
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { earliestEndMs, liveCount, makeRowKey, splitRowKey, visibleObject } from '../../kernel/index.js'
+import { earliestExpiryMs, liveCount, makeRowKey, splitRowKey, visibleObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
@@ -398,11 +398,12 @@ export class Topic {
   #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
     const wallMs = this.#deps.clock.wallMs()
     const object = stored && visibleObject(stored, wallMs, this.#rules.newest)
-    const endMs = object === undefined ? 0 : earliestEndMs(object)
+    const expiryMs = object === undefined ? 0 : earliestExpiryMs(object)
     const needsTimer =
-      endMs > 0 && (isDue || this.range.exact || endMs < wallMs + NEAR_MS || earliestEndMs(stored!) < endMs)
+      expiryMs > 0 &&
+      (isDue || this.range.exact || expiryMs < wallMs + NEAR_MS || earliestExpiryMs(stored!) < expiryMs)
     if (needsTimer && this.#timers.size < limits.watchExpiries) {
-      const dueMs = Math.min(isDue ? endMs : endMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)
+      const dueMs = Math.min(isDue ? expiryMs : expiryMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)
       this.#timers.set(name, { rowKey: this.#rowKey ?? rowKey, dueMs })
       this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs)
       this.#deps.startTimer(this)

@@ -22,7 +22,7 @@ import type { Failure } from '../../common/errors.js'
 import {
   CODES,
   decodeObject,
-  earliestEndMs,
+  earliestExpiryMs,
   isExtended,
   readContext,
   siblingCount,
@@ -243,8 +243,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   #isFullOfExpired({ code, object }: Input & { kind: 'applied' }): boolean {
     if (code !== CODES.TOO_MANY_SIBLINGS || object.length === 0 || this.#task.kind !== 'write') return false
-    const endMs = earliestEndMs(object)
-    return endMs > 0 && endMs <= this.#task.write.wallMs
+    const expiryMs = earliestExpiryMs(object)
+    return expiryMs > 0 && expiryMs <= this.#task.write.wallMs
   }
 
   /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */

@@ -25,15 +25,15 @@ import type { Expiry, GcKey, Removal } from '../../wire/tombstone-gc.js'
 const NOTHING = new Uint8Array(0)
 
 /** What members need to know of an owner's object to judge their hints. */
-export function removalOf(object: Uint8Array, { endMs, newest }: Expiry): Removal {
-  const left = withoutEnded(object, endMs, newest)
+export function removalOf(object: Uint8Array, { expiryMs, newest }: Expiry): Removal {
+  const left = withoutEnded(object, expiryMs, newest)
   if (left.length > limits.inlineObjectBytes && liveCount(left) > 0) return { left: NOTHING, versions: [] }
   const kept = new Set(decodeObject(left).siblings.map(({ dot }) => nameOf(dot)))
   // Copies, since views would keep the values in memory for the whole round.
   const versions = decodeObject(object).siblings.flatMap(({ dot, expiryMs }) =>
     expiryMs === undefined || kept.has(nameOf(dot))
       ? []
-      : [{ dot: { actor: Uint8Array.from(dot.actor), counter: dot.counter }, endMs: expiryMs }],
+      : [{ dot: { actor: Uint8Array.from(dot.actor), counter: dot.counter }, expiryMs }],
   )
   return { left: Uint8Array.from(left), versions }
 }
@@ -43,8 +43,8 @@ export function hintAgrees(hinted: Uint8Array, { digest, removal }: GcKey): bool
   if (removal === undefined) return false
   if (removal.left.length === 0) return Buffer.compare(digestOf(hinted), digest) === 0
   if (coversContext(removal.left, objectClock(hinted)) !== 1) return false
-  const ends = new Map(removal.versions.map(({ dot, endMs }) => [nameOf(dot), endMs]))
-  const isTouched = (dot: Dot, endMs: number) => endMs > (ends.get(nameOf(dot)) ?? endMs)
+  const ends = new Map(removal.versions.map(({ dot, expiryMs }) => [nameOf(dot), expiryMs]))
+  const isTouched = (dot: Dot, expiryMs: number) => expiryMs > (ends.get(nameOf(dot)) ?? expiryMs)
   return !decodeObject(hinted).siblings.some(({ dot, expiryMs = 0 }) => isTouched(dot, expiryMs))
 }
 

@@ -293,7 +293,7 @@ export class HintQueues {
       return this.#markDirty(queue, operation)
     }
     if (row.length === 0) return this.#awaitCommit(queue, operation, out)
-    const object = left.length > 0 ? left : withoutEnded(rowObject(row), expiry.endMs, expiry.newest)
+    const object = left.length > 0 ? left : withoutEnded(rowObject(row), expiry.expiryMs, expiry.newest)
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
     if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)

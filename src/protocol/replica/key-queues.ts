@@ -23,7 +23,7 @@ import {
   pruneObject,
   pruneRow,
   rowActor,
-  rowEndMs,
+  rowExpiryMs,
   rowFlags,
   rowObject,
   setIncomplete,
@@ -77,8 +77,8 @@ interface CommitFields {
   /** The row that this commit replaces. */
   readonly before: Uint8Array | undefined | 'unreadable'
   /** The earliest expiry in the new row and in `before`. 0 means never. */
-  readonly endMs: number
-  readonly endBeforeMs: number
+  readonly expiryMs: number
+  readonly expiryBeforeMs: number
   readonly operations: readonly KeyOperation[]
 }
 
@@ -237,8 +237,8 @@ export class KeyQueues {
       queue,
       rowKey,
       before,
-      endMs: 0,
-      endBeforeMs: endOf(before),
+      expiryMs: 0,
+      expiryBeforeMs: endOf(before),
       operations,
     }
   }
@@ -256,8 +256,8 @@ export class KeyQueues {
       queue,
       rowKey,
       before,
-      endMs: rowEndMs(row),
-      endBeforeMs: endOf(before),
+      expiryMs: rowExpiryMs(row),
+      expiryBeforeMs: endOf(before),
       operations,
     }
   }
@@ -354,9 +354,9 @@ export class KeyQueues {
     } else this.#finish(operation, 'refused', out)
   }
 
-  #expire(queue: KeyQueue, operation: KeyDrop, { endMs, newest }: Expiry, out: KeyEffect[]): void {
+  #expire(queue: KeyQueue, operation: KeyDrop, { expiryMs, newest }: Expiry, out: KeyEffect[]): void {
     const row = queue.row!
-    const left = withoutEnded(rowObject(row), endMs, newest)
+    const left = withoutEnded(rowObject(row), expiryMs, newest)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, left))
     const length = mergeRow(row, left, false, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
@@ -420,7 +420,7 @@ export class KeyQueues {
 }
 
 function endOf(row: CommitFields['before']): number {
-  return row === undefined || row === 'unreadable' ? 0 : rowEndMs(row)
+  return row === undefined || row === 'unreadable' ? 0 : rowExpiryMs(row)
 }
 
 function prune(object: Uint8Array): Uint8Array {

@@ -85,7 +85,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
   canary(
     'expires-by-one-clock',
     'Members take the word of the proposer that an end is past.',
-    [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.endMs > pastMs', replace: 'false' }],
+    [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.expiryMs > pastMs', replace: 'false' }],
     { clocksApartMs: 3_600_000 },
   ),
   canary(

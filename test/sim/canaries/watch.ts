@@ -172,7 +172,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     'only-first-end-is-told',
     'Replicas tell only the first end of a row with siblings.',
     { sessions: true },
-    { file: 'src/node/watch/expiry-notices.js', find: 'due.endsMs.length === 0', replace: 'true' },
+    { file: 'src/node/watch/expiry-notices.js', find: 'due.expiriesMs.length === 0', replace: 'true' },
   ),
   canary(
     'resolve-changes-unnoticed',

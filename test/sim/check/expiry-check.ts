@@ -30,11 +30,11 @@ export function isExpiring(engineKey: string): boolean {
 
 export interface Value {
   readonly name: string
-  readonly endMs: number
+  readonly expiryMs: number
   /** Quorum reads must show it until then; 0 before it is acknowledged. */
   promisedMs: number
   /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
-  readonly touches: { readonly endMs: number; readonly clockMs: number }[]
+  readonly touches: { readonly expiryMs: number; readonly clockMs: number }[]
   mayBeReplaced: boolean
   isReplaced: boolean
   /** A disk has removed it as expired. */
@@ -87,11 +87,11 @@ export class ExpiryCheck {
   }
 
   /** A put begins. Returns its value, which is the name. */
-  put(session: Session, endMs: number, mayBeReplaced: boolean): Value {
+  put(session: Session, expiryMs: number, mayBeReplaced: boolean): Value {
     const name = `${session.key}-v${session.values.length}`
     const value = {
       name,
-      endMs,
+      expiryMs,
       promisedMs: 0,
       touches: [],
       mayBeReplaced,
@@ -111,9 +111,9 @@ export class ExpiryCheck {
     const before = isStrict ? session.values.map((value) => ({ ...value, value })) : []
     return (object, wallMs) => {
       const shown = this.#valuesOf(object && readObject(object))
-      for (const [value, endMs] of shown) {
-        if (endMs <= wallMs) this.#broken(`${value.name} is shown ${wallMs - endMs} ms after its end`)
-        if (endMs !== value.endMs && !(endMs > value.endMs && session.touchEnds.has(endMs)))
+      for (const [value, expiryMs] of shown) {
+        if (expiryMs <= wallMs) this.#broken(`${value.name} is shown ${wallMs - expiryMs} ms after its end`)
+        if (expiryMs !== value.expiryMs && !(expiryMs > value.expiryMs && session.touchEnds.has(expiryMs)))
           this.#broken(`${value.name} has an end that nobody asked for`)
       }
       if (session.bucket === CACHE && shown.size > 1)
@@ -137,9 +137,9 @@ export class ExpiryCheck {
     const kept = this.#valuesOf(newer)
     for (const value of kept.keys())
       if (this.#gone.has(value)) this.#violations.add('A3', `${value.name} is back on ${host.name}`)
-    for (const [value, endMs] of this.#valuesOf(older)) {
-      if ((kept.get(value) ?? NEVER) < endMs) this.#broken(`${host.name} has shortened ${value.name}`)
-      if (!kept.has(value) && !value.mayBeReplaced && !value.hasExpired) this.#expired(host, value, endMs)
+    for (const [value, expiryMs] of this.#valuesOf(older)) {
+      if ((kept.get(value) ?? NEVER) < expiryMs) this.#broken(`${host.name} has shortened ${value.name}`)
+      if (!kept.has(value) && !value.mayBeReplaced && !value.hasExpired) this.#expired(host, value, expiryMs)
     }
     const isUncovered = older?.clock.covers(newer.clock) && kept.size > 0 && latestMs(newer) < latestMs(older)
     if (name.bucket === CACHE && isUncovered)
@@ -158,7 +158,7 @@ export class ExpiryCheck {
   leftovers(): string[] {
     const rows = this.#rows().flatMap(({ host, engineKey, row }) => {
       const ends = [...this.#valuesOf(row.object).values()]
-      const stays = ends.length > 0 && ends.every((endMs) => endMs === NEVER)
+      const stays = ends.length > 0 && ends.every((expiryMs) => expiryMs === NEVER)
       return stays ? [] : [`${rowNameOf(engineKey)!.key} on ${host.name}`]
     })
     const indexed = this.#world.hosts.filter(({ disk }) => disk.keys().some((key) => key.startsWith('x')))
@@ -181,9 +181,10 @@ export class ExpiryCheck {
       const ends = this.#valuesOf(object)
       const isAhead = (hinted: ReadObject) =>
         !object.clock.covers(hinted.clock) ||
-        [...this.#valuesOf(hinted)].some(([value, endMs]) => endMs > (ends.get(value) ?? NEVER))
+        [...this.#valuesOf(hinted)].some(([value, expiryMs]) => expiryMs > (ends.get(value) ?? NEVER))
       if (hints.some((hint) => isAhead(hint.object))) return []
-      const hasEnded = (one: ReadObject) => [...this.#valuesOf(one).values()].some((endMs) => endMs <= wallMs)
+      const hasEnded = (one: ReadObject) =>
+        [...this.#valuesOf(one).values()].some((expiryMs) => expiryMs <= wallMs)
       if (hasEnded(object)) return [`${key} on ${host.name}`]
       const isJudged = ends.size === 0 && sessions.some((session) => session.key === key)
       return hints.flatMap((hint) =>
@@ -207,15 +208,15 @@ export class ExpiryCheck {
     )
   }
 
-  #expired(host: SimHost, value: Value, endMs: number): void {
+  #expired(host: SimHost, value: Value, expiryMs: number): void {
     value.hasExpired = true
-    const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < endMs)[
+    const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < expiryMs)[
       this.#world.config.leavesOut ? 1 : 0
     ]
     if (behind !== undefined)
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
-    if (value.touches.some((touch) => touch.endMs > endMs && touch.clockMs < endMs))
+    if (value.touches.some((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
   }
 
@@ -230,7 +231,7 @@ export class ExpiryCheck {
     for (const sibling of liveOf(object)) {
       const value = this.#values.get(Buffer.from(sibling.value).toString())
       if (value === undefined) this.#violations.add('A12', 'a session has a value that nobody wrote')
-      else ends.set(value, sibling.endMs ?? NEVER)
+      else ends.set(value, sibling.expiryMs ?? NEVER)
     }
     return ends
   }

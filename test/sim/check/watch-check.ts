@@ -175,8 +175,8 @@ export class Holdings {
 
   /** A value whose end only some clocks have passed may be shown or not. */
   #isShownRight(shown: readonly ReadSibling[], held: readonly ReadSibling[]): boolean {
-    const isAmong = (values: readonly ReadSibling[], { dot, endMs }: ReadSibling) =>
-      values.some((value) => value.dot === dot && value.endMs === endMs)
+    const isAmong = (values: readonly ReadSibling[], { dot, expiryMs }: ReadSibling) =>
+      values.some((value) => value.dot === dot && value.expiryMs === expiryMs)
     return (
       shown.every((value) => isAmong(held, value) && endOf(value) > this.#earliestWallMs) &&
       held.every((value) => isAmong(shown, value) || endOf(value) <= this.#latestWallMs)
@@ -208,12 +208,12 @@ function newestOf(values: readonly ReadSibling[]): ReadSibling[] {
   return values.filter(({ wallMs }) => wallMs === latestMs).slice(-1)
 }
 
-function endOf({ endMs }: ReadSibling): number {
-  return endMs ?? Number.POSITIVE_INFINITY
+function endOf({ expiryMs }: ReadSibling): number {
+  return expiryMs ?? Number.POSITIVE_INFINITY
 }
 
 export function inWords(values: readonly ReadSibling[]): string {
-  const named = ({ value, endMs }: ReadSibling) =>
-    `${Buffer.from(value.subarray(0, 16)).toString().split('|')[0]}${endMs ? ` until ${endMs}` : ''}`
+  const named = ({ value, expiryMs }: ReadSibling) =>
+    `${Buffer.from(value.subarray(0, 16)).toString().split('|')[0]}${expiryMs ? ` until ${expiryMs}` : ''}`
   return values.length === 0 ? 'missing' : `[${values.map(named).join(', ')}]`
 }

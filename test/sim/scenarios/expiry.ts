@@ -180,7 +180,7 @@ export class ExpiryScenario {
     // A long name pushes the end out of the bytes that hash trees see of a version.
     const operation = Buffer.from(value.name.padEnd(this.#prng.pick([0, 64]), '.'))
     this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, () => {
-      if (!sloppy) value.promisedMs = Math.max(value.promisedMs, value.endMs)
+      if (!sloppy) value.promisedMs = Math.max(value.promisedMs, value.expiryMs)
       removed?.()
     })
   }
@@ -203,11 +203,12 @@ export class ExpiryScenario {
     const judge = this.#check.reading(session, !sloppy)
     session.touchEnds.add(expiryMs)
     this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs, clockMs) => {
-      for (const [value, endMs] of judge(object, wallMs)) {
+      for (const [value, shownExpiryMs] of judge(object, wallMs)) {
         counters.count('touches acknowledged')
-        if (endMs < expiryMs) violations.add('expiry', `a touch has not raised the end of ${value.name}`)
-        value.touches.push({ endMs, clockMs: this.#check.promisesFrom(clockMs) })
-        if (!sloppy) value.promisedMs = Math.max(value.promisedMs, endMs)
+        if (shownExpiryMs < expiryMs)
+          violations.add('expiry', `a touch has not raised the end of ${value.name}`)
+        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom(clockMs) })
+        if (!sloppy) value.promisedMs = Math.max(value.promisedMs, shownExpiryMs)
       }
     })
   }
