@@ -37,7 +37,7 @@ function wellFormed(value: string): string {
 const text: Codec = {
   contentType: 'text/plain; charset=utf-8',
   encode(value) {
-    if (typeof value !== 'string') throw new TypeError(`a ${typeof value} is no text`)
+    if (typeof value !== 'string') throw new TypeError(`a ${typeof value} is not a string`)
     return encoder.encode(wellFormed(value))
   },
   decode: (bytes) => decoder.decode(bytes),

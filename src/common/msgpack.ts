@@ -328,7 +328,7 @@ export class MsgpackWriter {
         else this.#object(value)
         return
       default:
-        throw new MsgpackError(`a ${typeof value} is no value`)
+        throw new MsgpackError(`a ${typeof value} cannot be encoded`)
     }
   }
 

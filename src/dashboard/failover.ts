@@ -43,7 +43,7 @@ export class Failover {
     return [
       `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the page switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
-        html('a', { class: 'button main', href: urlOf(found) }, `Go on at ${found.name}`),
+        html('a', { class: 'button main', href: urlOf(found) }, `Continue at ${found.name}`),
         isLeaving &&
           html('button', { type: 'button', class: 'quiet', onclick: () => this.#stay() }, 'Stay here'),
       ]),

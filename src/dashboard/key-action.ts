@@ -92,12 +92,12 @@ export class KeyAction {
 
   #effect(): string {
     const intent = this.#intent
-    if (intent.to === 'delete') return 'It is gone for all clients then.'
+    if (intent.to === 'delete') return 'This deletes the key for all clients.'
     const { length } = this.#seen.versions
     const { expiresAt } = intent.version
     const place = length === 1 ? 'takes the place of one version' : `takes the place of ${length} versions`
     const end = expiresAt === undefined ? 'does not expire' : `expires ${timeText(expiresAt)}`
-    return `It ${length === 0 ? 'creates the key anew' : place}, and ${end}.`
+    return `It ${length === 0 ? 'creates the key again' : place}, and ${end}.`
   }
 
   #choices(found: Found): Node {

@@ -79,7 +79,7 @@ function nameOf({ id, name, liveness }: MemberJson, { pressed, press }: Choice):
   const attributes = {
     type: 'button',
     'aria-pressed': id === pressed ? 'true' : 'false',
-    title: 'Show in the ring what it owns',
+    title: 'Show its partitions in the ring',
     onclick: () => press(id),
   }
   return html(

@@ -81,7 +81,7 @@ export function outcome(code: number): number {
     case CODES.BAD_TREE:
       throw new KernelError(
         'bad-tree',
-        'There is no such tree (any more), or the bytes are no levels of one.',
+        'There is no such tree (any more), or the bytes are not the levels of one.',
       )
     default:
       throw new KernelError('bad-argument', 'An argument does not fit its format.')

@@ -382,7 +382,7 @@ export class Startup {
   #write(records: readonly WriteOperation[], done: () => void): void {
     this.#guard.write(records, (fault) => {
       if (fault === undefined) done()
-      else this.#fail(`The node could not record who it is: ${fault.message}.`)
+      else this.#fail(`The node could not save its identity: ${fault.message}.`)
     })
   }
 

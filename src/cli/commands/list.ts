@@ -42,7 +42,7 @@ function keyListing(bucket: string, { json: asJson, key64, prefix, conflicts }: 
     // A search for conflicts examines this many keys, however few it finds.
     pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
     shown: asJson ? inJson : key64 ? bytesOf : lineOf,
-    whenEmpty: `no key ${conflicts ? 'with siblings ' : ''}is in ${bucket}${prefix ? ' with that prefix' : ''}`,
+    whenEmpty: `no keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${prefix ? ' with that prefix' : ''}`,
   }
 }
 

@@ -218,7 +218,7 @@ export class Bootstrap {
     const reasons = [...this.#no].map(([id, why]) => `${titleOf(this.#newcomers.get(id)!)}: ${why}`)
     if (reasons.length > 0) return `it waits for ${reasons.join('; ')}`
     if (this.#deps.unfit !== undefined) return this.#deps.unfit
-    return this.#others.length > 0 ? 'it asks the others who is to begin' : ''
+    return this.#others.length > 0 ? 'it asks the others which node starts the cluster' : ''
   }
 
   /** The listed addresses at which no new node has been found, each with the reason. */

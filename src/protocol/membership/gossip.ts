@@ -154,7 +154,7 @@ export function decodeDelta(bytes: Uint8Array): GossipDelta {
   for (let left = reader.count(40); left > 0; left--) changes.push(decodeChange(reader, true))
   const partitions = reader.u32()
   if (!isPartitionCount(partitions))
-    throw new WireError('the number of partitions is no power of two in range')
+    throw new WireError('the number of partitions is not a power of two in range')
   const moves = decodeMoves(reader, partitions)
   reader.end()
   return { complete, facts, buckets, ring: { before, after, changes, moves } }

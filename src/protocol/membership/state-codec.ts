@@ -67,7 +67,7 @@ export function decodeState(bytes: Uint8Array): ClusterState {
   const birth = { clusterId: readId(reader), n: reader.u8(), partitions: reader.u32(), bornMs: reader.u53() }
   if (birth.n < 1 || birth.n > limits.replicas) throw new WireError('N is out of range')
   if (!isPartitionCount(birth.partitions))
-    throw new WireError('the number of partitions is no power of two in range')
+    throw new WireError('the number of partitions is not a power of two in range')
   const changes: Change[] = []
   for (let left = reader.count(40); left > 0; left--)
     changes.push(decodeChange(reader, version >= WITH_MOVES))

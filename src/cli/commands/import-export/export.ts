@@ -42,7 +42,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   const { keys, bytes, leftOut } = reader
   leftOut.printError()
   if (keys + leftOut.count === 0)
-    printError(`no key is in ${bucket}${settings.prefix ? ' with that prefix' : ''}`)
+    printError(`${bucket} has no keys${settings.prefix ? ' with that prefix' : ''}`)
   const told = settings.json
     ? jsonText({
         ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },

@@ -62,7 +62,7 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   if (writer.expired > 0)
     printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
   if (keys + leftOut.count === 0)
-    printError(`nothing is in ${from}${settings.prefix ? ' with that prefix' : ''}`)
+    printError(`${from} has no entries${settings.prefix ? ' with that prefix' : ''}`)
   const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
   else await printLine(summaryText(bucket, writer, seconds()))

@@ -16,7 +16,7 @@ function health(summary: string, show: (exchange: Exchange) => void): Route {
     needs: 'nothing',
     summary,
     description:
-      'A node that demands a token or a client certificate gives its reasons and warnings only to callers who have it.',
+      'A node that requires a token or a client certificate gives its reasons and warnings only to callers who have it.',
     answers: { 200: { content: inJson(HEALTH) } },
     besideErrors: { 503: { schema: HEALTH } },
     work: ({ exchange }) => show(exchange),
