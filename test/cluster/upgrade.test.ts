@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { VERSION } from '../../src/common/version.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 import { buildRelease, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, type Release } from '../releases/table.js'
@@ -268,6 +269,22 @@ testWith(
     t.deepEqual(mixed.faults, [])
   },
 )
+
+testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
+  await mixed.start()
+  const finding = `Members run different builds: n1 with ${VERSION}; n2 with ${PREVIOUS.version}`
+  const labels = []
+  for (const node of mixed.nodes) {
+    const said = await doctor(node)
+    t.true(said.includes(finding), said)
+    const metrics = (await node.request('GET', '/metrics')).body.toString()
+    labels.push(/^rotunda_node_info\{.*\bversion="(.*?)"/m.exec(metrics)?.[1])
+  }
+  // The alert RotundaVersionsMixed counts the values of this label.
+  t.deepEqual(labels, [VERSION, PREVIOUS.version])
+})
 
 testWith(FIRST, 'the doctor names a member that cannot report its health', async (t) => {
   const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))

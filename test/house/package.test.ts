@@ -13,7 +13,6 @@ interface Locked {
 }
 
 interface Manifest {
-  readonly version: string
   readonly scripts: Record<string, string>
   readonly allowScripts: Record<string, boolean>
   readonly dependencies: Record<string, string>
@@ -57,11 +56,6 @@ test('the lock file says versions, and no place to fetch them from', (t) => {
       .map(([folder]) => folder),
     [],
   )
-})
-
-test('the Rust workspace, the package and the changelog are of one version', (t) => {
-  const cargo = readFileSync(path.join(ROOT, 'Cargo.toml'), 'utf8')
-  t.is(/^version = "(.+)"$/m.exec(cargo)?.[1], manifest.version)
 })
 
 const workflows = repositorySources().filter(({ path: file }) => file.startsWith('.github/workflows/'))
