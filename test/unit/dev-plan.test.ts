@@ -101,5 +101,5 @@ onPosix('a directory that others may look into is used, with a warning', (t) => 
   const here = freshDirectory()
   const path = join(here, 'open')
   mkdirSync(path, { mode: 0o755 })
-  t.regex(prepareDataDirectory(path)[0]!, /other users may look into .* chmod 700/)
+  t.regex(prepareDataDirectory(path)[0]!, /other users can read .* chmod 700/)
 })
