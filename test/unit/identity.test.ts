@@ -56,7 +56,7 @@ function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = [
     buckets: [],
   }
   const linked = new Map<string, Hello>()
-  const world = { nowMs: 0, answered: 0, out: [] as IdentityEffect[] }
+  const world = { nowMs: 0, answered: 0, isWaking: false, out: [] as IdentityEffect[] }
   const links = {
     get ids() {
       return [...linked.keys()]
@@ -64,6 +64,7 @@ function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = [
     helloOf: (id: string) => linked.get(id),
     isUp: (id: string) => linked.has(id),
     heardMs: () => world.nowMs,
+    owesRoundTrip: () => world.isWaking,
     challengeAnswered: () => world.answered,
   }
   const guard = new IdentityGuard(
@@ -166,6 +167,31 @@ test('of two processes with a majority each, the one that moved away from the ot
   }
   t.deepEqual(effects({}, 'copy:2'), ['refute'])
   t.deepEqual(effects({ peerAddress: 'copy:2' }, 'n1:2'), ['is-clone'])
+})
+
+test('a process that wakes from a freeze refutes nobody until its links are shown to work', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(2))
+  n1.after(HEAR_MS)
+  const hearsOfRival = () => {
+    n1.guard.overtaken(idOf(2), { ...factsOf(1), ...LATER, peerAddress: 'copy:2' }, HEAR_MS, n1.world.out)
+    return n1.after(0)
+  }
+  n1.world.isWaking = true
+  t.deepEqual(hearsOfRival(), [])
+  n1.world.isWaking = false
+  t.deepEqual(hearsOfRival(), ['refute'])
+})
+
+test('a joining node waits at the sides of a split, but not at members that only object to it', (t) => {
+  const conflictAt = (claim: PeerView['claim']) => {
+    const seen = new SeenClusters()
+    seen.met(helloOf(2, { summary: { members: 'n2', keys: 0 } }, { claim }))
+    seen.met(helloOf(3, { summary: { members: 'n2, n3', keys: 0 } }, { claim }))
+    return seen.conflict
+  }
+  t.regex(conflictAt('none')!, /2 clusters, the side of n2 /)
+  t.is(conflictAt('removed'), undefined)
 })
 
 test('a joining node goes by its list, and a restart of a listed node does not decide for it', (t) => {

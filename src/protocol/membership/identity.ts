@@ -45,6 +45,8 @@ export interface Links {
   helloOf(id: string): Hello | undefined
   isUp(id: string): boolean
   heardMs(id: string): number | undefined
+  /** True after a pause of this process or a silence of the peer, until the link has been shown to work. */
+  owesRoundTrip(id: string): boolean
   /** The highest challenge that the linked process has answered, or 0. */
   challengeAnswered(id: string): number
 }
@@ -290,6 +292,8 @@ export class IdentityGuard {
       out.push({ kind: 'is-clone', wasEstablished: true })
     else if (!this.#isEstablished) out.push({ kind: 'is-outdated', boot: rival.boot })
     else if (this.#hasMajority()) {
+      // After a freeze, this gossip may have waited in a link that its sender has closed. Live links bring it again.
+      if (!this.#isMajority(this.#admitting().filter((id) => !this.#links.owesRoundTrip(id)))) return
       this.#refuting = rival.session
       out.push({ kind: 'refute', boot: rival.boot + 1 })
     } else if (hello !== undefined) {
@@ -350,14 +354,18 @@ export class IdentityGuard {
     this.#isEstablished = this.#movedFrom === undefined || !objections.some(hearsOriginal)
   }
 
-  /** Builds that send no view admit any process, so they do not count. Nor does a founder that never had company. */
-  #hasMajority(heardAfterMs = Number.NEGATIVE_INFINITY): boolean {
+  /** A founder that never had company has no majority. */
+  #hasMajority(heardAfterMs?: number): boolean {
+    return this.#hadCompany() && this.#isMajority(this.#admitting(heardAfterMs))
+  }
+
+  /** Builds that send no view admit any process, so they do not count. */
+  #admitting(heardAfterMs = Number.NEGATIVE_INFINITY): readonly string[] {
     const links = this.#links
-    const admitting = links.ids.filter((id) => {
+    return links.ids.filter((id) => {
       const claim = links.helloOf(id)?.view?.claim
       return claim === 'none' && links.isUp(id) && (links.heardMs(id) ?? heardAfterMs) > heardAfterMs
     })
-    return this.#hadCompany() && this.#isMajority(admitting)
   }
 
   /** True if these processes and this member are a majority of the members. */

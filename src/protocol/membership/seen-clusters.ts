@@ -67,8 +67,11 @@ export class SeenClusters {
   /** Names the clusters if there are several, as a sentence without a full stop. */
   get conflict(): string | undefined {
     const all = this.#deciding
-    // The sides of a split have one id, and tell their members instead.
-    const sides = groupedBy(all, ({ summary }) => summary && `the side of ${summary.members}`)
+    // The sides of a split have one id, and tell their members instead. So does a member that objects to this node.
+    const sides = groupedBy(
+      all.filter(({ view }) => view?.claim === 'none'),
+      ({ summary }) => summary && `the side of ${summary.members}`,
+    )
     const clusters = groupedBy(all, ({ clusterId }) => `cluster ${clusterId}`)
     const found = [clusters, sides].find(({ size }) => size > 1)
     if (found === undefined) return undefined

@@ -170,8 +170,9 @@ export class CloneScenario {
     this.#cut([original], rest, true)
     const [clone] = this.#clone([original], 'whose original is frozen') as [SimHost]
     this.#boot(clone)
-    const isKnown = (host: SimHost) => addressOf(host, original) === clone.identity.peerAddress
-    this.#expect(within, 'the copy was not admitted', () => rest.every(isKnown))
+    // A member may hear of the copy by gossip and still hold its link with the original, which could then come back.
+    const linked = () => clone.node?.cluster().members.filter(({ liveness }) => liveness === 'up') ?? []
+    this.#expect(within, 'the copy was not admitted', () => linked().length === rest.length)
     within(this.#prng.between(0, STAND_OFF_MS), () => false)
     this.#cut([original], rest, false)
     original.resume()
