@@ -131,7 +131,9 @@ export class BackupScenario {
   #restore(backup: Backup): void {
     const host = this.#prng.pick(this.#world.hosts)
     if (host.state !== 'up' || host.isStopped) return
-    this.histories.judge(host)
+    // A node that has left may still run. It refuses the restore.
+    const { self, members = [] } = host.node?.cluster() ?? {}
+    if (members.some(({ id, status }) => id === self && status !== 'removed')) this.histories.judge(host)
     this.#scheduler.tell(`backup ${backup.number} is brought back through ${host.name}`)
     restore(this.#world, host, backup, backup.rows, (outcome) => {
       if (outcome?.status !== 'ok') return
