@@ -187,8 +187,8 @@ export declare function sealToken(keys: Uint8Array, buffer: Buffer, start: numbe
 /** Writes each sibling's visibility into `out`: 0 a hidden retry, 1 a repeat of an equal version, 2 shown. */
 export declare function siblingVisibilities(object: Uint8Array, out: Buffer): number
 
-/** The object with its ends raised, into `out`. */
-export declare function touchObject(object: Uint8Array, nowMs: number, endMs: number, out: Buffer): number
+/** The object with its expiries raised, into `out`. */
+export declare function touchObject(object: Uint8Array, nowMs: number, expiryMs: number, out: Buffer): number
 
 /** Releases the lock that `lock_file` took under this path. */
 export declare function unlockFile(path: string): void
@@ -202,8 +202,8 @@ export declare function versionDigest(object: Uint8Array, out: Buffer): number
 /** The object as readers see it at this time, into `out`. */
 export declare function visibleObject(object: Uint8Array, nowMs: number, newest: boolean, out: Buffer): number
 
-/** The object without the values that had ended at this time, into `out`. */
-export declare function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean, out: Buffer): number
+/** The object without the values that had expired at this time, into `out`. */
+export declare function withoutExpired(object: Uint8Array, nowMs: number, newest: boolean, out: Buffer): number
 
 /** The context that a write is answered with, into `out`. */
 export declare function writtenContext(object: Uint8Array, actor: Uint8Array, counter: number, out: Buffer): number

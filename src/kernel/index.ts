@@ -74,7 +74,7 @@ export {
   versionDigest,
   visibleObject,
   WITH_FINGERPRINTS,
-  withoutEnded,
+  withoutExpired,
   writtenContext,
   writtenContextBound,
 } from './object.js'

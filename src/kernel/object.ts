@@ -400,8 +400,8 @@ export function visibleObject(object: Uint8Array, nowMs: number, newest: boolean
 }
 
 /** The object without the values that had ended by `nowMs`. With `newest`, also without those hidden behind such a value. */
-export function withoutEnded(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
-  return rewritten(object, (out) => binding.withoutEnded(object, nowMs, newest, out))
+export function withoutExpired(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  return rewritten(object, (out) => binding.withoutExpired(object, nowMs, newest, out))
 }
 
 /** The object with every expiry between `nowMs` and `expiryMs` raised to `expiryMs`. */

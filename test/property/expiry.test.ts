@@ -18,7 +18,7 @@ import {
   rowObject,
   touchObject,
   visibleObject,
-  withoutEnded,
+  withoutExpired,
 } from '../../src/kernel/index.js'
 import { ExpiryClock } from '../../src/protocol/tombstone-gc/expiry-clock.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
@@ -85,7 +85,7 @@ test('a touch raises live ends only, wins every merge but with a delete, and sho
 test('removing ended values changes nothing that readers see from then on, and no merge undoes it', (t) => {
   fc.assert(
     fc.property(objects, time, fc.nat(2_000), fc.boolean(), (object, nowMs, laterMs, newest) => {
-      const left = withoutEnded(object, nowMs, newest)
+      const left = withoutExpired(object, nowMs, newest)
       const shown = (of: Uint8Array) => valuesOf(visibleObject(of, nowMs + laterMs, newest))
       t.true(endsOf(left).every((end) => end === 0 || end > nowMs))
       t.deepEqual(shown(left), shown(object))

@@ -152,10 +152,6 @@ export class Fabric {
     }
   }
 
-  get connectionCount(): number {
-    return this.#connections.size
-  }
-
   #orphan(connection: Connection, gone: SimNetwork): void {
     connection.breakOff()
     connection.endOf(gone).up = false

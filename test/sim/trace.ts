@@ -66,10 +66,6 @@ export class Trace {
     return high + low
   }
 
-  get keepsDetails(): boolean {
-    return this.#keep
-  }
-
   transcript(): readonly string[] {
     return this.#transcript.slice(this.#transcriptStart)
   }

@@ -111,22 +111,22 @@ pub fn visible_object(object: &[u8], now_ms: f64, newest: bool, mut out: BufferS
     length_or_code(expiry::visible(object, now_ms as u64, newest, &mut out))
 }
 
-/// The object without the values that had ended at this time, into `out`.
+/// The object without the values that had expired at this time, into `out`.
 #[napi(catch_unwind)]
-pub fn without_ended(object: &[u8], now_ms: f64, newest: bool, mut out: BufferSlice) -> i32 {
+pub fn without_expired(object: &[u8], now_ms: f64, newest: bool, mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(expiry::without_ended(object, now_ms as u64, newest, &mut out))
+    length_or_code(expiry::without_expired(object, now_ms as u64, newest, &mut out))
 }
 
-/// The object with its ends raised, into `out`.
+/// The object with its expiries raised, into `out`.
 #[napi(catch_unwind)]
-pub fn touch_object(object: &[u8], now_ms: f64, end_ms: f64, mut out: BufferSlice) -> i32 {
+pub fn touch_object(object: &[u8], now_ms: f64, expiry_ms: f64, mut out: BufferSlice) -> i32 {
     if overlaps(&out, &[object]) {
         return Fault::OutTooSmall.code();
     }
-    length_or_code(expiry::touch(object, now_ms as u64, end_ms as u64, &mut out))
+    length_or_code(expiry::touch(object, now_ms as u64, expiry_ms as u64, &mut out))
 }
 
 /// 0 if the bytes are a canonical object.

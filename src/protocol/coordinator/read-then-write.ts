@@ -12,7 +12,7 @@ import {
   type Sibling,
   touchObject,
   visibleObject,
-  withoutEnded,
+  withoutExpired,
   writtenContext,
   writtenContextBound,
 } from '../../kernel/index.js'
@@ -213,7 +213,7 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
     const { write } = this
     const task = { kind: 'write', write, context: write.context ?? NOTHING } as const
     if (object === undefined) return task
-    return { ...task, base: withoutEnded(object, write.wallMs, this.firstRead.newest === true) }
+    return { ...task, base: withoutExpired(object, write.wallMs, this.firstRead.newest === true) }
   }
 }
 

@@ -18,7 +18,7 @@ import {
   liveCount,
   objectClock,
   siblingCount,
-  withoutEnded,
+  withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry, GcKey, Removal } from '../../wire/tombstone-gc.js'
 
@@ -26,7 +26,7 @@ const NOTHING = new Uint8Array(0)
 
 /** What members need to know of an owner's object to judge their hints. */
 export function removalOf(object: Uint8Array, { expiryMs, newest }: Expiry): Removal {
-  const left = withoutEnded(object, expiryMs, newest)
+  const left = withoutExpired(object, expiryMs, newest)
   if (left.length > limits.inlineObjectBytes && liveCount(left) > 0) return { left: NOTHING, versions: [] }
   const kept = new Set(decodeObject(left).siblings.map(({ dot }) => nameOf(dot)))
   // Copies, since views would keep the values in memory for the whole round.

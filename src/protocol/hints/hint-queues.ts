@@ -22,7 +22,7 @@ import {
   mergeRow,
   rowActor,
   rowObject,
-  withoutEnded,
+  withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
 import type { LocalFault, WriteFields } from '../effects.js'
@@ -293,7 +293,7 @@ export class HintQueues {
       return this.#markDirty(queue, operation)
     }
     if (row.length === 0) return this.#awaitCommit(queue, operation, out)
-    const object = left.length > 0 ? left : withoutEnded(rowObject(row), expiry.expiryMs, expiry.newest)
+    const object = left.length > 0 ? left : withoutExpired(rowObject(row), expiry.expiryMs, expiry.newest)
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
     if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)

@@ -13,7 +13,7 @@ import { hostOf } from './table.js'
 export interface Loss {
   /** The member whose removal took the last copies. */
   readonly member: string
-  /** So many partitions were lost, of the `of` that there were. */
+  /** The number of lost partitions, out of `of`. */
   readonly partitions: number
   readonly of: number
   readonly acknowledged: boolean

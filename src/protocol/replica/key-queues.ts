@@ -27,7 +27,7 @@ import {
   rowFlags,
   rowObject,
   setIncomplete,
-  withoutEnded,
+  withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
@@ -356,7 +356,7 @@ export class KeyQueues {
 
   #expire(queue: KeyQueue, operation: KeyDrop, { expiryMs, newest }: Expiry, out: KeyEffect[]): void {
     const row = queue.row!
-    const left = withoutEnded(rowObject(row), expiryMs, newest)
+    const left = withoutExpired(rowObject(row), expiryMs, newest)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, left))
     const length = mergeRow(row, left, false, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))

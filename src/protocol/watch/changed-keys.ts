@@ -148,8 +148,8 @@ export class ChangedKeys {
   }
 
   /**
-   * Takes the notice of an expiry. If a majority tells the same remainder, a quorum read would show that. So many values
-   * can expire at once without a read for each.
+   * Takes the notice of an expiry. If a majority tells the same remainder, a quorum read would show that. This spares
+   * a read for each key when many expire at once.
    */
   tellExpiry(told: Told, nowMs: number, wallMs: number, out: ChangedKeyEffect[]): void {
     const { by, notice, placement } = told

@@ -2,7 +2,7 @@
 import { type Canary, CROWD, PUTS, RETRIES } from './canary.js'
 
 const COORDINATOR = 'src/protocol/coordinator'
-const KERNEL_IMPORT = "withoutEnded, } from '../../kernel/index.js';"
+const KERNEL_IMPORT = "withoutExpired, } from '../../kernel/index.js';"
 const BUGS_IMPORT = `${KERNEL_IMPORT} import { isLater, withoutLastSibling } from '../../../test/sim/canary-bugs.js';`
 
 export const PROTOCOL_CANARIES: readonly Canary[] = [

@@ -88,7 +88,7 @@ pub(crate) fn fingerprint(write: &NewSibling<'_>, context: &[u8]) -> [u8; FINGER
         head.extend_from_slice(&(part.len() as u64).to_le_bytes());
         head.extend_from_slice(part);
     }
-    // The end is left out: each attempt works out another one from its time to live. Stored fingerprints have zeros here.
+    // The expiry is left out: each attempt computes another from its time to live. Stored fingerprints have zeros here.
     head.extend_from_slice(&[0; 8]);
     fingerprint_of(&head, write.value)
 }

@@ -1,8 +1,8 @@
-//! Versions with an expiry time (their *end*). Nothing here reads a clock: callers pass the time.
+//! Versions with an expiry time. Nothing here reads a clock: callers pass the time.
 //!
 //! Both changes move an object up in the lattice of [`merge`](fn@super::merge::merge), so they spread like any write:
 //!
-//! - A *touch* raises ends in place. Of two siblings with one dot the join keeps the greater bytes, which is the later end.
+//! - A *touch* raises expiries in place. Of two siblings with one dot the join keeps the greater bytes, which is the later expiry.
 //!   A delete that covers the dot removes the touched version too, in whatever order replicas hear of the two.
 //! - *Expiry* takes versions out and leaves their dots in the clock, like a delete without a tombstone.
 
@@ -12,12 +12,12 @@ use crate::bytes::Writer;
 use crate::fault::Fault;
 use smallvec::SmallVec;
 
-/// Ends are stored in 48 bits.
-const MAX_END_MS: u64 = (1 << 48) - 1;
+/// Expiries are stored in 48 bits.
+const MAX_EXPIRY_MS: u64 = (1 << 48) - 1;
 
 impl Sibling<'_> {
-    fn has_ended(&self, now_ms: u64) -> bool {
-        self.expiry_ms.is_some_and(|end| end <= now_ms)
+    fn has_expired(&self, now_ms: u64) -> bool {
+        self.expiry_ms.is_some_and(|expiry_ms| expiry_ms <= now_ms)
     }
 }
 
@@ -43,29 +43,31 @@ impl<'a> Object<'a> {
 pub fn visible(object: &[u8], now_ms: u64, newest: bool, out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     let chosen = object.newest().filter(|_| newest).map(|sibling| sibling.dot);
-    object.write_only(|s| !s.has_ended(now_ms) && chosen.is_none_or(|dot| dot == s.dot), out)
+    object.write_only(|s| !s.has_expired(now_ms) && chosen.is_none_or(|dot| dot == s.dot), out)
 }
 
 /// Writes the object without the values that had ended at `now_ms`. With `newest`, an ended value that was written last takes
 /// the older ones along: they were hidden behind it, and would come back.
-pub fn without_ended(object: &[u8], now_ms: u64, newest: bool, out: &mut [u8]) -> Result<usize, Fault> {
+pub fn without_expired(object: &[u8], now_ms: u64, newest: bool, out: &mut [u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
-    let all_go = newest && object.newest().is_some_and(|sibling| sibling.has_ended(now_ms));
-    object.write_only(|sibling| !all_go && !sibling.has_ended(now_ms), out)
+    let all_go = newest && object.newest().is_some_and(|sibling| sibling.has_expired(now_ms));
+    object.write_only(|sibling| !all_go && !sibling.has_expired(now_ms), out)
 }
 
-/// Writes the object with every end between `now_ms` and `end_ms` raised to `end_ms`. Its length stays the same.
-pub fn touch(object: &[u8], now_ms: u64, end_ms: u64, out: &mut [u8]) -> Result<usize, Fault> {
-    if end_ms > MAX_END_MS {
+/// Writes the object with every expiry between `now_ms` and `expiry_ms` raised to `expiry_ms`. Its length stays the same.
+pub fn touch(object: &[u8], now_ms: u64, expiry_ms: u64, out: &mut [u8]) -> Result<usize, Fault> {
+    if expiry_ms > MAX_EXPIRY_MS {
         return Err(Fault::BadWrite);
     }
     let decoded = Object::decode(object)?;
     let out = out.get_mut(..object.len()).ok_or(Fault::OutTooSmall)?;
     out.copy_from_slice(object);
-    for sibling in decoded.live().filter(|sibling| !sibling.has_ended(now_ms) && sibling.has_ended(end_ms)) {
-        // The end follows the operation, which is a slice of the object.
+    for sibling in
+        decoded.live().filter(|sibling| !sibling.has_expired(now_ms) && sibling.has_expired(expiry_ms))
+    {
+        // The expiry follows the operation, which is a slice of the object.
         let at = sibling.operation.as_ptr_range().end.addr() - object.as_ptr().addr();
-        Writer::new(&mut out[at..]).u48(end_ms);
+        Writer::new(&mut out[at..]).u48(expiry_ms);
     }
     Ok(object.len())
 }

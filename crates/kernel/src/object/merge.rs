@@ -8,7 +8,7 @@
 //! A sibling goes only when the other side has seen it and holds it no more. This is a least upper bound, so it is
 //! commutative, associative and idempotent, and replicas that have heard the same are equal byte for byte. Should two
 //! siblings of one dot differ (after a touch, or by unknown extensions), the greater in byte order stays: the later
-//! end.
+//! expiry.
 //!
 //! Then duplicates of retried operations are dropped ([`attempts`]). The order of merges decides when a replica drops
 //! one. But a dropped dot stays in the clock and stays dropped in every later join, so replicas still converge.
