@@ -17,13 +17,13 @@ import { isBusy } from '../connections.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { asksForEvents, asksForPage } from './accept.js'
-import { AcceptQueue } from './accept-queue.js'
 import { AuditEntry, isAdministrative } from './audit.js'
 import { answersPreflight } from './cors.js'
 import { eventHeaders } from './event-text.js'
 import { Exchange, Pipeline } from './exchange.js'
 import { refuseMalformed } from './malformed.js'
 import { PAGE_PATH } from './page.js'
+import { acceptPlain } from './plain-acceptor.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
 import type { ClientSocket } from './types.js'
@@ -166,10 +166,7 @@ function bypassFastifyForValues(app: FastifyInstance, server: ServerState): void
 function listenToServer(app: FastifyInstance, server: ServerState): void {
   const httpServer = app.server
   server.connections.serve(httpServer)
-  if (server.certificate === undefined) {
-    const acceptQueue = new AcceptQueue(server)
-    httpServer.on('connection', (socket: Socket) => acceptQueue.arrived(socket))
-  }
+  if (server.certificate === undefined) acceptPlain(server, httpServer)
   // Node would silently drop headers beyond 2,000. The limit on the head's size is enough.
   httpServer.maxHeadersCount = 0
   // A client that closes its sending half (nc -N, socat) waits for the answer all the same. Node's types do not know this property.
