@@ -208,7 +208,7 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   const started = performance.now()
   server.database.resume()
   await Promise.all(calls)
-  await until(() => events.some((one) => one.type === 'disconnected' && /silent/.test(one.reason)))
+  await until(() => events.some((one) => one.type === 'disconnected' && /stopped answering/.test(one.reason)))
   t.true(performance.now() - started < 2_000)
   silent.thaw()
   other.cut()

@@ -72,7 +72,11 @@ export async function rejection(call: Promise<unknown>): Promise<RotundaError> {
 
 /** Lets the event loop turn until `done`. */
 export async function until(done: () => boolean): Promise<void> {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 1))
+  const untilMs = performance.now() + 60_000
+  while (!done()) {
+    if (performance.now() > untilMs) throw new Error(`not within a minute: ${done}`)
+    await new Promise((resolve) => setTimeout(resolve, 1))
+  }
 }
 
 /** A client's clock that moves only when the test says so. */
