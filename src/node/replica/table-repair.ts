@@ -80,8 +80,9 @@ export class TableRepair implements Service {
 
   /** Scanning one row makes the engine look at all its tables. */
   #search(nowMs: number, rowsDamaged: number): void {
+    // The check after startup does not delay one for damage.
+    if (this.#hasSearched) this.#searchMs = nowMs + SEARCH_MS
     this.#hasSearched = true
-    this.#searchMs = nowMs + SEARCH_MS
     this.#rowsDamaged = rowsDamaged
     this.#deps.guard.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, () => {})
   }
