@@ -70,7 +70,12 @@ onSmallDisk('RocksDB compacts after a restart, in the little room that another p
   await until('it says why it cannot compact', () =>
     node.lines.some((line) => /storage-not-compacted.*needs up to \d+ MiB/.test(line)),
   )
-  for (const key of keys.slice(10)) t.is((await node.request('DELETE', `/v1/kv/b/${key}`)).status, 204)
+  // RocksDB's own compaction may take the last bytes. A delete then fails until the database has been reopened.
+  for (const key of keys.slice(10))
+    await until(
+      `${key} is deleted`,
+      async () => (await node.request('DELETE', `/v1/kv/b/${key}`)).status === 204,
+    )
   await node.stop()
   node.launch()
   await node.untilReady()
