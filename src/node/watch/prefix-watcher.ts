@@ -128,7 +128,8 @@ export class PrefixWatcher extends Watcher {
   }
 
   protected show(change: Change): void {
-    if (this.#intake === 'paused') return
+    // Before the watch has marks, a feed may begin again, and nothing would replay what came after this state.
+    if (this.#intake === 'paused' || this.#progress === undefined) return
     const { backlog, host } = this
     const isFull =
       backlog.waiting >= host.maxKeys + this.#allowance.keys ||
