@@ -18,7 +18,7 @@ const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-client-'))
 const folder = path.join(scratch, 'a user')
 const installed = path.join(folder, 'node_modules', 'rotunda-client')
 
-const EXPECTED = /^(package\.json|LICENSE|README\.md|client\.md|(client\/)?[\w-]+\.(js|d\.ts))$/
+const EXPECTED = /^(package\.json|LICENSE|README\.md|client\.md|((client|common)\/)?[\w-]+\.(js|d\.ts))$/
 
 const PROGRAM = `import { connect, union } from 'rotunda-client'
 const db = await connect('http://127.0.0.1:7400')
