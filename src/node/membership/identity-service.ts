@@ -131,8 +131,8 @@ export class IdentityService implements Service {
   }
 
   tick(nowMs: number): void {
-    if (!this.#sendsSessions) return
     this.#run((_, out) => this.#guard.tick(nowMs, out))
+    if (!this.#sendsSessions) return
     if (this.#removed.length === 0 || nowMs - this.#probedMs < this.#probeEveryMs(nowMs)) return
     this.#probedMs = nowMs
     for (const peer of this.#removed) this.#deps.network.probe(peer)
