@@ -432,9 +432,17 @@ export class Bucket<Value> {
 
   async #versions(key: Key, reply: Reply, deadline: Deadline): Promise<Versions<Value>> {
     this.#bytesRead += creditFor(reply)
-    const versions = await Promise.all(
-      versionsOf(reply).map((version) => this.#decoded(key, version, deadline)),
-    )
+    const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
+    // Without a schema nothing is awaited: promises are much of what a read costs.
+    const versions =
+      this.#schema === undefined
+        ? decoded
+        : await Promise.all(
+            decoded.map(async (version, at) => ({
+              ...version,
+              value: await this.#checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
+            })),
+          )
     const { context = null, etag } = reply as { context?: string; etag?: string }
     return etag === undefined ? { versions, context } : { versions, context, etag }
   }
@@ -516,11 +524,8 @@ export class Bucket<Value> {
     }
   }
 
-  async #decoded(
-    key: Key,
-    { value: bytes, contentType, meta, writtenAt, expiresAt }: RawVersion,
-    deadline: Deadline,
-  ): Promise<Version<Value>> {
+  /** The schema has not checked its value yet. */
+  #decoded(key: Key, { value: bytes, contentType, meta, writtenAt, expiresAt }: RawVersion): Version<Value> {
     let value: unknown
     try {
       // A copy: the bytes are part of a frame, which would stay in memory with them. A Buffer's own slice() does not copy.
@@ -534,8 +539,7 @@ export class Bucket<Value> {
         error,
       )
     }
-    const checked = await this.#checked(key, value, deadline, bytes)
-    const version = { value: checked, contentType, meta, writtenAt: new Date(writtenAt) }
+    const version = { value: value as Value, contentType, meta, writtenAt: new Date(writtenAt) }
     return expiresAt ? { ...version, expiresAt: new Date(expiresAt) } : version
   }
 

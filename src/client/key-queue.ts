@@ -81,12 +81,19 @@ function inCallersContext(update: Update): Update {
   }
 }
 
+/** Stays empty. Most queues serve only one read, and need no sets of their own. */
+const NO_JOBS = new Set<Job>()
+
+function withJob(jobs: Set<Job>, job: Job): Set<Job> {
+  return (jobs === NO_JOBS ? new Set<Job>() : jobs).add(job)
+}
+
 export class KeyQueue {
   readonly #platform: Platform
   readonly #whenEmpty: () => void
   /** The unfinished jobs. Bounded by the client's limit on pending calls. */
-  readonly #jobs = new Set<Job>()
-  readonly #nested = new Set<Job>()
+  #jobs = NO_JOBS
+  #nested = NO_JOBS
   /** The reads that are under way. They are no longer jobs. */
   readonly #reads = new Set<Promise<unknown>>()
   #isRunning = false
@@ -149,8 +156,8 @@ export class KeyQueue {
       this.#reject(job, signal!.reason)
       this.#aborted?.()
     })
-    this.#jobs.add(job)
-    if (job.isNested) this.#nested.add(job)
+    this.#jobs = withJob(this.#jobs, job)
+    if (job.isNested) this.#nested = withJob(this.#nested, job)
     this.#duringChange?.push(job)
     if (!this.#isRunning) void this.#run()
     else job.timer = this.#platform.later(Math.max(0, Math.ceil(leftMs)), () => this.#expire(job))
