@@ -17,6 +17,10 @@ export const limits = {
   siblings: 128,
   siblingBytes: 8 * MiB,
   operationBytes: 64,
+  /** The stored name of an atomic bucket has a prefix of eight bytes. */
+  atomicBucketBytes: 247,
+  /** Every round of an atomic key sends its whole value to all owners. */
+  atomicValueBytes: 64 * KiB,
   /** Content type, encoding and meta of one version together. */
   attributesBytes: 8 * KiB,
   /** A context token of 250 actors stays under 8 KiB; the request head can hold several. */

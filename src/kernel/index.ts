@@ -4,7 +4,7 @@
  * function of the same name with `Bound` gives. Inputs are never kept and never changed.
  */
 
-export { CODES, KernelError, type KernelErrorCode } from './binding.js'
+export { CODES, KernelError, type KernelErrorCode, Reader } from './binding.js'
 export {
   MERKLE_NODE_BYTES,
   type MerkleShape,

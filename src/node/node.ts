@@ -38,6 +38,8 @@ import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
 import { NO_EXPIRY } from './requests/coordinator.js'
 import type {
+  AtomicDone,
+  AtomicRequest,
   BucketNamesRequest,
   BucketsFound,
   Database,
@@ -87,6 +89,13 @@ const NO_WATCHES: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
   message: 'Watches work once every member is upgraded, and one still runs an older build.',
+}
+
+const NO_ATOMIC_KEYS: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'Atomic keys work once every member is upgraded, and one still runs an older build.',
+  begun: false,
 }
 
 export class RotundaNode implements Database {
@@ -216,6 +225,10 @@ export class RotundaNode implements Database {
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     running.requests.coordinator.write(request, this.#timed(running, done))
+  }
+
+  atomic(_request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
+    done(NO_ATOMIC_KEYS)
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {

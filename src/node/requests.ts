@@ -6,6 +6,7 @@
 
 import type { RequestKind } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
+import type { AtomicOperation, AtomicResult } from '../protocol/atomic/operation.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'
@@ -66,6 +67,17 @@ export interface Written {
   readonly expiryMs?: number
   readonly fastest: string
 }
+
+export interface AtomicRequest {
+  /** As the client named it. To list, watch or explain atomic keys, pass `atomicBucket(bucket)` to those calls. */
+  readonly bucket: Uint8Array
+  readonly key: Uint8Array
+  readonly operation: AtomicOperation
+  readonly deadlineMs: number
+}
+
+/** A failure of a write has `begun: false` if the write can never take effect. */
+export type AtomicDone = { readonly status: 'ok' } & AtomicResult
 
 export interface ListRequest {
   readonly bucket: Uint8Array
@@ -156,6 +168,7 @@ export interface DataRequests {
   answered(kind: RequestKind, error: ErrorCode | undefined): void
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
+  atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
   /** Call `next` first. `wake` is called in a later step of the event loop, never from within `watch` or `next`. */

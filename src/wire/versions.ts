@@ -36,8 +36,10 @@ export interface SupportedVersions {
  *   Expired values are removed from hints too, and while a member is away (message 100). Cluster-wide.
  *   Losses of data by removals are told (message 110). Pairwise.
  *   Watches go on after a crash (messages 115 and 116), and notices of expiry say what is left of a row. Pairwise.
+ * - 12: atomic keys (messages 130 to 139). Cluster-wide.
+ *   Changes of documents. Cluster-wide.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 11 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 12 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_DELTA_GOSSIP = 2
 
@@ -89,6 +91,12 @@ export const WIRE_OF_EXPIRY_REMAINDERS = 11
 
 /** From this wire version on a Hello names the sender's session, and what it knows of the receiver. */
 export const WIRE_OF_SESSIONS = 11
+
+/** From this wire version on members vote on atomic keys, and tombstone GC keeps their promises. */
+export const WIRE_OF_ATOMIC_KEYS = 12
+
+/** From this wire version on members change documents, and show their versions joined. */
+export const WIRE_OF_DOCUMENTS = 12
 
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

@@ -50,6 +50,8 @@ import type {
 import type { ClusterView, Health, RingView } from '../../src/node/cluster-view.js'
 import type { Series } from '../../src/node/metrics.js'
 import type {
+  AtomicDone,
+  AtomicRequest,
   BucketNamesRequest,
   BucketsFound,
   Database,
@@ -144,6 +146,10 @@ export class MemoryDatabase implements Database {
 
   write(request: WriteRequest, done: Done<Written>): void {
     this.#answer(request, request.w, done, () => this.#write(request))
+  }
+
+  atomic(_request: AtomicRequest, done: Done<AtomicDone>): void {
+    done(failure('NOT_READY'))
   }
 
   list(request: ListRequest, done: Done<Listed>): void {

@@ -1,0 +1,32 @@
+/**
+ * Atomic keys are ordinary rows in buckets of their own. The stored name of such a bucket begins with eight bytes that
+ * are no UTF-8, and plain requests refuse such names. So no plain write can pass a condition by.
+ */
+
+const PREFIX = Uint8Array.of(0xff, 0xc0, 0x61, 0x74, 0x6f, 0x6d, 0xfe, 0x01)
+const BUCKET_LENGTH_AT = 2
+const BUCKET_AT = 3
+
+/** The stored name of an atomic bucket, whose own name has at most `limits.atomicBucketBytes`. */
+export function atomicBucket(name: Uint8Array): Uint8Array {
+  return Buffer.concat([PREFIX, name])
+}
+
+/** Whether a stored bucket name is that of an atomic bucket. */
+export function isAtomicBucket(bucket: Uint8Array): boolean {
+  return bucket.length > PREFIX.length && hasPrefix(bucket, 0)
+}
+
+/** The name that clients gave to a stored atomic bucket, not copied. */
+export function atomicBucketName(bucket: Uint8Array): Uint8Array {
+  return bucket.subarray(PREFIX.length)
+}
+
+export function isAtomicRowKey(rowKey: Uint8Array): boolean {
+  return hasPrefix(rowKey, BUCKET_AT) && rowKey[BUCKET_LENGTH_AT]! > PREFIX.length
+}
+
+function hasPrefix(bytes: Uint8Array, at: number): boolean {
+  for (let i = 0; i < PREFIX.length; i++) if (bytes[at + i] !== PREFIX[i]) return false
+  return true
+}

@@ -1,0 +1,198 @@
+/**
+ * The row of an atomic key, a *register*: an ordinary object with two fixed actors (docs/storage-format.md).
+ *
+ *   clock   = { ACCEPTED: 1…a, PROMISED: 1…p }
+ *   sibling = the state that was accepted at ballot a, under the dot (ACCEPTED, a)
+ *
+ * The kernel's merge keeps the highest promise and the newest state. So transfers, anti-entropy, refills and backups
+ * carry both without knowing of them.
+ */
+import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
+import type { AtomicValue } from './operation.js'
+
+/** A write that a client named, with the version that it got. `id` has `NAME_BYTES`. */
+export interface NamedWrite {
+  readonly id: Uint8Array
+  readonly version: number
+}
+
+export interface RegisterState {
+  /** The ballot of the last write. */
+  readonly version: number
+  /** Undefined: deleted. */
+  readonly value: Uint8Array | undefined
+  readonly attributes: Uint8Array
+  /** In wall milliseconds; 0: never. */
+  readonly expiryMs: number
+  /** When the value was written or deleted. */
+  readonly wallMs: number
+  /** The latest named writes, oldest first. */
+  readonly names: readonly NamedWrite[]
+  /** Writes up to this version may be missing from `names`. */
+  readonly horizon: number
+}
+
+export interface Register {
+  readonly promised: number
+  readonly accepted: number
+  /** Undefined if the key was never written, or if its expired value was removed. */
+  readonly state: RegisterState | undefined
+}
+
+export const NAME_BYTES = 8
+
+export const NO_REGISTER: Register = { promised: 0, accepted: 0, state: undefined }
+
+/** No node has these actors: a real one counts up from 0 in its last six bytes. */
+const ACCEPTED = Buffer.from('accepted\xff\xff\xff\xff\xff\xff', 'latin1')
+const PROMISED = Buffer.from('promised\xff\xff\xff\xff\xff\xff', 'latin1')
+
+const FORMAT = 1
+const TOMBSTONE = 1
+const HAS_EXPIRY = 4
+const HAS_EXTENSIONS = 8
+const REGISTER_EXTENSION = 3
+const NOTHING = new Uint8Array(0)
+
+/** The value in a register's object, whether or not it has expired. */
+export function atomicValueOf(object: Uint8Array | undefined): AtomicValue | undefined {
+  return valueIn(decodeRegister(object).state)
+}
+
+export function valueIn(state: RegisterState | undefined): AtomicValue | undefined {
+  if (state?.value === undefined) return undefined
+  const { version, value, attributes, expiryMs } = state
+  return { version, value, attributes, expiryMs }
+}
+
+/** What the kernel's merge makes of two registers. Under one ballot a removed state stays removed. */
+export function joinRegisters(a: Register, b: Register): Register {
+  const newest = a.accepted > b.accepted || (a.accepted === b.accepted && a.state === undefined) ? a : b
+  const promised = Math.max(a.promised, b.promised)
+  return newest.promised === promised ? newest : { ...newest, promised }
+}
+
+/** Throws KernelError `bad-object` for an object that is no register. No bytes are a register without ballots. */
+export function decodeRegister(object: Uint8Array | undefined): Register {
+  if (object === undefined || object.length === 0) return NO_REGISTER
+  const reader = new Reader(object, 'bad-object')
+  if (reader.byte() !== FORMAT || reader.byte() !== 0 || reader.byte() !== FORMAT) notARegister()
+  const entries = reader.varint()
+  if (entries < 1 || entries > 2) notARegister()
+  const accepted = entries === 2 ? readBallot(reader, ACCEPTED) : 0
+  const promised = readBallot(reader, PROMISED)
+  const siblings = reader.varint()
+  if (siblings > 1 || accepted > promised) notARegister()
+  const state = siblings === 1 ? readState(reader.within(reader.varint()), accepted) : undefined
+  if (reader.left > 0) notARegister()
+  return { promised, accepted, state }
+}
+
+function readBallot(reader: Reader, actor: Uint8Array): number {
+  readActor(reader, actor)
+  const ballot = reader.varint()
+  if (ballot === 0 || reader.varint() !== 0) notARegister()
+  return ballot
+}
+
+function readActor(reader: Reader, actor: Uint8Array): void {
+  for (let at = 0; at < ACTOR_BYTES; at++) if (reader.byte() !== actor[at]) notARegister()
+}
+
+function readState(reader: Reader, accepted: number): RegisterState {
+  const flags = reader.byte()
+  if ((flags & ~(TOMBSTONE | HAS_EXPIRY)) !== HAS_EXTENSIONS) notARegister()
+  readActor(reader, ACCEPTED)
+  if (accepted === 0 || reader.varint() !== accepted) notARegister()
+  const wallMs = reader.u48()
+  if (reader.byte() !== 0) notARegister()
+  const expiryMs = flags & HAS_EXPIRY ? reader.u48() : 0
+  const attributes = reader.sized()
+  const extensions = reader.within(reader.varint())
+  if (extensions.varint() !== REGISTER_EXTENSION) notARegister()
+  const fields = extensions.within(extensions.varint())
+  const version = fields.varint()
+  const horizon = fields.varint()
+  const names: NamedWrite[] = []
+  while (fields.left > 0) names.push({ id: fields.take(NAME_BYTES), version: fields.varint() })
+  const value = flags & TOMBSTONE ? undefined : reader.take(reader.left)
+  if (reader.left > 0) notARegister()
+  return { version, value, attributes, expiryMs, wallMs, names, horizon }
+}
+
+function notARegister(): never {
+  throw new KernelError('bad-object', 'This object is not that of an atomic key.')
+}
+
+/** The object that promises `ballot` when it is merged into a row. */
+export function encodePromise(ballot: number): Uint8Array {
+  const out = new Writer(4 + entryBytes(ballot) + 1)
+  out.head(1).entry(PROMISED, ballot).varint(0)
+  return out.bytes
+}
+
+/** The object that accepts `state` at `ballot` when it is merged into a row. */
+export function encodeAccepted(ballot: number, state: RegisterState): Uint8Array {
+  const { value = NOTHING, attributes, expiryMs, names } = state
+  let fields = varintBytes(state.version) + varintBytes(state.horizon)
+  for (const { version } of names) fields += NAME_BYTES + varintBytes(version)
+  const extensions = 1 + sizedBytes(fields)
+  const head = 1 + ACTOR_BYTES + varintBytes(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
+  const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
+  const flags = HAS_EXTENSIONS | (state.value === undefined ? TOMBSTONE : 0) | (expiryMs > 0 ? HAS_EXPIRY : 0)
+
+  const out = new Writer(4 + 2 * entryBytes(ballot) + 1 + sizedBytes(sibling))
+  out.head(2).entry(ACCEPTED, ballot).entry(PROMISED, ballot).varint(1).varint(sibling)
+  out.varint(flags).raw(ACCEPTED).varint(ballot).u48(state.wallMs).varint(0)
+  if (expiryMs > 0) out.u48(expiryMs)
+  out.varint(attributes.length).raw(attributes)
+  out.varint(extensions).varint(REGISTER_EXTENSION).varint(fields).varint(state.version).varint(state.horizon)
+  for (const { id, version } of names) out.raw(id).varint(version)
+  return out.raw(value).bytes
+}
+
+function varintBytes(number: number): number {
+  let bytes = 1
+  for (let bound = 128; number >= bound; bound *= 128) bytes++
+  return bytes
+}
+
+const sizedBytes = (length: number) => varintBytes(length) + length
+const entryBytes = (ballot: number) => ACTOR_BYTES + varintBytes(ballot) + 1
+
+/** Fills a buffer of known length with the fields of an object. */
+class Writer {
+  readonly bytes: Buffer
+  #at = 0
+
+  constructor(length: number) {
+    this.bytes = Buffer.allocUnsafe(length)
+  }
+
+  /** The object's format and flags, then the clock's format and number of entries. */
+  head(entries: number): this {
+    return this.varint(FORMAT).varint(0).varint(FORMAT).varint(entries)
+  }
+
+  entry(actor: Uint8Array, ballot: number): this {
+    return this.raw(actor).varint(ballot).varint(0)
+  }
+
+  varint(number: number): this {
+    let rest = number
+    for (; rest >= 0x80; rest = Math.floor(rest / 128)) this.bytes[this.#at++] = (rest % 128) | 0x80
+    this.bytes[this.#at++] = rest
+    return this
+  }
+
+  u48(number: number): this {
+    this.#at = this.bytes.writeUIntBE(number, this.#at, 6)
+    return this
+  }
+
+  raw(bytes: Uint8Array): this {
+    this.bytes.set(bytes, this.#at)
+    this.#at += bytes.length
+    return this
+  }
+}
