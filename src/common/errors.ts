@@ -69,6 +69,13 @@ export const ERRORS = {
     mayBeWritten: false,
     sentence: 'The key has too many siblings; read it, merge them, and write with the context of that read.',
   },
+  WRONG_TYPE: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence:
+      'The change does not fit the type of a field, or the value is no JSON object; nothing was written.',
+  },
   LENGTH_REQUIRED: {
     status: 411,
     retry: false,

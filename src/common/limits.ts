@@ -21,6 +21,13 @@ export const limits = {
   atomicBucketBytes: 247,
   /** Every round of an atomic key sends its whole value to all owners. */
   atomicValueBytes: 64 * KiB,
+  /** A change of a document is parsed and applied in one turn of the event loop: its JSON, and its fields and members. */
+  changeBytes: MiB,
+  changeFields: 20_000,
+  /** Levels of objects and arrays in a document, itself included. The code that walks it is recursive. */
+  documentDepth: 32,
+  /** Named changes that a document remembers, so that a repeat counts once. */
+  documentOperations: 256,
   /** Content type, encoding and meta of one version together. */
   attributesBytes: 8 * KiB,
   /** A context token of 250 actors stays under 8 KiB; the request head can hold several. */

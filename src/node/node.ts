@@ -43,6 +43,7 @@ import type {
   BucketNamesRequest,
   BucketsFound,
   Database,
+  DocumentRequest,
   Failure,
   Found,
   GetRequest,
@@ -89,6 +90,13 @@ const NO_WATCHES: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
   message: 'Watches work once every member is upgraded, and one still runs an older build.',
+}
+
+const NO_DOCUMENTS: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
 }
 
 const NO_ATOMIC_KEYS: Failure = {
@@ -225,6 +233,10 @@ export class RotundaNode implements Database {
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     running.requests.coordinator.write(request, this.#timed(running, done))
+  }
+
+  changeDocument(_request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
+    done(NO_DOCUMENTS)
   }
 
   atomic(_request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {

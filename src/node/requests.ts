@@ -8,6 +8,7 @@ import type { RequestKind } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
 import type { AtomicOperation, AtomicResult } from '../protocol/atomic/operation.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
+import type { Change } from '../protocol/documents/change.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 
@@ -66,6 +67,23 @@ export interface Written {
   /** The expiry that the put or its bucket set, if any. */
   readonly expiryMs?: number
   readonly fastest: string
+}
+
+/**
+ * A change of a document. It fails with WRONG_TYPE, with TOO_LARGE, or with BAD_PARAM while a member is too old. In its
+ * `Written`, `expiryMs` is the document's, and `context` covers the document as its coordinator saw it afterwards.
+ */
+export interface DocumentRequest
+  extends Pick<
+    WriteRequest,
+    'bucket' | 'key' | 'wallMs' | 'operation' | 'w' | 'sloppy' | 'deadlineMs' | 'returnObject'
+  > {
+  /** From `checkChange`. */
+  readonly change: Change
+  /** Expiry in wall milliseconds; 0: never. Default: the document's, or for a new one the bucket's time to live. */
+  readonly expiryMs?: number | undefined
+  /** The limit of a value. It holds for the document with its bookkeeping. */
+  readonly maxValueBytes: number
 }
 
 export interface AtomicRequest {
@@ -168,6 +186,7 @@ export interface DataRequests {
   answered(kind: RequestKind, error: ErrorCode | undefined): void
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
+  changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void

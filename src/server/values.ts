@@ -18,6 +18,7 @@ import {
 } from '../kernel/index.js'
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
+import { showDocuments } from '../protocol/documents/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -116,9 +117,9 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
   const context = readContext(object)
   const only = siblings.length === 1 ? siblings[0]! : undefined
   if (only !== undefined) {
-    return only.tombstone
-      ? { live: [], all: [], tombstones: siblings, clock, context }
-      : { live: siblings, all: siblings, tombstones: [], clock, context }
+    if (only.tombstone) return { live: [], all: [], tombstones: siblings, clock, context }
+    const live = showDocuments(siblings)
+    return { live, all: live, tombstones: [], clock, context }
   }
   const visibilities = new Uint8Array(siblings.length)
   if (siblingVisibilities(object, visibilities) < 0) throw new Error('the database gave no valid object')
@@ -135,7 +136,7 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
       all.push(sibling)
     }
   }
-  return { live, all, tombstones, clock, context }
+  return { live: showDocuments(live), all: showDocuments(all), tombstones, clock, context }
 }
 
 const PLAIN: Attributes = { contentType: '', contentEncoding: '', meta: [] }

@@ -55,6 +55,7 @@ import type {
   BucketNamesRequest,
   BucketsFound,
   Database,
+  DocumentRequest,
   Failure,
   Found,
   GetRequest,
@@ -146,6 +147,10 @@ export class MemoryDatabase implements Database {
 
   write(request: WriteRequest, done: Done<Written>): void {
     this.#answer(request, request.w, done, () => this.#write(request))
+  }
+
+  changeDocument(_request: DocumentRequest, done: Done<Written>): void {
+    done(failure('NOT_READY'))
   }
 
   atomic(_request: AtomicRequest, done: Done<AtomicDone>): void {

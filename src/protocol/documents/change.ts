@@ -1,0 +1,121 @@
+/** A change of a document as clients send it, and its check against the limits. */
+import { RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+
+export type Json = null | boolean | number | string | readonly Json[] | JsonObject
+
+export interface JsonObject {
+  readonly [field: string]: Json
+}
+
+/** Mirrors the document, down to the fields that an operator changes. */
+export interface Mirror<Leaf> {
+  readonly [field: string]: Leaf | Mirror<Leaf>
+}
+
+/** The operators are applied in this order. */
+export interface Change {
+  /** A JSON merge patch (RFC 7396). */
+  readonly set?: JsonObject
+  readonly increment?: Mirror<number>
+  readonly remove?: Mirror<readonly Json[]>
+  readonly add?: Mirror<readonly Json[]>
+}
+
+const OPERATORS = ['set', 'increment', 'remove', 'add'] as const
+type Operator = (typeof OPERATORS)[number]
+
+/**
+ * Checks parsed JSON, and returns it as a change. A bare merge patch is `{ set: patch }`. Throws RotundaError: BAD_PARAM
+ * for a wrong shape, TOO_LARGE beyond `changeBytes`, `changeFields` or `documentDepth`. To spare the parsing, refuse a
+ * body above `changeBytes` first.
+ */
+export function checkChange(json: unknown): Change {
+  if (!isObject(json)) throw malformed(`A change is an object with ${OPERATOR_NAMES}`)
+  const check = new ChangeCheck()
+  for (const [name, argument] of Object.entries(json)) {
+    const operator = OPERATORS.find((known) => known === name)
+    if (operator === undefined) throw malformed(`A change takes ${OPERATOR_NAMES}, not ${fieldName([name])}`)
+    if (!isObject(argument)) throw malformed(`${operator} takes an object that mirrors the document`)
+    check.mirror(operator, argument)
+  }
+  const gotBytes = Buffer.byteLength(JSON.stringify(json))
+  if (gotBytes > limits.changeBytes)
+    throw tooLarge(`A change has at most ${limits.changeBytes} bytes`, {
+      limitBytes: limits.changeBytes,
+      gotBytes,
+    })
+  return json
+}
+
+const OPERATOR_NAMES = 'set, increment, add or remove'
+
+class ChangeCheck {
+  readonly #path: string[] = []
+  #fields = 0
+
+  mirror(operator: Operator, object: Record<string, unknown>): void {
+    this.#each(object, (value) => {
+      if (isObject(value)) this.mirror(operator, value)
+      else if (operator === 'set') this.#json(value)
+      else if (operator === 'increment') this.#amount(value)
+      else if (Array.isArray(value)) this.#json(value)
+      else throw malformed(`${operator} takes an array of members for ${fieldName(this.#path)}`)
+    })
+  }
+
+  #amount(value: unknown): void {
+    if (typeof value !== 'number' || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER))
+      throw malformed(`increment takes a number between -2^53 and 2^53 for ${fieldName(this.#path)}`)
+  }
+
+  /** MessagePack also has bytes and numbers that are not finite. */
+  #json(value: unknown): void {
+    if (Array.isArray(value) || isObject(value)) this.#each(value, (inner) => this.#json(inner))
+    else if (
+      value !== null &&
+      typeof value !== 'string' &&
+      typeof value !== 'boolean' &&
+      !Number.isFinite(value)
+    )
+      throw malformed(`The value of ${fieldName(this.#path)} is not JSON`)
+  }
+
+  #each(container: object, check: (value: unknown) => void): void {
+    const { documentDepth, changeFields } = limits
+    if (this.#path.length >= documentDepth)
+      throw tooLarge(`A document is at most ${documentDepth} levels deep`, { limit: documentDepth })
+    const names = Object.keys(container)
+    this.#fields += names.length
+    if (this.#fields > changeFields)
+      throw tooLarge(`A change has at most ${changeFields} fields and members`, { limit: changeFields })
+    for (const name of names) {
+      this.#path.push(name)
+      check((container as Record<string, unknown>)[name])
+      this.#path.pop()
+    }
+  }
+}
+
+export function isObject(value: unknown): value is JsonObject {
+  return Object.prototype.toString.call(value) === '[object Object]'
+}
+
+const SHOWN_NAME_CHARS = 80
+
+/** A path for messages, such as `items.milk` or `items["a.b"]`. */
+export function fieldName(path: readonly string[]): string {
+  const parts = path.map((name, at) => {
+    if (name.length > SHOWN_NAME_CHARS) return `[${JSON.stringify(`${name.slice(0, SHOWN_NAME_CHARS)}…`)}]`
+    return /^[\w$-]+$/.test(name) ? `${at === 0 ? '' : '.'}${name}` : `[${JSON.stringify(name)}]`
+  })
+  return parts.join('')
+}
+
+function malformed(sentence: string): RotundaError {
+  return new RotundaError('BAD_PARAM', `${sentence}; nothing was written.`)
+}
+
+function tooLarge(sentence: string, numbers: Record<string, number>): RotundaError {
+  return new RotundaError('TOO_LARGE', `${sentence}; nothing was written.`, numbers)
+}
