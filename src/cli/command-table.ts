@@ -68,6 +68,24 @@ export const KEY_COMMANDS: readonly Command[] = [
     load: async () => (await import('./commands/put.js')).put,
   },
   {
+    name: 'change',
+    synonyms: ['patch', 'update', 'increment', 'incr'],
+    summary: 'Change a JSON document in place: count, add, remove, set.',
+    operands: [BUCKET, KEY, { name: 'CHANGE', optional: true }],
+    settings: ['file', 'key64', 'ttl', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'CHANGE is JSON with the operators set (null removes a field), increment, add and remove. Each mirrors the document. Without CHANGE and --file it is read from standard input.',
+      'A first change creates the document. Concurrent changes all take effect. The document keeps its expiry unless --ttl is given.',
+      'To repeat a change whose outcome is unknown, give both attempts the same --operation: it then counts once.',
+    ],
+    examples: [
+      `rotunda change carts carol '{"increment": {"items": {"milk": 1}}}'`,
+      `rotunda change carts carol '{"add": {"labels": ["gift"]}}' --ttl 7d`,
+      `rotunda change carts carol '{"set": {"items": {"milk": null}}}'`,
+    ],
+    load: async () => (await import('./commands/change.js')).change,
+  },
+  {
     name: 'touch',
     synonyms: ['expire', 'extend', 'ttl'],
     summary: 'Extend the time to live of a value.',

@@ -16,7 +16,7 @@ import type { Caller, CallOptions } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
-import type { Draft, KeyQueue } from './key-queue.js'
+import type { Draft, KeyQueue, Patch } from './key-queue.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
@@ -123,7 +123,7 @@ function ttlOf(ttlMs: number | undefined): number | 'none' {
   throw new RotundaError({ code: 'BAD_PARAM', message: 'ttlMs must be a number of milliseconds above 0' })
 }
 
-function ttlField(ttlMs: number | undefined): Fields | undefined {
+export function ttlField(ttlMs: number | undefined): Fields | undefined {
   return ttlMs === undefined ? undefined : { ttl: ttlOf(ttlMs) }
 }
 
@@ -361,6 +361,19 @@ export class Bucket<Value> {
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
   clear(options: ClearOptions = {}): Promise<number> {
     return clearKeys(this.#caller, this, this.#name, options)
+  }
+
+  /** Queues a change of a document, as one call of the client. */
+  protected patchInTurn(group: string, key: Key, patch: Patch, deadline: Deadline): Promise<unknown> {
+    return this.#admitted(key, deadline, () => {
+      this.#caller.charge(deadline, patch.text.length)
+      return this.#queueOf(key).add(group, deadline, patch)
+    })
+  }
+
+  /** What `get` makes of a node's answer. */
+  protected async readOf(key: Key, reply: Reply, deadline: Deadline): Promise<Read<Value>> {
+    return this.#toRead(key, await this.#versions(key, reply, deadline))
   }
 
   /** Runs `work` as one call of the client, however long it waits and however many requests it makes. */

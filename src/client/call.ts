@@ -83,7 +83,8 @@ export class Call {
   #backoffMs = FIRST_BACKOFF_MS
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
-  #mayBeWritten = false
+  /** When the first attempt was sent that may have been written. */
+  #writtenSinceMs: number | undefined
   /** The targets that have refused a token, and so have had their one retry. */
   #renewed: Target[] | undefined
   #isDone = false
@@ -156,7 +157,7 @@ export class Call {
     const one: Try = { target, sinceMs: this.#platform.monotonicMs(), forget: () => {} }
     this.#tries.push(one)
     this.#tried.push(target)
-    const { fields } = this.#request
+    const fields = this.#fieldsAt(one.sinceMs)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
     one.forget = target.ask(
@@ -167,6 +168,13 @@ export class Call {
       },
     )
     this.#wakeIn(Math.min(leftMs, this.#hedgeMs))
+  }
+
+  /** A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice. */
+  #fieldsAt(nowMs: number): Fields {
+    const { fields } = this.#request
+    if (fields.op !== 'change' || this.#writtenSinceMs === undefined) return fields
+    return { age: Math.ceil(nowMs - this.#writtenSinceMs), ...fields }
   }
 
   #wakeIn(ms: number): void {
@@ -223,7 +231,7 @@ export class Call {
     const error = reply.status === 'error' ? (reply as ErrorReply) : undefined
     const { reason, mayHaveBegun } = reply as Lost
     const mayBeWritten = error === undefined ? mayHaveBegun : error.written === 'maybe'
-    this.#mayBeWritten ||= this.#request.isWrite && mayBeWritten
+    if (this.#request.isWrite && mayBeWritten) this.#writtenSinceMs ??= one.sinceMs
     this.#error = error ?? this.#error
     if (this.attempts.length === MAX_REPORTED_ATTEMPTS) this.attempts.shift()
     this.attempts.push({
@@ -288,7 +296,8 @@ export class Call {
         code,
         message: why === '' ? said : `${said} (${why})`,
         isRetryable: code === 'UNREACHABLE' || RETRYABLE.includes(code),
-        isIndeterminate: this.#request.isWrite && (this.#mayBeWritten || this.#tries.length > 0),
+        isIndeterminate:
+          this.#request.isWrite && (this.#writtenSinceMs !== undefined || this.#tries.length > 0),
         attempts: reported ?? this.attempts,
         numbers: Object.fromEntries(numbers) as Record<string, number>,
       },

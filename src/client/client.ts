@@ -7,6 +7,7 @@ import { Bucket, type BucketOptions } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
+import { Documents, type DocumentsOptions } from './documents.js'
 import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
@@ -112,6 +113,14 @@ export class Client implements Caller {
   /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
   bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
     return new Bucket(this, name, options)
+  }
+
+  /** A bucket of JSON objects that are changed in place, without conflicts. */
+  documents<Document extends object = Record<string, unknown>>(
+    name: string | Uint8Array,
+    options: DocumentsOptions<Document> = {},
+  ): Documents<Document> {
+    return new Documents(this, name, options)
   }
 
   /** The names of the buckets that hold keys and that the token may read, in byte order. */

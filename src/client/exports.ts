@@ -18,6 +18,8 @@ export type {
 export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
 export type { CallOptions, Client, ClientEvent, ClientOptions } from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
+export type { Change, Increments, Members, MergePatch } from './document-change.js'
+export type { ChangeOptions, Documents, DocumentsOptions } from './documents.js'
 export {
   type Attempt,
   type ClientErrorCode,

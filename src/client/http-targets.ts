@@ -141,7 +141,8 @@ function replyIn(event: string): Reply | undefined {
 }
 
 /** Converts an HTTP response to the reply format of the WebSocket protocol. */
-async function replyOf(response: Response, { op }: Fields, arriving: () => void): Promise<Reply> {
+async function replyOf(response: Response, fields: Fields, arriving: () => void): Promise<Reply> {
+  const { op } = fields
   const { status, headers } = response
   const context = headers.get('Rotunda-Context') ?? undefined
   // Older builds send no Rotunda-Api, but all their answers about a value have a context.
@@ -158,7 +159,7 @@ async function replyOf(response: Response, { op }: Fields, arriving: () => void)
     return { status: 'ok', cursor: json.cursor, keys }
   }
   // A redirect can turn a write into a GET, or lead to another page of a node.
-  if (op === 'get' ? context === undefined : !isMarked || status !== NO_CONTENT) {
+  if (op === 'get' || fields.return ? context === undefined : !isMarked || status !== NO_CONTENT) {
     await response.body?.cancel()
     return foreignReply(response)
   }

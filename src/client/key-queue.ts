@@ -4,6 +4,7 @@
  *
  *   set 1, set 2, delete, set 3   →   put 1, put 3            each replaces the one before, so the last stands for all
  *   update f, update g, update h  →   get, put f(x), get, put h(g(f(x)))
+ *   change +1, change +2, change +3  →  change +1, change +5   combined, where that means the same
  *
  * A call whose value was replaced within a shared write resolves with an older context. The context of the shared write
  * would let its caller overwrite changes that it has never seen.
@@ -15,6 +16,7 @@
  */
 import { isPromise } from '../common/realms.js'
 import { type Deadline, onAbort } from './deadline.js'
+import { CombinedChange } from './document-change.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 import { beginChange, endChange, isInChange } from './running-changes.js'
@@ -38,7 +40,19 @@ export interface Update {
   write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
 }
 
-interface Job<Work = Send | Update> {
+/** A change of a document. */
+export interface Patch {
+  /** Its JSON. */
+  readonly text: string
+  /** Sends this change, or a combination of it with later ones. */
+  send(text: string, deadline: Deadline): Promise<Reply>
+  /** Set by the queue before the job resolves. */
+  reply?: Reply
+}
+
+type AnyWork = Send | Update | Patch
+
+interface Job<Work = AnyWork> {
   readonly work: Work
   /** Adjacent jobs of the same group may share a write, or are sent together: `get`, `put`, `touch`. */
   readonly group: string
@@ -50,6 +64,8 @@ interface Job<Work = Send | Update> {
   /** Enforces the deadline while the job waits. After that, the work enforces it. */
   timer?: Timer
   stopListening?: (() => void) | undefined
+  /** Set when a shared change was refused: the next write that begins with this job holds at most this many. */
+  maxShared?: number
 }
 
 interface Drafted extends Draft {
@@ -64,6 +80,14 @@ const GATHER_MS = 50
 const BACKLOG_JOBS = 32
 /** A write waits for earlier reads for this share of its time. A read that cannot get its quorum must not fail the write. */
 const READ_WAIT_SHARE = 0.25
+
+/** Refusals that one change of a shared write may cause alone. */
+const REFUSALS: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
+
+/** A shared write ends with the earliest deadline, so only calls with about as much time share one. */
+function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
+  return deadline.leftMs > leftMs / 2 && deadline.leftMs < leftMs * 2
+}
 
 /** A promise callback runs in the async context in which it was attached, so `change` sees its own caller's AsyncLocalStorage. */
 function inCallersContext(update: Update): Update {
@@ -133,10 +157,10 @@ export class KeyQueue {
   }
 
   /** Resolves with the context for the caller. */
-  add(group: string, deadline: Deadline, work: Send | Update): Promise<string> {
+  add(group: string, deadline: Deadline, work: AnyWork): Promise<string> {
     return new Promise((resolve, reject) =>
       this.#add({
-        work: typeof work === 'function' ? work : inCallersContext(work),
+        work: 'change' in work ? inCallersContext(work) : work,
         group,
         isNested: (group === 'get' || group === 'put') && isInChange(this.#platform),
         deadline,
@@ -151,7 +175,7 @@ export class KeyQueue {
       this.#pass(job)
       return
     }
-    const { signal, leftMs } = job.deadline
+    const { signal } = job.deadline
     job.stopListening = onAbort(signal, () => {
       this.#reject(job, signal!.reason)
       this.#aborted?.()
@@ -160,7 +184,11 @@ export class KeyQueue {
     if (job.isNested) this.#nested = withJob(this.#nested, job)
     this.#duringChange?.push(job)
     if (!this.#isRunning) void this.#run()
-    else job.timer = this.#platform.later(Math.max(0, Math.ceil(leftMs)), () => this.#expire(job))
+    else this.#wait(job)
+  }
+
+  #wait(job: Job): void {
+    job.timer = this.#platform.later(Math.max(0, Math.ceil(job.deadline.leftMs)), () => this.#expire(job))
   }
 
   /** Lets a job pass the running function of an update. It still follows the updates before that one. */
@@ -252,6 +280,7 @@ export class KeyQueue {
       const { group, work, deadline } = batch[0]!
       if (group === 'get') for (const job of batch) void this.#read(job as Job<Send>)
       else if (this.#reads.size > 0) await this.#awaitReads(deadline.leftMs * READ_WAIT_SHARE)
+      else if ('text' in work) await this.#patch(batch as Job<Patch>[])
       else if (typeof work !== 'function') await this.#update(batch as Job<Update>[])
       else if (group !== 'put' && group !== 'touch') await this.#overwrite(batch as Job<Send>[])
       else await Promise.all(batch.map((job) => this.#overwrite([job as Job<Send>])))
@@ -321,9 +350,8 @@ export class KeyQueue {
     let bytes = 0
     for (const job of batch) {
       const waitMs = endMs - this.#platform.monotonicMs()
-      // A shared write ends with the earliest deadline, so only calls with about as much time share one.
-      const hasLikeTime = job.deadline.leftMs > leftMs / 2 && job.deadline.leftMs < leftMs * 2
-      if (job !== first && (waitMs <= 0 || !hasLikeTime || bytes > MAX_DRAFT_BYTES || !this.#context)) break
+      const mayShare = waitMs > 0 && hasLikeTime(job, leftMs) && bytes <= MAX_DRAFT_BYTES && this.#context
+      if (job !== first && !mayShare) break
       if (this.#begin(job)) bytes += await this.#draft(job, read, drafts, waitMs)
     }
     await this.#write(drafts)
@@ -359,12 +387,44 @@ export class KeyQueue {
         this.#reject(last.job, error)
         // The drafts before it may be small enough.
         if ((error as RotundaError)?.code === 'TOO_LARGE') continue
-        for (const job of jobs)
-          this.#reject(job, error instanceof RotundaError ? new RotundaError(error) : error)
+        this.#rejectAll(jobs, error)
         break
       }
     }
     return false
+  }
+
+  /** Each caller gets an error of its own, for its stack. */
+  #rejectAll(jobs: readonly Job[], error: unknown): void {
+    for (const job of jobs) this.#reject(job, error instanceof RotundaError ? new RotundaError(error) : error)
+  }
+
+  /**
+   * Sends the first changes of `batch` as one. If the node refuses that, they stay queued and are sent in halves, until
+   * the change that it refuses fails alone.
+   */
+  async #patch(batch: Job<Patch>[]): Promise<void> {
+    const { work, deadline, maxShared = MAX_JOBS } = batch[0]!
+    const { leftMs } = deadline
+    const combined = new CombinedChange(work.text)
+    const end = batch.findIndex(
+      (job, at) => at > 0 && !(at < maxShared && hasLikeTime(job, leftMs) && combined.append(job.work.text)),
+    )
+    const jobs = end < 0 ? batch : batch.slice(0, end)
+    for (const job of jobs) this.#begin(job)
+    try {
+      const reply = await work.send(combined.text, this.#sharedDeadline(jobs))
+      for (const job of jobs) job.work.reply = reply
+      this.#resolve(jobs, undefined)
+    } catch (error) {
+      const isRefused =
+        error instanceof RotundaError && REFUSALS.includes(error.code) && !error.isIndeterminate
+      if (!isRefused || jobs.length === 1) return this.#rejectAll(jobs, error)
+      for (const job of jobs) {
+        job.maxShared = Math.ceil(jobs.length / 2)
+        if (this.#jobs.has(job)) this.#wait(job)
+      }
+    }
   }
 
   /** The earliest deadline, with a signal that aborts once all callers have. */

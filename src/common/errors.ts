@@ -76,6 +76,13 @@ export const ERRORS = {
     sentence:
       'The change does not fit the type of a field, or the value is no JSON object; nothing was written.',
   },
+  REPEAT_TOO_LATE: {
+    status: 409,
+    retry: false,
+    mayBeWritten: true,
+    sentence:
+      'The document has had too many changes since the first attempt to tell whether that was applied; this repeat was not.',
+  },
   LENGTH_REQUIRED: {
     status: 411,
     retry: false,

@@ -68,6 +68,17 @@ export const OPERATIONS = {
     parameters: ['ttl', 'w', 'timeout'],
     fields: ['bucket', 'key'],
   },
+  /** Over HTTP it shares the route of `touch`, and is told from it by its body. */
+  change: {
+    method: 'PATCH',
+    path: 'value',
+    scope: 'write',
+    writes: true,
+    label: 'change',
+    feature: { name: 'documents', wire: 12 },
+    parameters: ['w', 'timeout', 'ttl', 'return', 'age'],
+    fields: ['bucket', 'key', 'set', 'increment', 'add', 'remove', 'value', 'contentType', 'operation'],
+  },
   list: {
     method: 'GET',
     path: 'keys',

@@ -464,9 +464,9 @@ export const SETTINGS = {
   ttl: {
     flag: 'ttl',
     shape: 'TIME',
-    help: 'The value expires after this time: 90s, 30m, 12h or 7d. A number alone is seconds; put also takes none.',
+    help: 'The value expires after this time: 90s, 30m, 12h or 7d. A number alone is seconds; put and change also take none.',
     parse: timeToLive,
-    without: "put uses the bucket's ttlSeconds",
+    without: "put uses the bucket's ttlSeconds, and change keeps the expiry",
   },
   showContext: {
     flag: 'show-context',

@@ -10,6 +10,7 @@ import { setAside } from '../assembly/storage.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'
+import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { nodePlatform } from '../client/node-platform.js'
 import { limits } from '../common/limits.js'
 import { performance, sleep } from '../common/real-timers.js'
@@ -70,6 +71,14 @@ export class StartedNode {
   /** The client's API without a network: see `rotunda/client`. */
   bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
     return this.#client.bucket(name, options)
+  }
+
+  /** A bucket of JSON objects that are changed in place, without conflicts. */
+  documents<Document extends object = Record<string, unknown>>(
+    name: string | Uint8Array,
+    options: DocumentsOptions<Document> = {},
+  ): Documents<Document> {
+    return this.#client.documents(name, options)
   }
 
   /** The names of the buckets that hold keys, in byte order. */

@@ -82,6 +82,11 @@ export interface DocumentRequest
   readonly change: Change
   /** Expiry in wall milliseconds; 0: never. Default: the document's, or for a new one the bucket's time to live. */
   readonly expiryMs?: number | undefined
+  /**
+   * Set on a repeat: how long ago the client first sent this operation. If the document does not remember the operation,
+   * and has forgotten one that may be younger than that, the change fails with REPEAT_TOO_LATE: it might count twice.
+   */
+  readonly ageMs?: number | undefined
   /** The limit of a value. It holds for the document with its bookkeeping. */
   readonly maxValueBytes: number
 }

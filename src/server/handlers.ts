@@ -5,6 +5,7 @@
 import { type Failure, RotundaError } from '../common/errors.js'
 import type { RequestName } from '../common/operations.js'
 import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
+import type { Change } from '../protocol/documents/change.js'
 import type { Caller } from './access.js'
 import {
   afterCursor,
@@ -18,7 +19,7 @@ import {
   withCallback,
 } from './buckets.js'
 import type { ServerState } from './state.js'
-import { latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
+import { expiryOf, latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
 
 /** A range of keys, and the cursor of the answer before. An empty cursor is the start. */
 interface Paged {
@@ -39,6 +40,10 @@ export interface Arguments {
   put: WriteArguments & { readonly replaces: boolean }
   delete: WriteArguments
   touch: WriteArguments
+  change: Omit<WriteArguments, 'value' | 'attributes' | 'context' | 'expiresAtMs'> & {
+    readonly change: Change
+    readonly ageMs: number | undefined
+  }
   list: Paged & { readonly limit: number; readonly conflicts: boolean }
   clear: Paged & Pick<ClearStep, 'w'>
   buckets: BucketQuery
@@ -50,6 +55,7 @@ export interface Results {
   delete: Written
   /** `expiryMs`: when the last live version expires; undefined if one never does. */
   touch: { readonly status: 'ok'; readonly isLive: boolean; readonly expiryMs: number | undefined }
+  change: Written
   list: Page & Pick<Listed, 'keys'>
   clear: Page & { readonly deleted: number }
   buckets: BucketList
@@ -94,6 +100,29 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     )
   },
 
+  change(server, caller, given) {
+    const { bucket, key, change, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
+    if (ageMs !== undefined && operation === undefined)
+      throw new RotundaError('BAD_PARAM', AGE_WITHOUT_OPERATION)
+    if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket)
+    const wallMs = server.clock.wallMs()
+    const request = {
+      bucket,
+      key,
+      change,
+      operation,
+      ageMs,
+      wallMs,
+      expiryMs: expiryOf(wallMs, ttlMs, undefined),
+      maxValueBytes: server.valueBytes,
+      w,
+      sloppy: undefined,
+      deadlineMs,
+      returnObject,
+    }
+    return (done) => server.database.changeDocument(request, done)
+  },
+
   list(server, _, { bucket, prefix, cursor, limit, conflicts, deadlineMs }) {
     const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
     return mapped<Listed, Results['list']>(
@@ -118,6 +147,9 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 /** Both say which versions to replace, and they may disagree. */
 const REPLACE_WITH_CONTEXT =
   'A put takes replace or a context, not both: replace overwrites the current versions, a context only those that the client has read. Nothing was written.'
+
+const AGE_WITHOUT_OPERATION =
+  'A change with an age is a repeat, so it needs its operation name. Nothing was written.'
 
 /** Counts and cursors tell which keys exist, so a clear is a read too. */
 export function authorizeClear(

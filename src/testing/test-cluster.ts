@@ -4,6 +4,7 @@
  */
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
+import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { open } from '../client/node.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import type { Nodes } from './nodes.js'
@@ -17,6 +18,8 @@ export interface TestNode {
   readonly url: string
   /** A bucket whose calls all go to this node, also while it is paused or cut off. */
   bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value>
+  /** Documents whose calls all go to this node. */
+  documents: Client['documents']
 }
 
 export class TestCluster {
@@ -37,9 +40,22 @@ export class TestCluster {
     return this.#client(this.urls).bucket(name, options)
   }
 
+  /** Documents whose calls go to any node that answers. */
+  documents<Document extends object = Record<string, unknown>>(
+    name: string | Uint8Array,
+    options: DocumentsOptions<Document> = {},
+  ): Documents<Document> {
+    return this.#client(this.urls).documents(name, options)
+  }
+
   node(name: NodeName): TestNode {
     const { url } = this.#nodes.named(name)
-    return { name, url, bucket: (bucket, options) => this.#client([url]).bucket(bucket, options) }
+    return {
+      name,
+      url,
+      bucket: (bucket, options) => this.#client([url]).bucket(bucket, options),
+      documents: (bucket, options) => this.#client([url]).documents(bucket, options),
+    }
   }
 
   /** Freezes nodes, as SIGSTOP would: connections stay open, and requests wait until `heal()`. */

@@ -10,7 +10,7 @@ import { cleanEnvironment, LAUNCHER } from './run.js'
 import { until } from './until.js'
 
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
-const ORDER = ['put', 'touch', 'get', 'explain', 'list', 'export', 'import', 'delete', 'clear']
+const ORDER = ['put', 'change', 'touch', 'get', 'explain', 'list', 'export', 'import', 'delete', 'clear']
 
 onPosix('all of them end with exit code 0', async (t) => {
   const { nodes, directory } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })

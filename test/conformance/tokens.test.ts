@@ -63,6 +63,7 @@ const OPERATIONS_NEED: Readonly<Record<string, Permission>> = {
   put: 'write',
   delete: 'write',
   touch: 'write',
+  change: 'write',
   list: 'read',
   watch: 'read',
   unwatch: 'nothing',

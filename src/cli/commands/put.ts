@@ -36,9 +36,14 @@ export async function put({ settings, operands }: Invocation): Promise<number> {
   return 0
 }
 
-async function valueBytes(argument: string | undefined, file: string | undefined): Promise<Buffer> {
+/** The bytes of the argument, the file or standard input. */
+export async function valueBytes(
+  argument: string | undefined,
+  file: string | undefined,
+  command = 'put',
+): Promise<Buffer> {
   if (argument !== undefined && file !== undefined) {
-    throw new UsageError('put takes the value from the argument or from --file, not from both')
+    throw new UsageError(`${command} takes the value from the argument or from --file, not from both`)
   }
   if (argument !== undefined) return Buffer.from(argument)
   if (file !== undefined) return readAll(createReadStream(file), file)

@@ -220,7 +220,7 @@ export function codeOf(answer: HttpResponse): string | undefined {
   return answer.status < 400 ? undefined : errorBody(answer)?.code
 }
 
-function errorBody({ headers, body }: HttpResponse): ErrorBody | undefined {
+export function errorBody({ headers, body }: HttpResponse): ErrorBody | undefined {
   if (!headers['content-type']?.startsWith('application/json')) return undefined
   const error = (parse(body) as { error?: Partial<ErrorBody> } | undefined)?.error
   return typeof error?.code === 'string' && typeof error.message === 'string'

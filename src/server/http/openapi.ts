@@ -58,7 +58,7 @@ function operationOf(route: RouteAt): Json {
     description,
     security: securityOf(needs),
     parameters: parametersOf(route),
-    requestBody: body && { required: true, description: body.description, content: body.content },
+    requestBody: body && { required: !body.isOptional, description: body.description, content: body.content },
     responses: marked({
       ...Object.fromEntries(shown),
       ...errorAnswers(errorsOf(route), hasBody, besideErrors),

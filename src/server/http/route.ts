@@ -42,10 +42,12 @@ export interface Route extends RouteDescription {
   /** A proof of the cluster secret may replace a token. */
   readonly takesProof?: boolean
   readonly query?: Query
-  readonly body?: { readonly description?: string; readonly content: Json }
+  readonly body?: { readonly description?: string; readonly content: Json; readonly isOptional?: boolean }
   readonly answer: (exchange: Exchange) => void
   /** Takes the place of `answer` for a GET that asks for server-sent events. */
   readonly answerWithEvents?: (exchange: Exchange) => void
+  /** Takes the place of this route for a request that has a body. */
+  readonly withBody?: Route
 }
 
 /** A request body that is read in full. */

@@ -65,10 +65,18 @@ interface Served extends Guarded {
   readonly isAudited?: boolean
   readonly answer: (exchange: Exchange) => void
   readonly answerWithEvents?: (exchange: Exchange) => void
+  readonly withBody?: Served
 }
 
 /** Makes the handler for a route, or for unknown paths. */
 function serve(server: ServerState, served: Served): RequestHandler {
+  const plain = serveOne(server, served)
+  if (served.withBody === undefined) return plain
+  const withBody = serveOne(server, served.withBody)
+  return (request, response) => (request.announcesBody ? withBody : plain)(request, response)
+}
+
+function serveOne(server: ServerState, served: Served): RequestHandler {
   const { operation, isPart = false } = served
   const hasEvents = served.answerWithEvents !== undefined
   const isAudited = isAdministrative(served.needs) || served.isAudited === true

@@ -9,7 +9,7 @@ import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
-import { fits, type Json, TEXT, TIME } from './schema.js'
+import { COUNT, fits, type Json, TEXT, TIME } from './schema.js'
 
 export const VALUE_PATH = '/v1/kv/{bucket}/{key}'
 export const VALUE64_PATH = '/v1/kv64/{bucket}/{key}'
@@ -465,6 +465,13 @@ export const TOUCH_TTL: Parameter<number | undefined> = {
   ),
   required: true,
 }
+
+export const AGE = parameter(
+  'For a repeated change: milliseconds since its first attempt. If the document cannot tell any more whether that was applied, the answer is REPEAT_TOO_LATE.',
+  COUNT,
+  'a whole number of milliseconds',
+  (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined),
+)
 
 export const EXPIRES_AT = parameter(
   'The value expires at this time. Not together with ttl.',

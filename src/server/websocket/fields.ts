@@ -7,6 +7,8 @@ import { limits } from '../../common/limits.js'
 import { isBytes } from '../../common/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import type { QuorumChoice } from '../../node/requests.js'
+import { type Change, checkChange } from '../../protocol/documents/change.js'
+import { CHANGE_TYPE, changeParser } from '../document-body.js'
 import { TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 
 /** Replaces a field that is not valid base64. */
@@ -61,6 +63,33 @@ export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
       gotBytes: bytes.length,
     },
   )
+}
+
+/** The change of a document: its operators as fields, or a `value` that is like the body of a PATCH. */
+export function changeField(fields: Fields): Change {
+  const { set, increment, add, remove, value } = fields
+  const operators = Object.entries({ set, increment, add, remove }).filter(
+    ([, given]) => (given ?? undefined) !== undefined,
+  )
+  if ((value === undefined) === (operators.length === 0))
+    throw new RotundaError(
+      'BAD_PARAM',
+      'A change takes the fields set, increment, add and remove, or else value.',
+    )
+  if (value === undefined) return checkChange(Object.fromEntries(operators))
+  return changeParser(textField(fields, 'contentType') ?? CHANGE_TYPE)(valueField(fields, limits.changeBytes))
+}
+
+/** The age of a repeated change, in milliseconds. */
+export function ageField(fields: Fields): number | undefined {
+  return (fields.age ?? undefined) === undefined
+    ? undefined
+    : numberField(fields, 'age', 0, Number.MAX_SAFE_INTEGER, 0)
+}
+
+/** True if a write is to be answered like a get. */
+export function returnField(fields: Fields): boolean {
+  return fields.return === 'body' || flagField(fields, 'return', false)
 }
 
 export function numberField(

@@ -17,8 +17,10 @@ import type { ServerState } from '../state.js'
 import { contextOf, expiresAt, featuresOf } from '../values.js'
 import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import {
+  ageField,
   attributesField,
   bucketField,
+  changeField,
   expiresAtField,
   type Fields,
   flagField,
@@ -27,6 +29,7 @@ import {
   operationField,
   prefixField,
   quorumField,
+  returnField,
   textField,
   timeoutField,
   touchTtlField,
@@ -73,6 +76,7 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
   put,
   delete: remove,
   touch,
+  change,
   list,
   clear,
   buckets,
@@ -209,9 +213,7 @@ function put(call: OpContext): void {
   const { server, fields, startMs } = call
   const value = valueField(fields, server.valueBytes)
   const attributes = attributesField(fields)
-  const returns = fields.return ?? false
-  if (returns !== true && returns !== false && returns !== 'body')
-    throw new RotundaError('BAD_PARAM', 'The field return takes true or false.')
+  const returnObject = returnField(fields)
   const replaces = flagField(fields, 'replace', false)
   const bucket = bucketField(fields)
   const key = keyField(fields)
@@ -227,7 +229,7 @@ function put(call: OpContext): void {
     expiresAtMs: expiresAtField(fields),
     operation: operationField(fields),
     deadlineMs: startMs + timeoutField(fields),
-    returnObject: returns !== false,
+    returnObject,
   }
   ask(call, 'put', given, (written) => writtenAnswer(server, bucket, key, written))
 }
@@ -268,6 +270,24 @@ function touch(call: OpContext): void {
   ask(call, 'touch', given, ({ isLive, expiryMs }) =>
     isLive ? { status: 'written', expiresAt: expiresAt(expiryMs) } : { status: 'missing' },
   )
+}
+
+function change(call: OpContext): void {
+  const { server, fields, startMs } = call
+  const bucket = bucketField(fields)
+  const key = keyField(fields)
+  const given = {
+    bucket,
+    key,
+    w: quorumField(fields, 'w'),
+    ttlMs: ttlField(fields),
+    operation: operationField(fields),
+    deadlineMs: startMs + timeoutField(fields),
+    ageMs: ageField(fields),
+    returnObject: returnField(fields),
+    change: changeField(fields),
+  }
+  ask(call, 'change', given, (written) => writtenAnswer(server, bucket, key, written))
 }
 
 function list(call: OpContext): void {

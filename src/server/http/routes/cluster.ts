@@ -362,7 +362,7 @@ const CLUSTER = new NamedSchema(
       ...object({ wire: COUNT, storage: COUNT }),
       description: 'The versions that all members use together.',
     },
-    features: listOf(TEXT, 'The features that every member supports: expiry.'),
+    features: listOf(TEXT, 'The features that every member supports, such as expiry, watch and documents.'),
     refused: listOf(REFUSED, 'Nodes that this one did not talk to in the last ten minutes, and why.'),
     members: listOf(MEMBER_SHOWN),
     condition: {

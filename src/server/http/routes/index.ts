@@ -31,6 +31,7 @@ import {
   zone,
 } from './cluster-changes.js'
 import { showOrFollowCluster } from './cluster-events.js'
+import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady } from './health.js'
 import { showMetrics } from './metrics.js'
@@ -68,11 +69,11 @@ const showOpenapi = defineRoute({
   },
 })
 
-const OF_OPERATIONS: Readonly<Record<RequestName, Route>> = {
+const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   get: withWatch(getValue, true),
   put: putValue,
   delete: deleteValue,
-  touch: touchValue,
+  touch: withChange(touchValue),
   list: withWatch(listKeys, false),
   clear: clearBucket,
   buckets: listBuckets,

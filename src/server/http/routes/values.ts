@@ -39,7 +39,7 @@ type Meta = [name: string, value: string][]
 const NO_META: Meta = []
 
 /** For the OpenAPI document. */
-const WRITE_HEADERS = {
+export const WRITE_HEADERS = {
   'Rotunda-Context': CONTEXT,
   'Rotunda-Operation': {
     description:
@@ -58,7 +58,7 @@ function refuseHeader(name: string, why: string): never {
  * Throws BAD_PARAM for conditional headers. Writes are ordered by context, not by ETag, and ignoring a condition would
  * do what the client ruled out.
  */
-function refuseWriteConditions({ request: { fields } }: Exchange): void {
+export function refuseWriteConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a write; use Rotunda-Context. Nothing was written.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-none-match'] !== undefined) refuseHeader('If-None-Match', why)
@@ -151,7 +151,7 @@ function attributesFrom(exchange: Exchange): Uint8Array {
 const NO_CONTENT = 204
 
 const R = quorum('How many distinct nodes must have answered, at most N. Default: quorum.')
-const W = quorum('How many distinct nodes must hold the write, at most N. Default: quorum.')
+export const W = quorum('How many distinct nodes must hold the write, at most N. Default: quorum.')
 
 const ACCEPT = {
   description: 'The form of a list of versions: application/json unless multipart/mixed is preferred.',
@@ -207,14 +207,19 @@ function readValue(exchange: Exchange): void {
 }
 
 /** Sends a 204 with the new context. */
-function answerWritten(exchange: Exchange, bucket: Uint8Array, key: Uint8Array, written: Written): void {
+export function answerWritten(
+  exchange: Exchange,
+  bucket: Uint8Array,
+  key: Uint8Array,
+  written: Written,
+): void {
   const { context, fastest } = written
   const token = exchange.server.tokens.seal('context', bucket, key, fastest, context)
   exchange.send(NO_CONTENT, withExpires(['Rotunda-Context', token], written.expiryMs))
 }
 
 /** Answers `?return=body` like a GET. Falls back to a 204 if nothing is live or the response buffers are full. */
-function answerBody(exchange: Exchange, reading: ReadResult, written: Written): void {
+export function answerBody(exchange: Exchange, reading: ReadResult, written: Written): void {
   const { object } = reading
   // Base64 in JSON is a third longer than the object.
   if (object === undefined || liveCount(object) === 0 || !canBuffer(exchange, object.length * 2)) {

@@ -1,0 +1,31 @@
+import { DOCUMENTS_NEED_UPGRADE, isUnknownChange } from '../../common/document-upgrade.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
+import { ask, errorBody } from '../remote/http.js'
+import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
+import { valueBytes } from './put.js'
+
+/** `rotunda change BUCKET KEY [CHANGE]`: changes a document by the operators in the argument, a file or standard input. */
+export async function change({ settings, operands }: Invocation): Promise<number> {
+  const [bucket, key, argument] = operands as [string, string, string | undefined]
+  const answer = await ask(settings.url, {
+    method: 'PATCH',
+    path: kvPath(bucket, key, settings.key64),
+    query: { w: settings.w, ttl: settings.ttl?.toString(), timeout: settings.timeout?.toString() },
+    headers: { 'Content-Type': 'application/json', 'Rotunda-Operation': settings.operation },
+    body: await changeBytes(argument, settings.file),
+    timeoutMs: settings.timeout,
+  })
+  const error = errorBody(answer)
+  if (error !== undefined && (isUnknownChange(error) || error.message === DOCUMENTS_NEED_UPGRADE))
+    throw new Fault(DOCUMENTS_NEED_UPGRADE)
+  await reportWrite(answer, settings, `Changed ${shownKey(bucket, key)}.`)
+  return 0
+}
+
+/** Throws UsageError for empty input, which the node would take for a touch. */
+async function changeBytes(argument: string | undefined, file: string | undefined): Promise<Buffer> {
+  const bytes = await valueBytes(argument, file, 'change')
+  if (bytes.length > 0) return bytes
+  throw new UsageError(`change needs JSON, such as '{"increment": {"items": {"milk": 1}}}'`)
+}

@@ -1,0 +1,19 @@
+/** What a change of a document gets during an upgrade, from nodes of any release. */
+
+export const DOCUMENTS_NEED_UPGRADE =
+  'Documents work once every member is upgraded, and one still runs an older build; nothing was written.'
+
+/** Earlier releases know no such op, and take any PATCH for a touch. */
+const OLDER_REFUSAL =
+  /^No op is called "change"|^A touch needs|^PATCH takes no body|this request takes ttl, w, timeout\b/
+
+/** True if this is how a node without documents refuses a change. */
+export function isUnknownChange({
+  code,
+  message,
+}: {
+  readonly code: string
+  readonly message: string
+}): boolean {
+  return code === 'METHOD_NOT_ALLOWED' || (code === 'BAD_PARAM' && OLDER_REFUSAL.test(message))
+}

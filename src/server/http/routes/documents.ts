@@ -1,0 +1,130 @@
+/** PATCH of one key with a body: the change of a document. Without a body it is a touch, in values.ts. */
+
+import { RotundaError } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
+import { CHANGE_TYPE, changeParser, MERGE_PATCH_TYPE } from '../../document-body.js'
+import { type Exchange, readBody } from '../exchange.js'
+import { CONTEXT, EXPIRES, VALUE_RESPONSES } from '../representation.js'
+import { ofOperation, type Route } from '../route.js'
+import { closedObject, type Json, NamedSchema } from '../schema.js'
+import { AGE, bucketOf, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
+import { answerBody, answerWritten, operationOf, refuseWriteConditions, W, WRITE_HEADERS } from './values.js'
+
+const CHANGE = ofOperation('change', {
+  w: W,
+  timeout: TIMEOUT,
+  ttl: {
+    ...TTL,
+    description:
+      'For a change: the document expires after this many seconds; none: never. Without it a document keeps its expiry, and a new one gets ttlSeconds of the bucket. A touch requires a number: versions that have an expiry live at least this long from now.',
+  },
+  return: word('For a change. body: answer with the document as GET shows it.', ['body']),
+  age: AGE,
+})
+const CHANGE_QUERY = new Query(CHANGE.query)
+
+function operator(description: string): Json {
+  return { type: 'object', description }
+}
+
+const MERGE_PATCH = operator('A JSON merge patch (RFC 7396): null removes a field.')
+
+const OPERATORS = new NamedSchema(
+  'Change',
+  closedObject(
+    {},
+    {
+      set: MERGE_PATCH,
+      increment: operator('Mirrors the document down to numbers, each with the amount to add.'),
+      remove: operator('Mirrors the document down to sets, each with an array of members to remove.'),
+      add: operator('Mirrors the document down to sets, each with an array of members to add.'),
+    },
+  ),
+)
+
+const changeDocument: Route = {
+  ...CHANGE,
+  summary: 'Change a document, or touch a key',
+  description:
+    'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document.',
+  query: CHANGE_QUERY,
+  headers: { 'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'] },
+  body: {
+    isOptional: true,
+    description: `Operators, which are applied in the order set, increment, remove, add; or a merge patch alone. At most ${limits.changeBytes} bytes, ${limits.changeFields} fields and members, and ${limits.documentDepth} levels.`,
+    content: {
+      [CHANGE_TYPE]: {
+        schema: OPERATORS,
+        example: { increment: { items: { milk: 1 } }, add: { labels: ['gift'] } },
+      },
+      [MERGE_PATCH_TYPE]: { schema: MERGE_PATCH, example: { note: 'ring twice', coupon: null } },
+    },
+  },
+  answers: {
+    ...VALUE_RESPONSES,
+    204: {
+      description: 'Stored on W nodes. After a change, the context covers the document as it then was.',
+      headers: { 'Rotunda-Context': CONTEXT, 'Rotunda-Expires': EXPIRES },
+    },
+  },
+  errors: ['QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS', 'WRONG_TYPE', 'REPEAT_TOO_LATE'],
+  answer: change,
+}
+
+/** The route of a touch, which also serves changes. The OpenAPI document describes both as one. */
+export function withChange(touch: Route): Route {
+  return {
+    ...changeDocument,
+    description: `${changeDocument.description}\n\nWithout a body it is a touch. ${touch.description}`,
+    errors: [...new Set([...touch.errors!, ...changeDocument.errors!])],
+    operation: touch.operation,
+    answer: touch.answer,
+    withBody: changeDocument,
+  }
+}
+
+/** A document has no attributes, and they must not be dropped silently. Throws BAD_PARAM, BAD_REQUEST. */
+function refuseAttributes({ request: { head } }: Exchange): void {
+  if (head.hasTwoTypes)
+    throw new RotundaError(
+      'BAD_REQUEST',
+      'The request has two different Content-Type headers; nothing was written.',
+    )
+  if (head.hasMeta || head.fields['content-encoding'] !== undefined)
+    throw new RotundaError(
+      'BAD_PARAM',
+      'A change takes no Content-Encoding or Rotunda-Meta-* headers; nothing was written.',
+    )
+}
+
+function change(exchange: Exchange): void {
+  exchange.admit()
+  const { server, request, target } = exchange
+  const bucket = bucketOf(target)
+  const key = keyOf(target)
+  const { w, timeout, ttl, return: returned, age } = CHANGE_QUERY.read(target)
+  const returnObject = returned === 'body'
+  refuseWriteConditions(exchange)
+  refuseAttributes(exchange)
+  const operation = operationOf(exchange)
+  const parse = changeParser(request.fields['content-type'] ?? '')
+  const then = (body: Uint8Array): void => {
+    const deadlineMs = server.clock.monotonicMs() + timeout
+    const given = {
+      bucket,
+      key,
+      change: parse(body),
+      operation,
+      ageMs: age,
+      ttlMs: ttl,
+      w,
+      deadlineMs,
+      returnObject,
+    }
+    exchange.carryOut('change', given, (written) => {
+      if (!returnObject) answerWritten(exchange, bucket, key, written)
+      else answerBody(exchange, { bucket, key, object: written.object, fastest: written.fastest }, written)
+    })
+  }
+  readBody(exchange, limits.changeBytes, then, 'A change')
+}
