@@ -17,11 +17,15 @@ const OPTIONS = new Set(
 /** Only a watch has these. Other calls take a name such as `keys` for one of the program's own. */
 export const WATCH_OPTIONS = new Set([...OPTIONS, 'key', 'initial', 'cursor'])
 
+/** For the delete of an atomic key, which is unconditional if the name of its version is mistyped. */
+export const VERSION_OPTIONS = new Set([...OPTIONS, 'version'])
+
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
   ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,
   timeoutMs: /^(connect|connection|request|command)timeout$/,
   signal: /^abortsignal$/,
+  version: /^(if(match|version)|expectedversion|etag|revision)$/,
   tls: /^(ssl|ca)$/,
   token: /^(api|auth)token$/,
 }

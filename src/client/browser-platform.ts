@@ -21,6 +21,9 @@ function socketOf(webSocket: WebSocket): PlatformSocket {
   const socket: PlatformSocket = {
     received: () => {},
     closed: () => {},
+    get isClosing() {
+      return webSocket.readyState > webSocket.OPEN
+    },
     get unsentBytes() {
       return webSocket.bufferedAmount
     },

@@ -13,24 +13,20 @@ import {
   type Many,
 } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
-import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
-import { CodecError, RotundaError, SiblingsError, type Version } from './errors.js'
+import { RotundaError, SiblingsError, type Version } from './errors.js'
 import type { Draft, KeyQueue, Patch } from './key-queue.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
+import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all'
 
-export interface BucketOptions<Value> {
+export interface BucketOptions<Value> extends ValueOptions<Value> {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
-  /** How values become bytes. Default `json`. */
-  readonly codec?: CodecName | Codec<Value>
-  /** Checks values that are read and written, and gives their type. */
-  readonly schema?: Schema<Value>
 }
 
 export interface ReadOptions extends CallOptions {
@@ -112,6 +108,42 @@ function idOf(name: Key): string {
   }
 }
 
+/** It begins with a digit. */
+export function queueIdOf(name: Key, key: Key): string {
+  const bucket = idOf(name)
+  return `${bucket.length} ${bucket}${idOf(key)}`
+}
+
+/** Runs `work` as one call of the client, however long it waits and however many requests it makes. */
+export async function asOneCall<Result>(
+  caller: Caller,
+  deadline: Deadline,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  if (deadline.signal?.aborted) throw deadline.signal.reason
+  caller.admit(deadline)
+  try {
+    return await work()
+  } catch (error) {
+    // The error was created in the queue, so its stack lacks the caller.
+    if (error instanceof RotundaError)
+      (Error as { captureStackTrace?(error: Error): void }).captureStackTrace?.(error)
+    throw error
+  } finally {
+    caller.release(deadline)
+  }
+}
+
+/** The fields of the op `watch`, without the bucket. */
+export function watchFields(options: WatchOptions<Key>): Fields {
+  checkOptions(options, WATCH_OPTIONS)
+  const { key, prefix, initial, cursor } = options
+  checkOption('prefix', prefix, key === undefined, 'left out with a key')
+  // A key that is undefined by mistake must not widen the watch to the whole bucket.
+  const keys = prefix === undefined && 'key' in options ? { key } : { prefix }
+  return { ...keys, initial: initial ?? true, cursor: cursor ?? undefined }
+}
+
 function isAtSiblingCap(error: unknown): boolean {
   return error instanceof RotundaError && error.code === 'TOO_MANY_SIBLINGS' && !error.isIndeterminate
 }
@@ -143,21 +175,18 @@ export class Bucket<Value> {
   /** The size of all values read so far. `entries` sizes its batches by it. */
   #bytesRead = 0
   readonly #name: Key
-  readonly #codec: Codec
+  readonly #coder: ValueCoder<Value>
   readonly #merge: Merge<Value> | undefined
-  readonly #schema: Schema<Value> | undefined
 
   constructor(caller: Caller, name: Key, options: BucketOptions<Value>) {
     checkOptions(options)
-    const { codec = 'json', merge, schema } = options
+    const { merge } = options
     checkOption('merge', merge, typeof merge === 'function', 'a function')
     checkOption('ttlMs', (options as SetOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
-    this.#codec = typeof codec === 'string' ? CODECS[codec] : (codec as Codec)
-    if (this.#codec === undefined) throw new TypeError(`no codec is called ${codec}`)
+    this.#coder = new ValueCoder(caller, name, options)
     this.#merge = merge
-    this.#schema = schema
   }
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
@@ -250,10 +279,10 @@ export class Bucket<Value> {
             await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
           )
           value = await deadline.holds(queue.runChange(() => change(read.value), deadline.timeoutMs))
-          const bytes = await this.#encoded(key, value, deadline)
+          const bytes = await this.#coder.encoded(key, value, deadline)
           return {
             value: bytes,
-            contentType: this.#codec.contentType,
+            contentType: this.#coder.codec.contentType,
             expiry: ttl ?? before?.expiry ?? sameExpiry(read),
           }
         },
@@ -292,7 +321,7 @@ export class Bucket<Value> {
   /** Iterates over the live keys in byte order, fetching pages as needed. */
   keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
     checkOptions(options)
-    return listKeys(this.#caller, this.#name, options)
+    return listKeys(this.#caller, { bucket: this.#name }, options)
   }
 
   /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
@@ -310,12 +339,8 @@ export class Bucket<Value> {
   watch<Watched extends Key = string>(
     options: WatchOptions<Watched> = {},
   ): Watch<WatchEvent<Value, Watched>> {
-    checkOptions(options, WATCH_OPTIONS)
+    const fields = { bucket: this.#name, ...watchFields(options) }
     const { key, prefix, initial, cursor, ...rest } = options
-    checkOption('prefix', prefix, key === undefined, 'left out with a key')
-    // A key that is undefined by mistake must not widen the watch to the whole bucket.
-    const keys = prefix === undefined && 'key' in options ? { key } : { prefix }
-    const fields = { bucket: this.#name, ...keys, initial: initial ?? true, cursor: cursor ?? undefined }
     return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
       const changed = key ?? (reply.key as Key)
       try {
@@ -376,26 +401,13 @@ export class Bucket<Value> {
     return this.#toRead(key, await this.#versions(key, reply, deadline))
   }
 
-  /** Runs `work` as one call of the client, however long it waits and however many requests it makes. */
   async #admitted<Result>(key: Key, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
     checkFields({ bucket: this.#name, key })
-    if (deadline.signal?.aborted) throw deadline.signal.reason
-    this.#caller.admit(deadline)
-    try {
-      return await work()
-    } catch (error) {
-      // The error was created in the queue, so its stack lacks the caller.
-      if (error instanceof RotundaError)
-        (Error as { captureStackTrace?(error: Error): void }).captureStackTrace?.(error)
-      throw error
-    } finally {
-      this.#caller.release(deadline)
-    }
+    return await asOneCall(this.#caller, deadline, work)
   }
 
   #queueOf(key: Key): KeyQueue {
-    const bucket = idOf(this.#name)
-    return this.#caller.queueOf(`${bucket.length} ${bucket}${idOf(key)}`)
+    return this.#caller.queueOf(queueIdOf(this.#name, key))
   }
 
   /** Reads after the client's earlier writes of the key. */
@@ -428,7 +440,7 @@ export class Bucket<Value> {
   /** Queues a `set` or a `put`, with the value as it is now. */
   #putInTurn(group: string, key: Key, value: Value, how: Fields, deadline: Deadline): Promise<string> {
     return this.#admitted(key, deadline, () => {
-      const bytes = this.#encoded(key, value, deadline)
+      const bytes = this.#coder.encoded(key, value, deadline)
       if (!isPromise(bytes))
         return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
@@ -448,12 +460,12 @@ export class Bucket<Value> {
     const decoded = versionsOf(reply).map((version) => this.#decoded(key, version))
     // Without a schema nothing is awaited: promises are much of what a read costs.
     const versions =
-      this.#schema === undefined
+      this.#coder.schema === undefined
         ? decoded
         : await Promise.all(
             decoded.map(async (version, at) => ({
               ...version,
-              value: await this.#checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
+              value: await this.#coder.checked(key, version.value, deadline, versionsOf(reply)[at]!.value),
             })),
           )
     const { context = null, etag } = reply as { context?: string; etag?: string }
@@ -465,7 +477,7 @@ export class Bucket<Value> {
     if (first === undefined) return { found: false, context }
     let { value } = first
     if (second !== undefined) {
-      if (this.#merge === undefined) throw new SiblingsError(this.#nameOf(key), versions, context!)
+      if (this.#merge === undefined) throw new SiblingsError(this.#coder.nameOf(key), versions, context!)
       value = this.#merge(
         versions.map((version) => version.value),
         versions,
@@ -478,7 +490,7 @@ export class Bucket<Value> {
 
   /** Resolves with the context of the write. */
   async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<string> {
-    const { contentType } = this.#codec
+    const { contentType } = this.#coder.codec
     const operation = this.#caller.operation()
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
     return (await this.#caller.call(fields, true, deadline)).context as string
@@ -507,70 +519,21 @@ export class Bucket<Value> {
     const read = this.#toRead(key, all)
     await this.#put(
       key,
-      this.#bytesOf(key, read.value!),
+      this.#coder.bytesOf(key, read.value!),
       { context: read.context, w, ...sameExpiry(read) },
       deadline,
     )
   }
 
-  /** Checks and encodes a value, and counts its bytes for the call. Without a schema it does so at once. */
-  #encoded(key: Key, value: Value, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
-    const encode = (checked: Value): Uint8Array => {
-      const bytes = this.#bytesOf(key, checked)
-      // An aborted call has been released already.
-      if (deadline.heldBytes > 0) this.#caller.charge(deadline, bytes?.length ?? 0)
-      return bytes
-    }
-    return this.#schema === undefined ? encode(value) : this.#checked(key, value, deadline).then(encode)
-  }
-
-  #bytesOf(key: Key, value: Value): Uint8Array {
-    try {
-      return this.#codec.encode(value)
-    } catch (error) {
-      throw new CodecError(
-        `${this.#nameOf(key)} was not written: ${(error as Error).message}`,
-        undefined,
-        [],
-        error,
-      )
-    }
-  }
-
   /** The schema has not checked its value yet. */
-  #decoded(key: Key, { value: bytes, contentType, meta, writtenAt, expiresAt }: RawVersion): Version<Value> {
-    let value: unknown
-    try {
-      // A copy: the bytes are part of a frame, which would stay in memory with them. A Buffer's own slice() does not copy.
-      value = this.#codec.decode(Uint8Array.prototype.slice.call(bytes))
-    } catch (error) {
-      const why = (error as Error).message
-      throw new CodecError(
-        `${this.#nameOf(key)} holds ${contentType} that this bucket cannot read: ${why}`,
-        bytes.slice(),
-        [],
-        error,
-      )
+  #decoded(key: Key, raw: RawVersion): Version<Value> {
+    const { contentType, meta, writtenAt, expiresAt } = raw
+    const version = {
+      value: this.#coder.decoded(key, raw),
+      contentType,
+      meta,
+      writtenAt: new Date(writtenAt),
     }
-    const version = { value: value as Value, contentType, meta, writtenAt: new Date(writtenAt) }
     return expiresAt ? { ...version, expiresAt: new Date(expiresAt) } : version
-  }
-
-  async #checked(key: Key, value: unknown, deadline: Deadline, bytes?: Uint8Array): Promise<Value> {
-    if (this.#schema === undefined) return value as Value
-    const checked = await deadline.awaits(this.#schema['~standard'].validate(value))
-    if (checked.issues === undefined) return checked.value
-    const does = bytes === undefined ? 'was not written' : 'holds a value that the schema refuses'
-    throw new CodecError(
-      `${this.#nameOf(key)} ${does}: ${issueText(checked)}`,
-      bytes?.slice(),
-      checked.issues,
-    )
-  }
-
-  #nameOf(key: Key): string {
-    return [this.#name, key]
-      .map((part) => (typeof part === 'string' ? part : `bytes ${part.join()}`))
-      .join('/')
   }
 }

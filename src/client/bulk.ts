@@ -4,7 +4,7 @@ import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import { onAbort } from './deadline.js'
 import { CodecError, type RotundaError } from './errors.js'
-import type { Reply } from './target.js'
+import type { Fields, Reply } from './target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
@@ -21,6 +21,8 @@ export interface EntriesOptions extends ReadOptions {
 export interface BucketsOptions extends CallOptions {
   /** Only names that begin with this. */
   readonly prefix?: string
+  /** True: the buckets of atomic keys instead of the plain ones. */
+  readonly atomic?: boolean
 }
 
 export type Many<Item> = Iterable<Item> | AsyncIterable<Item>
@@ -90,7 +92,7 @@ export async function* bucketNames(
   let cursor: unknown
   do {
     const page = await caller.call(
-      { op: 'buckets', prefix: options.prefix, cursor },
+      { op: 'buckets', prefix: options.prefix, cursor, ...(options.atomic && { atomic: true }) },
       false,
       caller.deadline(options),
     )
@@ -139,9 +141,10 @@ export async function clearKeys<Value>(
 
 const PAGE_KEYS = 500
 
+/** `bucket`: the fields that name it. */
 export async function* listKeys(
   caller: Caller,
-  bucket: string | Uint8Array,
+  bucket: Fields,
   { prefix, signal, ...options }: { readonly prefix?: string } & CallOptions,
 ): AsyncGenerator<string, void, undefined> {
   // The next page is prefetched, so ending the iteration must abort that request.
@@ -153,7 +156,7 @@ export async function* listKeys(
   const page = (cursor: unknown): Promise<Reply | { readonly error: unknown }> =>
     caller
       .call(
-        { op: 'list', bucket, prefix, limit: PAGE_KEYS, cursor },
+        { op: 'list', ...bucket, prefix, limit: PAGE_KEYS, cursor },
         false,
         caller.deadline({ ...options, signal: ended.signal }),
       )

@@ -3,13 +3,14 @@
  *
  * A late read is hedged: a second node gets it too, and the first answer wins. A write goes to a second node only
  * after the first attempt has failed or been abandoned. It keeps its operation id, value and context, so the cluster
- * treats all attempts as one write.
+ * treats all attempts as one write. The increment of an atomic key has no id, so it ends with the first attempt that may
+ * have begun.
  */
 import type { ErrorCode } from '../common/errors.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
-import type { Fields, Lost, Reply, Target, Targets } from './target.js'
+import { asUpgradeError, type Fields, type Lost, type Reply, type Target, type Targets } from './target.js'
 
 export type Outcome =
   | { readonly reply: Reply }
@@ -50,8 +51,13 @@ const MAX_HEDGE_MS = 250
 const RACE_SHARE = 0.2
 /** A call that is shed more often than this pauses for as long as the node asks. */
 const MAX_REQUEUES = 8
+/** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
+const QUIET_MS = 100
 const FIRST_BACKOFF_MS = 10
 const MAX_BACKOFF_MS = 1_000
+
+const FORGOTTEN =
+  'the key has changed too often since an unanswered attempt of this write, which may have succeeded'
 
 export type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: string }
 
@@ -60,6 +66,8 @@ interface Try {
   readonly sinceMs: number
   /** When the last piece of a long answer came. */
   arrivingMs?: number
+  /** The request itself has not been sent yet. */
+  isPing?: true
   forget: () => void
 }
 
@@ -122,6 +130,14 @@ export class Call {
     return this.#request.deadline.leftMs
   }
 
+  get #mayBeWritten(): boolean {
+    return this.#writtenSinceMs !== undefined
+  }
+
+  get #isRepeatable(): boolean {
+    return this.#request.fields.op !== 'atomic.increment'
+  }
+
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
     return this.#targets.choose({ fields, isWrite, tried: this.#tried })
@@ -149,6 +165,21 @@ export class Call {
   }
 
   #send(target: Target): void {
+    const sinceMs = this.#platform.monotonicMs()
+    if (this.#isRepeatable || sinceMs - target.lastHeardMs < QUIET_MS) return this.#sendNow(target)
+    const one: Try = { target, sinceMs, isPing: true, forget: () => {} }
+    this.#tries.push(one)
+    this.#tried.push(target)
+    one.forget = target.ask({ op: 'ping' }, (reply) => {
+      if (reply.status !== 'pong') return this.#answered(one, { ...reply, mayHaveBegun: false })
+      this.#tries = []
+      if (this.#leftMs > 0) this.#sendNow(target)
+      else this.#expire()
+    })
+    this.#wakeIn(Math.min(this.#leftMs, this.#hedgeMs))
+  }
+
+  #sendNow(target: Target): void {
     const leftMs = this.#leftMs
     const timeout = Math.max(
       Math.min(leftMs * SHARE_OF_TIME, LONGEST_TRY_MS),
@@ -162,7 +193,7 @@ export class Call {
     const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
     one.forget = target.ask(
       timed,
-      (reply) => this.#answered(one, reply),
+      (reply) => this.#answered(one, asUpgradeError(fields, reply)),
       () => {
         one.arrivingMs = this.#platform.monotonicMs()
       },
@@ -224,8 +255,11 @@ export class Call {
   #answered(one: Try, reply: Reply | Lost): void {
     this.#tries = this.#tries.filter((other) => other !== one)
     if (this.#isDone) return
-    if (reply.status !== 'lost' && reply.status !== 'error') {
-      this.#end({ reply: reply as Reply })
+    const { code, forgotten } = reply as Reply
+    // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
+    const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
+    if (isRefusal || (reply.status !== 'lost' && reply.status !== 'error')) {
+      this.#end({ reply: (isRefusal && this.#mayBeWritten ? { ...reply, isRepeat: true } : reply) as Reply })
       return
     }
     const error = reply.status === 'error' ? (reply as ErrorReply) : undefined
@@ -239,7 +273,14 @@ export class Call {
       reason: error === undefined ? reason : `${error.code}: ${error.message}`,
       ms: Math.round(this.#platform.monotonicMs() - one.sinceMs),
     })
-    if (error !== undefined && this.#isFinal(error.code, one.target)) this.#fail(error.code, error.message)
+    if (error !== undefined && this.#isFinal(error.code, one.target))
+      this.#fail(error.code, forgotten ? FORGOTTEN : error.message)
+    else if (mayBeWritten && !this.#isRepeatable)
+      this.#fail(
+        error?.code ?? 'UNREACHABLE',
+        'the increment may have counted, so it was not repeated',
+        this.attempts,
+      )
     else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)
   }
 
@@ -291,13 +332,15 @@ export class Call {
     const numbers = Object.entries(this.#error ?? {}).filter(
       ([name, value]) => name !== 'id' && typeof value === 'number',
     )
+    const isIndeterminate =
+      this.#request.isWrite && (this.#mayBeWritten || this.#tries.some(({ isPing }) => !isPing))
+    const isPassing = code === 'UNREACHABLE' || RETRYABLE.includes(code)
     this.#end({
       failure: {
         code,
         message: why === '' ? said : `${said} (${why})`,
-        isRetryable: code === 'UNREACHABLE' || RETRYABLE.includes(code),
-        isIndeterminate:
-          this.#request.isWrite && (this.#writtenSinceMs !== undefined || this.#tries.length > 0),
+        isRetryable: isPassing && (this.#isRepeatable || !isIndeterminate),
+        isIndeterminate,
         attempts: reported ?? this.attempts,
         numbers: Object.fromEntries(numbers) as Record<string, number>,
       },

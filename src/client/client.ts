@@ -3,6 +3,7 @@
 /** The client of one cluster. It admits calls, gives each a deadline, and creates buckets. */
 
 import { checkFields, checkOptions } from './arguments.js'
+import { AtomicBucket } from './atomic.js'
 import { Bucket, type BucketOptions } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
@@ -12,6 +13,7 @@ import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
+import type { ValueOptions } from './value-coder.js'
 import { type ChangeOf, EndlessWatch, type Watch, type WatchHost, type WatchMark } from './watch.js'
 
 /** The events that `onEvent` receives. */
@@ -53,6 +55,7 @@ export interface CallOptions {
 
 /** What buckets need of a client. */
 export interface Caller {
+  readonly platform: Platform
   readonly maxPending: number
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
@@ -61,6 +64,8 @@ export interface Caller {
   call(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Reply>
   /** Watches with the fields of the op `watch`. */
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change>
+  /** Has `end` called when the client closes; calls that it begins at once are still admitted. Returns a function that cancels this. Throws CLOSED. */
+  onClose(end: () => void): () => void
   /** Admits a call that waits or makes several requests. Throws CLOSED or OVERLOADED. */
   admit(deadline: Deadline, bytes?: number, requests?: number): void
   /** Adds the bytes of a value to an admitted call. Throws OVERLOADED. */
@@ -90,8 +95,8 @@ export class Client implements Caller {
   readonly #transport: Transport
   readonly #options: ClientOptions
   readonly #queues = new Map<string, KeyQueue>()
-  /** The functions that end the open watches. */
-  readonly #watches = new Set<() => void>()
+  /** The functions that end the open watches and locks. */
+  readonly #onClose = new Set<() => void>()
   /** Admitted calls of the program. */
   #pending = 0
   #pendingBytes = 0
@@ -121,6 +126,11 @@ export class Client implements Caller {
     options: DocumentsOptions<Document> = {},
   ): Documents<Document> {
     return new Documents(this, name, options)
+  }
+
+  /** A bucket of atomic keys, with conditional writes. It is separate from the plain bucket of the same name. */
+  atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {
+    return new AtomicBucket(this, name, options)
   }
 
   /** The names of the buckets that hold keys and that the token may read, in byte order. */
@@ -158,14 +168,20 @@ export class Client implements Caller {
       platform: this.#platform,
       targets: this.#transport,
       hasToken: this.#options.token !== undefined,
-      onClose: (end) => {
-        this.#checkOpen()
-        this.#watches.add(end)
-        return () => this.#watches.delete(end)
-      },
+      onClose: (end) => this.onClose(end),
       tell: (event) => this.tell(event),
     }
     return new EndlessWatch(host, { op: 'watch', ...fields }, this.deadline(options).signal, changeOf)
+  }
+
+  onClose(end: () => void): () => void {
+    this.#checkOpen()
+    this.#onClose.add(end)
+    return () => this.#onClose.delete(end)
+  }
+
+  get platform(): Platform {
+    return this.#platform
   }
 
   #checkOpen(): void {
@@ -212,7 +228,7 @@ export class Client implements Caller {
     return queue
   }
 
-  /** Ends the watches, waits for pending calls to finish or time out, then closes the connections. May be repeated. */
+  /** Ends the watches, releases the locks, waits for pending calls to finish or time out, then closes the connections. May be repeated. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -223,7 +239,7 @@ export class Client implements Caller {
   }
 
   async #close(): Promise<void> {
-    for (const end of this.#watches) end()
+    for (const end of this.#onClose) end()
     if (this.#pending > 0)
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve

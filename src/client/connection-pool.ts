@@ -3,6 +3,7 @@
  * discovers further nodes from the topology. It uses an advertised address only if the expected member answers there:
  * behind a port mapping or load balancer it may lead elsewhere, or nowhere.
  */
+import { isAtomicRequest } from '../common/operations.js'
 import type { ClientEvent } from './client.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import type { Platform, Timer } from './platform.js'
@@ -120,7 +121,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     const fresh =
       tried.length === 0 ? connections : connections.filter((connection) => !tried.includes(connection))
     const owners = this.#preferNear(this.#ownersAmong(fresh, fields), isWrite)
-    if (isWrite && owners.length > 0) return owners[0]
+    // The requests of an atomic key queue at its first owner.
+    if (owners.length > 0 && (isWrite || fields.op === 'atomic.get')) return owners[0]
     // Watches of the same keys share their work on one node.
     if (fields.op === 'watch') return fresh[0] ?? connections[0]
     return this.#leastBusy(
@@ -283,11 +285,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   /** The connections to the key's owners, in preference order. Owners that are down count only if none is up. */
-  #ownersAmong(connections: readonly Connection[], { bucket, key }: Fields): readonly Connection[] {
+  #ownersAmong(connections: readonly Connection[], fields: Fields): readonly Connection[] {
+    const { bucket, key } = fields as Record<string, string | Uint8Array>
     if (key === undefined || this.#topology === undefined) return []
     const up: Connection[] = []
     const down: Connection[] = []
-    for (const owner of this.#topology.ownersOf(bucket as string | Uint8Array, key as string | Uint8Array)) {
+    for (const owner of this.#topology.ownersOf(bucket!, key, isAtomicRequest(fields))) {
       const connection = connections.find(({ hello }) => hello?.node === owner.id)
       if (connection !== undefined) (isUp(owner) ? up : down).push(connection)
     }

@@ -274,6 +274,8 @@ export class Connection implements Target {
     this.#queue = []
     this.#queuedBytes = 0
     if (this.state !== 'open' && this.state !== 'greeted') return
+    // Requests that stay unsent have certainly not begun.
+    if (this.#socket.isClosing) return
     let bytes = 0
     for (const request of queue) {
       if ('done' in request && !this.#pending.has(request.id)) continue

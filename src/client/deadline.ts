@@ -52,6 +52,22 @@ export class Deadline {
     return isPromise(work) ? this.#race(work) : work
   }
 
+  /** Waits for `ms`, at most until the deadline. `onStart` gets a function that ends the wait. Throws the reason of the signal. */
+  async pause(ms: number, onStart?: (end: () => void) => void): Promise<void> {
+    const { signal } = this
+    let timer: Timer | undefined
+    let stopListening: (() => void) | undefined
+    if (!signal?.aborted)
+      await new Promise<void>((end) => {
+        timer = this.#platform.later(Math.max(0, Math.ceil(Math.min(ms, this.leftMs))), end)
+        stopListening = onAbort(signal, end)
+        onStart?.(end)
+      })
+    timer?.cancel()
+    stopListening?.()
+    if (signal?.aborted) throw signal.reason
+  }
+
   #timeoutError(): RotundaError {
     const message = `the application's callback took longer than ${this.timeoutMs} ms; nothing was written`
     return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })

@@ -4,7 +4,7 @@ import type { ErrorCode } from '../common/errors.js'
 /** The server's codes (docs/errors.md) and those that only a client knows. */
 export type ClientErrorCode =
   | ErrorCode
-  /** The client was closed. */
+  /** The client was closed, or a lock released. */
   | 'CLOSED'
   /** No node could be reached in time. */
   | 'UNREACHABLE'
@@ -12,6 +12,8 @@ export type ClientErrorCode =
   | 'SIBLINGS'
   /** A value that the codec or the schema of the bucket refuses. */
   | 'CODEC'
+  /** The reason of a lock's signal: its lease may end, or has ended. */
+  | 'LOCK_LOST'
 
 /** One failed attempt of a call. */
 export interface Attempt {

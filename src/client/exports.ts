@@ -1,5 +1,18 @@
 /** The exports that the Node and browser builds share. */
 export type {
+  AtomicBucket,
+  AtomicChange,
+  AtomicOutcome,
+  AtomicRead,
+  AtomicRefused,
+  AtomicValue,
+  AtomicWatchEvent,
+  AtomicWriteOptions,
+  AtomicWritten,
+  LockOptions,
+  Versioned,
+} from './atomic.js'
+export type {
   Absent,
   Bucket,
   BucketOptions,
@@ -28,6 +41,8 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
+export type { Lock } from './lock.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { Mirror, MirrorOptions } from './mirror.js'
+export type { ValueOptions } from './value-coder.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch.js'

@@ -4,7 +4,7 @@
  */
 import { ERRORS, type ErrorCode } from '../common/errors.js'
 import { encoder } from '../common/msgpack.js'
-import { operationNamed } from '../common/operations.js'
+import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import { md5Top32 } from './md5.js'
@@ -20,6 +20,7 @@ import {
   type Targets,
 } from './target.js'
 
+const OK = 200
 const NOT_FOUND = 404
 /**
  * Every build's message for a missing key. Other 404s mean a wrong path, such as one that still has a gateway's
@@ -71,15 +72,17 @@ function bytesOf(name: unknown): Uint8Array {
 }
 
 /** Uses base64url, which can express every key and which proxies do not rewrite. */
-function pathOf({ op, bucket, key, prefix }: Fields): string {
+function pathOf(fields: Fields): string {
+  const { op, bucket, key, prefix } = fields
   const path = operationNamed(op)?.path
   if (path === undefined) return '/health/live'
   if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
-  if (key !== undefined) return `/v1/kv64/${name}/${base64url(bytesOf(key))}`
+  const keys = `/v1/${isAtomicRequest(fields) ? 'atomic' : 'kv'}64/${name}`
+  if (key !== undefined) return `${keys}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
   // With a cursor, also an empty one, a clear does one step.
-  return path === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : `/v1/kv64/${name}${query}`
+  return path === 'clear' ? `/v1/buckets64/${name}/clear${query}&cursor=` : keys + query
 }
 
 function urlOf(address: string, fields: Fields): string {
@@ -95,7 +98,7 @@ function headerOf(text: string): string {
 }
 
 function headersOf(
-  { op, context, operation, contentType, lastEventId, meta = {} }: Fields,
+  { op, context, version, operation, contentType, lastEventId, meta = {} }: Fields,
   token: string | undefined,
 ): Headers {
   const headers = new Headers()
@@ -103,6 +106,8 @@ function headersOf(
   if (lastEventId !== undefined) headers.set('Last-Event-ID', String(lastEventId))
   if (token !== undefined) headers.set('Authorization', `Bearer ${token}`)
   if (context !== undefined) headers.set('Rotunda-Context', String(context))
+  if (op === 'atomic.create') headers.set('If-None-Match', '*')
+  if (version !== undefined) headers.set('If-Match', `"${version}"`)
   if (operation !== undefined) headers.set('Rotunda-Operation', String(operation))
   if (contentType !== undefined) headers.set('Content-Type', headerOf(String(contentType)))
   for (const [name, value] of Object.entries(meta as Record<string, string>))
@@ -126,7 +131,16 @@ function versionsIn({ versions }: VersionsJson): unknown {
 
 function lostBy({ message, cause }: Error): Lost {
   const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
-  return { status: 'lost', reason, mayHaveBegun: true }
+  const { code, syscall } = Object(cause)
+  // Only Node says why a fetch has failed.
+  const isUnsent =
+    /^(connect|getaddrinfo)$/.test(syscall) || /^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code)
+  return { status: 'lost', reason, mayHaveBegun: !isUnsent }
+}
+
+/** The value of an atomic key in an event or a refusal. */
+function atomicValueIn({ value }: { readonly value?: string }): Uint8Array | undefined {
+  return value === undefined ? undefined : fromBase64(value)
 }
 
 /** Converts a server-sent event to the reply format of the WebSocket protocol. Undefined for a comment. */
@@ -137,7 +151,14 @@ function replyIn(event: string): Reply | undefined {
   const data = JSON.parse(field('data: ') ?? 'null')
   if (data === null) return undefined
   const key = data.key64 ? fromBase64(data.key64) : data.key
-  return { ...data, status: data.type, cursor: field('id: '), key, versions: versionsIn(data) }
+  return {
+    ...data,
+    status: data.type,
+    cursor: field('id: '),
+    key,
+    versions: versionsIn(data),
+    value: atomicValueIn(data),
+  }
 }
 
 /** Converts an HTTP response to the reply format of the WebSocket protocol. */
@@ -150,6 +171,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
   // Strips the quotes, and anything added for the representation or by a compressing proxy.
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
+  if (operationNamed(op)?.path === 'atomic') return atomicReplyOf(response, op, arriving)
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
     const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
@@ -178,6 +200,22 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     expiresAt: headers.get('Rotunda-Expires'),
   }
   return { status: 'value', context, etag, versions: [version] }
+}
+
+async function atomicReplyOf(response: Response, op: unknown, arriving: () => void): Promise<Reply> {
+  const { status, headers } = response
+  const version = Number(/"(\d+)/.exec(headers.get('ETag') ?? '')?.[1])
+  const hasBody = op === 'atomic.get' || op === 'atomic.increment'
+  // A redirect can turn a write into a GET.
+  if (!version || !headers.has('Rotunda-Api') || hasBody !== (status === OK)) {
+    await response.body?.cancel()
+    return foreignReply(response)
+  }
+  const value = await bodyOf(response, arriving)
+  const written = { status: 'written', version, expiresAt: headers.get('Rotunda-Expires') }
+  if (op === 'atomic.get')
+    return { ...written, status: 'value', value, contentType: textOf(headers.get('Content-Type')) }
+  return hasBody ? { ...written, count: Number(decoder.decode(value)) } : written
 }
 
 function isOfType({ headers }: Response, type: string): boolean {
@@ -220,14 +258,20 @@ function foreignReply({ status }: Response): Reply {
 
 async function errorOf(response: Response, op: unknown, context: string | undefined): Promise<Reply> {
   const { status, headers } = response
-  const error = (await jsonOf(response))?.error as { code: ErrorCode; message: string } | undefined
+  const error = (await jsonOf(response))?.error as
+    | { code: ErrorCode; message: string; value?: string }
+    | undefined
   // Gateways have errors of the same shape. Browsers hide the header from pages of other origins.
   const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
   if (!isMarked || typeof error?.code !== 'string') return foreignReply(response)
-  if (status === NOT_FOUND && operationNamed(op)?.path === 'value' && error.message === NO_SUCH_KEY)
+  if (
+    status === NOT_FOUND &&
+    /value|atomic/.test(`${operationNamed(op)?.path}`) &&
+    error.message === NO_SUCH_KEY
+  )
     return { status: 'missing', context }
   const mayBe = Object.hasOwn(ERRORS, error.code) ? ERRORS[error.code].mayBeWritten : status >= 500
-  return { status: 'error', ...error, written: mayBe ? 'maybe' : 'no' }
+  return { status: 'error', written: mayBe ? 'maybe' : 'no', ...error, value: atomicValueIn(error) }
 }
 
 class HttpTarget implements Target {

@@ -102,6 +102,9 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   const socket: PlatformSocket = {
     received: () => {},
     closed: () => {},
+    get isClosing() {
+      return webSocket.readyState > webSocket.OPEN
+    },
     get unsentBytes() {
       return webSocket.bufferedAmount
     },

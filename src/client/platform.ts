@@ -10,6 +10,8 @@ export interface PlatformSocket {
   /** Called once, even if the socket never opened. `code` is 1006 if there was no close frame. */
   closed: (code: number, reason: string) => void
   readonly unsentBytes: number
+  /** True once it is known to be closing. `closed` may come some turns later. */
+  readonly isClosing?: boolean
   /** One binary message in pieces. */
   send(pieces: readonly Uint8Array[]): void
   close(): void

@@ -1,4 +1,5 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
+import { isAtomicRequest } from '../common/operations.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
@@ -29,7 +30,17 @@ export function versionsOf(reply: Reply): readonly RawVersion[] {
 
 /** The bytes of a watch's window that a `change` uses up. */
 export function creditFor(change: Reply): number {
-  return versionsOf(change).reduce((bytes, { value }) => bytes + value.length, 256)
+  const atomicBytes = (change.value as Uint8Array | undefined)?.length ?? 0
+  return versionsOf(change).reduce((bytes, { value }) => bytes + value.length, 256 + atomicBytes)
+}
+
+/** A node without atomic keys knows neither their ops nor their paths. This gives the error that upgraded members give. */
+export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, reply: Answer): Answer {
+  const { code, message } = reply as Reply
+  const isUnknown =
+    code === 'NOT_FOUND' || (code === 'BAD_PARAM' && /^(No op|Unknown \w+ "atomic")/.test(`${message}`))
+  if (!isUnknown || !isAtomicRequest(fields)) return reply
+  return { ...reply, code: 'NOT_READY', message: 'Atomic keys work once every member is upgraded.' }
 }
 
 /** A watch on one node. */

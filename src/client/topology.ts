@@ -1,4 +1,5 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
+import { ATOMIC_PREFIX } from '../common/atomic-prefix.js'
 import { encoder } from '../common/msgpack.js'
 import { md5Top32 } from './md5.js'
 
@@ -44,8 +45,8 @@ export class Topology {
   }
 
   /** In the order of the preference list. */
-  ownersOf(bucket: string | Uint8Array, key: string | Uint8Array): readonly Member[] {
-    const keyAt = append(bucket, 1)
+  ownersOf(bucket: string | Uint8Array, key: string | Uint8Array, isAtomic = false): readonly Member[] {
+    const keyAt = append(bucket, isAtomic ? append(ATOMIC_PREFIX, 1) : 1)
     hashInput[0] = keyAt - 1
     const end = append(key, keyAt)
     // Shifts are taken modulo 32: one partition is number 0.

@@ -11,7 +11,15 @@ import type { CallOptions, ClientEvent } from './client.js'
 import { onAbort } from './deadline.js'
 import { type Attempt, RotundaError, type Version } from './errors.js'
 import type { Platform, Timer } from './platform.js'
-import { creditFor, type Fields, type Reply, type Target, type Targets, versionsOf } from './target.js'
+import {
+  asUpgradeError,
+  creditFor,
+  type Fields,
+  type Reply,
+  type Target,
+  type Targets,
+  versionsOf,
+} from './target.js'
 import { MIN_WINDOW_BYTES, WatchWindow } from './watch-window.js'
 
 export interface WatchOptions<Key = string> extends CallOptions {
@@ -196,7 +204,12 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           ...one,
           value: new Uint8Array(one.value),
         }))
-        queue.push({ ...reply, versions })
+        const { value } = reply as { value?: Uint8Array }
+        queue.push({
+          ...asUpgradeError(this.#fields, reply),
+          versions,
+          value: value && new Uint8Array(value),
+        })
         this.#wake()
       },
     )

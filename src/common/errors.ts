@@ -73,8 +73,7 @@ export const ERRORS = {
     status: 409,
     retry: false,
     mayBeWritten: false,
-    sentence:
-      'The change does not fit the type of a field, or the value is no JSON object; nothing was written.',
+    sentence: 'The change or the increment does not fit the type of what is there; nothing was written.',
   },
   REPEAT_TOO_LATE: {
     status: 409,
@@ -88,6 +87,12 @@ export const ERRORS = {
     retry: false,
     mayBeWritten: false,
     sentence: 'The body has neither a length nor chunked encoding.',
+  },
+  CONDITION_FAILED: {
+    status: 412,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The atomic key is not as the condition expects; nothing was written.',
   },
   TOO_LARGE: {
     status: 413,
@@ -118,6 +123,12 @@ export const ERRORS = {
     retry: false,
     mayBeWritten: false,
     sentence: 'This path speaks WebSocket; open it with a WebSocket client.',
+  },
+  CONDITION_REQUIRED: {
+    status: 428,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'A write of an atomic key needs If-None-Match: * or If-Match: "VERSION"; nothing was written.',
   },
   HEADERS_TOO_LARGE: {
     status: 431,
@@ -204,4 +215,6 @@ export interface Failure {
   readonly numbers?: ErrorNumbers
   /** The write certainly never started, whatever the code implies, so another owner may be tried. */
   readonly begun?: false
+  /** What the client is told of its write, where that is known better than by the code. */
+  readonly written?: 'no' | 'maybe'
 }

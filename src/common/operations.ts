@@ -5,8 +5,8 @@
 
 export interface OperationEntry {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What its URL names: one value, the keys of a bucket, the clearing of a bucket, or all buckets. */
-  readonly path: 'value' | 'keys' | 'clear' | 'buckets'
+  /** What its URL names: one value, an atomic key, the keys of a bucket, the clearing of a bucket, or all buckets. */
+  readonly path: 'value' | 'atomic' | 'keys' | 'clear' | 'buckets'
   readonly scope: 'status' | 'read' | 'write'
   /** A failure then says whether something may have been written. */
   readonly writes: boolean
@@ -19,6 +19,15 @@ export interface OperationEntry {
   /** Further WebSocket fields. HTTP has them in the path, the headers or the body. */
   readonly fields: readonly string[]
 }
+
+const ATOMIC_WRITE = { path: 'atomic', scope: 'write', writes: true } as const
+const ATOMIC_PUT = {
+  ...ATOMIC_WRITE,
+  method: 'PUT',
+  label: 'atomic_put',
+  parameters: ['timeout', 'ttl', 'expiresAt'],
+  fields: ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta', 'operation'],
+} as const
 
 export const OPERATIONS = {
   get: {
@@ -86,7 +95,7 @@ export const OPERATIONS = {
     writes: false,
     label: 'list',
     parameters: ['prefix', 'limit', 'cursor', 'conflicts', 'timeout'],
-    fields: ['bucket'],
+    fields: ['bucket', 'atomic'],
   },
   clear: {
     method: 'POST',
@@ -103,7 +112,7 @@ export const OPERATIONS = {
     scope: 'status',
     writes: false,
     label: 'bucket',
-    parameters: ['prefix', 'limit', 'cursor', 'timeout'],
+    parameters: ['prefix', 'limit', 'cursor', 'timeout', 'atomic'],
     fields: [],
   },
   /** Its answer is a stream. Over HTTP it shares the routes of `get` and `list`. */
@@ -115,7 +124,34 @@ export const OPERATIONS = {
     label: 'watch',
     feature: { name: 'watch', wire: 10 },
     parameters: ['prefix', 'cursor', 'initial'],
-    fields: ['bucket', 'key', 'window'],
+    fields: ['bucket', 'key', 'window', 'atomic'],
+  },
+  'atomic.get': {
+    method: 'GET',
+    path: 'atomic',
+    scope: 'read',
+    writes: false,
+    label: 'atomic_get',
+    feature: { name: 'atomic', wire: 12 },
+    parameters: ['timeout'],
+    fields: ['bucket', 'key'],
+  },
+  /** Over HTTP these two share a route, and differ by their condition. */
+  'atomic.create': ATOMIC_PUT,
+  'atomic.replace': { ...ATOMIC_PUT, fields: [...ATOMIC_PUT.fields, 'version'] },
+  'atomic.delete': {
+    ...ATOMIC_WRITE,
+    method: 'DELETE',
+    label: 'atomic_delete',
+    parameters: ['timeout'],
+    fields: ['bucket', 'key', 'version', 'operation'],
+  },
+  'atomic.increment': {
+    ...ATOMIC_WRITE,
+    method: 'POST',
+    label: 'atomic_increment',
+    parameters: ['increment', 'ttl', 'timeout'],
+    fields: ['bucket', 'key'],
   },
 } as const satisfies Readonly<Record<string, OperationEntry>>
 
@@ -131,4 +167,9 @@ export function operationNamed(name: unknown): OperationEntry | undefined {
   return typeof name === 'string' && Object.hasOwn(OPERATIONS, name)
     ? OPERATIONS[name as OperationName]
     : undefined
+}
+
+/** True if a request with these fields is about atomic keys. */
+export function isAtomicRequest({ op, atomic }: Readonly<Record<string, unknown>>): boolean {
+  return atomic === true || operationNamed(op)?.path === 'atomic'
 }

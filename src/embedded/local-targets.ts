@@ -12,7 +12,8 @@ function copyBytes<Value>(value: Value): Value {
 
 function copyReply(answer: Reply): Reply {
   const { versions } = answer as { readonly versions?: readonly { readonly value: Uint8Array }[] }
-  if (versions === undefined) return answer
+  if (versions === undefined)
+    return 'value' in answer ? { ...answer, value: copyBytes(answer.value) } : answer
   return { ...answer, versions: versions.map((version) => ({ ...version, value: copyBytes(version.value) })) }
 }
 

@@ -7,11 +7,13 @@ import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../asse
 import { markAsClone, prepareDataDirectory } from '../assembly/data-directory.js'
 import { checkPeerListen, listen, withPorts } from '../assembly/listen.js'
 import { setAside } from '../assembly/storage.js'
+import type { AtomicBucket } from '../client/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'
 import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { nodePlatform } from '../client/node-platform.js'
+import type { ValueOptions } from '../client/value-coder.js'
 import { limits } from '../common/limits.js'
 import { performance, sleep } from '../common/real-timers.js'
 import { type NodeConfig, secretOf } from '../config/node-config.js'
@@ -79,6 +81,11 @@ export class StartedNode {
     options: DocumentsOptions<Document> = {},
   ): Documents<Document> {
     return this.#client.documents(name, options)
+  }
+
+  /** A bucket of atomic keys, as the client has it. */
+  atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {
+    return this.#client.atomic(name, options)
   }
 
   /** The names of the buckets that hold keys, in byte order. */

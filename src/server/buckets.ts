@@ -8,6 +8,7 @@ import { RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
+import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
 import { badParameter } from './http/url.js'
 import type { ServerState } from './state.js'
@@ -120,6 +121,8 @@ export interface BucketQuery {
   readonly prefix: Uint8Array
   readonly cursor: string | undefined
   readonly limit: number
+  /** List the buckets of atomic keys instead of the plain ones. */
+  readonly atomic: boolean
   readonly deadlineMs: number
 }
 
@@ -128,6 +131,8 @@ export type BucketList = {
   readonly buckets: readonly (string | { readonly bucket64: string })[]
   readonly cursor: string | null
 }
+
+const NO_KEYS: Listed = { status: 'ok', keys: [], done: true, next: undefined }
 
 /** Sorts after every name. */
 const END = Buffer.alloc(limits.bucketBytes + 1, 0xff)
@@ -138,7 +143,7 @@ export async function bucketList(
   caller: Caller | undefined,
   query: BucketQuery,
 ): Promise<BucketList | Failure> {
-  const { prefix, limit, deadlineMs } = query
+  const { atomic, limit, deadlineMs } = query
   const found = await readableNames(server, caller, query)
   if (found.status === 'error') return found
   const { names } = found
@@ -146,30 +151,36 @@ export async function bucketList(
     server,
     names,
     deadlineMs,
-    (name) => probe(server, name, deadlineMs),
+    async (name) => (isAtomicBucket(name) === atomic ? probe(server, name, deadlineMs) : NO_KEYS),
     limits.bucketProbes,
   )
   const buckets = []
   for (const [index, page] of probes.entries()) {
     if (page.status === 'error') return page
     if (page.keys.length === 0 && page.done) continue
-    const name = Buffer.from(names[index]!)
+    const name = Buffer.from(atomic ? atomicBucketName(names[index]!) : names[index]!)
     buckets.push(isUtf8(name) ? name.toString() : { bucket64: name.toString('base64url') })
   }
   const isLast = names.length < limit && probes.length === names.length
   const next = isLast ? undefined : names[probes.length - 1]
-  return { status: 'ok', buckets, cursor: cursorAt(server, NO_BYTES, prefix, next) }
+  return { status: 'ok', buckets, cursor: cursorAt(server, NO_BYTES, storedName(query, query.prefix), next) }
+}
+
+function storedName({ atomic }: BucketQuery, name: Uint8Array): Buffer {
+  return Buffer.from(atomic ? atomicBucket(name) : name)
 }
 
 /** Asks for the ranges of the caller's scopes only. Filtering afterwards would put the names of other buckets into cursors. */
 async function readableNames(
   server: ServerState,
   caller: Caller | undefined,
-  { prefix, cursor, limit, deadlineMs }: BucketQuery,
+  query: BucketQuery,
 ): Promise<BucketsFound | Failure> {
+  const { cursor, limit, deadlineMs } = query
+  const prefix = storedName(query, query.prefix)
   const grants = (caller && server.access.readGrantsOf(caller)) ?? [{ prefix: '', exact: false }]
   const ranges = grants.map((grant) => {
-    const from = Buffer.from(grant.prefix)
+    const from = storedName(query, Buffer.from(grant.prefix))
     return { from, to: grant.exact ? successor(from) : (afterPrefix(from) ?? END) }
   })
   const end = afterPrefix(prefix) ?? END

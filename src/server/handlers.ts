@@ -8,6 +8,19 @@ import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
 import type { Change } from '../protocol/documents/change.js'
 import type { Caller } from './access.js'
 import {
+  type AtomicDelete,
+  type AtomicIncrement,
+  type AtomicKey,
+  type AtomicPut,
+  type AtomicRead,
+  type AtomicWritten,
+  atomicDelete,
+  atomicGet,
+  atomicIncrement,
+  atomicPut,
+  type Counted,
+} from './atomic.js'
+import {
   afterCursor,
   type BucketList,
   type BucketQuery,
@@ -23,6 +36,7 @@ import { expiryOf, latestExpiryMs, type WriteArguments, writeRequest } from './v
 
 /** A range of keys, and the cursor of the answer before. An empty cursor is the start. */
 interface Paged {
+  /** The stored name. */
   readonly bucket: Uint8Array
   readonly prefix: Uint8Array
   readonly cursor: string | undefined
@@ -47,6 +61,11 @@ export interface Arguments {
   list: Paged & { readonly limit: number; readonly conflicts: boolean }
   clear: Paged & Pick<ClearStep, 'w'>
   buckets: BucketQuery
+  'atomic.get': AtomicKey
+  'atomic.create': AtomicPut
+  'atomic.replace': AtomicPut
+  'atomic.delete': AtomicDelete
+  'atomic.increment': AtomicIncrement
 }
 
 export interface Results {
@@ -59,6 +78,11 @@ export interface Results {
   list: Page & Pick<Listed, 'keys'>
   clear: Page & { readonly deleted: number }
   buckets: BucketList
+  'atomic.get': AtomicRead
+  'atomic.create': AtomicWritten
+  'atomic.replace': AtomicWritten
+  'atomic.delete': AtomicWritten
+  'atomic.increment': Counted
 }
 
 /**
@@ -142,6 +166,12 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   },
 
   buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
+
+  'atomic.get': atomicGet,
+  'atomic.create': atomicPut,
+  'atomic.replace': atomicPut,
+  'atomic.delete': atomicDelete,
+  'atomic.increment': atomicIncrement,
 }
 
 /** Both say which versions to replace, and they may disagree. */

@@ -6,7 +6,7 @@
 import { OPERATION_NAMES, OPERATIONS } from '../common/operations.js'
 
 const LABELS = [
-  ...OPERATION_NAMES.map((name) => OPERATIONS[name].label),
+  ...new Set(OPERATION_NAMES.map((name) => OPERATIONS[name].label)),
   ...(['explain', 'cluster', 'backup', 'restore', 'metrics', 'health', 'other'] as const),
 ]
 

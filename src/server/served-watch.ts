@@ -1,9 +1,12 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
 import { type Failure, RotundaError } from '../common/errors.js'
 import type { Watch, WatchEvent } from '../node/requests.js'
+import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { atomicValueOf } from '../protocol/atomic/register.js'
 import { keptRange } from '../protocol/watch/ranges.js'
 import type { KeyRange } from '../wire/messages.js'
 import type { Caller } from './access.js'
+import { valueFields } from './atomic.js'
 import type { ServerState } from './state.js'
 import type { Permit, PermitHolder } from './watch-access.js'
 import { type Answer, errorAnswer, textOrBytes, versionsAnswer } from './websocket/answers.js'
@@ -40,7 +43,8 @@ export class ServedWatch implements PermitHolder {
     this.#range = range
     this.#watch = watch
     this.#wake = wake
-    this.#permit = server.watchAccess.add(this, caller, range.bucket)
+    const name = isAtomicBucket(range.bucket) ? Buffer.from(atomicBucketName(range.bucket)) : range.bucket
+    this.#permit = server.watchAccess.add(this, caller, name)
   }
 
   /** True if the next answer is the error that ends it. */
@@ -86,25 +90,24 @@ export class ServedWatch implements PermitHolder {
     const known = shared.get(event)
     if (known !== undefined) return known
     const { key, object, holders } = event
-    const { context, etag, versions } = versionsAnswer(
-      this.#server,
-      this.#range.bucket,
-      key,
-      object,
-      '',
-      true,
-    )
     const answer = {
       status: 'change',
       key: textOrBytes(key),
-      found: versions !== undefined,
-      context,
-      etag,
-      versions,
+      ...this.#stateOf(key, object),
       cursor: event.cursor && this.#seal(event.cursor),
     }
     if (holders > 0) shared.set(event, answer)
     return answer
+  }
+
+  #stateOf(key: Uint8Array, object: Uint8Array | undefined): Record<string, unknown> {
+    const { bucket } = this.#range
+    if (isAtomicBucket(bucket)) {
+      const current = atomicValueOf(object)
+      return { found: current !== undefined, ...(current && valueFields(current)) }
+    }
+    const { context, etag, versions } = versionsAnswer(this.#server, bucket, key, object, '', true)
+    return { found: versions !== undefined, context, etag, versions }
   }
 
   #seal(cursor: Uint8Array): string {

@@ -18,6 +18,7 @@ import {
 } from '../kernel/index.js'
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
+import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { showDocuments } from '../protocol/documents/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
@@ -35,6 +36,12 @@ export function openToken(
 ): TokenContent | undefined {
   if (server.database.clusterId === '') throw new RotundaError('NOT_READY')
   return server.tokens.open(purpose, bucket, key, token)
+}
+
+/** No client may name an atomic bucket by its stored name: a plain write would pass its conditions by. Throws BAD_KEY. */
+export function refuseReservedBucket(bucket: Uint8Array): void {
+  if (isAtomicBucket(bucket))
+    throw new RotundaError('BAD_KEY', 'This bucket name is reserved: its first eight bytes mark atomic keys.')
 }
 
 /** Verifies the context of a write. Undefined for a blind write. Throws BAD_CONTEXT. */
@@ -142,7 +149,7 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
 const PLAIN: Attributes = { contentType: '', contentEncoding: '', meta: [] }
 
 /** Attributes that cannot be decoded, such as a newer node's, are left out. The value is still served. */
-export function attributesOf(sibling: Sibling): Attributes {
+export function attributesOf(sibling: Pick<Sibling, 'attributes'>): Attributes {
   try {
     return decodeAttributes(sibling.attributes)
   } catch (error) {

@@ -2,10 +2,12 @@
  * The API of a test cluster. Under Jest this file runs inside the sandbox and the nodes outside, so it imports only
  * their types.
  */
+import type { AtomicBucket } from '../client/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { open } from '../client/node.js'
+import type { ValueOptions } from '../client/value-coder.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import type { Nodes } from './nodes.js'
 
@@ -20,6 +22,8 @@ export interface TestNode {
   bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value>
   /** Documents whose calls all go to this node. */
   documents: Client['documents']
+  /** The same for atomic keys. */
+  atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value>
 }
 
 export class TestCluster {
@@ -48,6 +52,11 @@ export class TestCluster {
     return this.#client(this.urls).documents(name, options)
   }
 
+  /** A bucket of atomic keys whose calls go to any node that answers. They need two of the three nodes. */
+  atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value> {
+    return this.#client(this.urls).atomic(name, options)
+  }
+
   node(name: NodeName): TestNode {
     const { url } = this.#nodes.named(name)
     return {
@@ -55,6 +64,7 @@ export class TestCluster {
       url,
       bucket: (bucket, options) => this.#client([url]).bucket(bucket, options),
       documents: (bucket, options) => this.#client([url]).documents(bucket, options),
+      atomic: (bucket, options) => this.#client([url]).atomic(bucket, options),
     }
   }
 

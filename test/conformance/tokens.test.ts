@@ -22,6 +22,16 @@ const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'PATCH /v1/kv64/{bucket}/{key}': 'write',
   'GET /v1/kv/{bucket}': 'read',
   'GET /v1/kv64/{bucket}': 'read',
+  'GET /v1/atomic/{bucket}/{key}': 'read',
+  'PUT /v1/atomic/{bucket}/{key}': 'write',
+  'DELETE /v1/atomic/{bucket}/{key}': 'write',
+  'POST /v1/atomic/{bucket}/{key}': 'write',
+  'GET /v1/atomic64/{bucket}/{key}': 'read',
+  'PUT /v1/atomic64/{bucket}/{key}': 'write',
+  'DELETE /v1/atomic64/{bucket}/{key}': 'write',
+  'POST /v1/atomic64/{bucket}/{key}': 'write',
+  'GET /v1/atomic/{bucket}': 'read',
+  'GET /v1/atomic64/{bucket}': 'read',
   'GET /v1/explain/{bucket}/{key}': 'read',
   'GET /v1/buckets': 'status',
   'GET /v1/buckets/{bucket}': 'read',
@@ -66,6 +76,11 @@ const OPERATIONS_NEED: Readonly<Record<string, Permission>> = {
   change: 'write',
   list: 'read',
   watch: 'read',
+  'atomic.get': 'read',
+  'atomic.create': 'write',
+  'atomic.replace': 'write',
+  'atomic.delete': 'write',
+  'atomic.increment': 'write',
   unwatch: 'nothing',
   credit: 'nothing',
   clear: 'write',
@@ -169,7 +184,7 @@ test('every operation of a WebSocket × every caller', async (t) => {
       t.is(
         REFUSALS.includes(code as string) ? code : undefined,
         expected(needs, known.has('bucket'), caller) ??
-          (op === 'clear' ? expected('read', true, caller) : undefined),
+          (op === 'clear' || op === 'atomic.increment' ? expected('read', true, caller) : undefined),
         `${op} by ${caller}`,
       )
     }

@@ -2,8 +2,8 @@
  * Atomic keys are ordinary rows in buckets of their own. The stored name of such a bucket begins with eight bytes that
  * are no UTF-8, and plain requests refuse such names. So no plain write can pass a condition by.
  */
+import { ATOMIC_PREFIX as PREFIX } from '../../common/atomic-prefix.js'
 
-const PREFIX = Uint8Array.of(0xff, 0xc0, 0x61, 0x74, 0x6f, 0x6d, 0xfe, 0x01)
 const BUCKET_LENGTH_AT = 2
 const BUCKET_AT = 3
 

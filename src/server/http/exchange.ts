@@ -24,6 +24,9 @@ import { classify, type Target } from './url.js'
 export interface ErrorDetails {
   readonly message?: string | undefined
   readonly numbers?: ErrorNumbers | undefined
+  readonly written?: Failure['written']
+  /** Further members of `error`. */
+  readonly fields?: Readonly<Record<string, unknown>>
   /** Further headers. */
   readonly headers?: HeaderList
   /** Further members of the JSON, beside `error`. */
@@ -46,7 +49,8 @@ function oneCharacterEach({ buffer, byteOffset, length }: Uint8Array): string {
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
-  const error = { code, message: details.message ?? ERRORS[code].sentence, ...details.numbers }
+  const { message = ERRORS[code].sentence, numbers, written, fields } = details
+  const error = { code, message, ...numbers, written, ...fields }
   return JSON.stringify({ error, ...details.beside })
 }
 
@@ -361,7 +365,7 @@ export class Pipeline {
 
 const EMPTY = new Uint8Array(0)
 
-function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaError {
+export function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaError {
   const got = gotBytes === undefined ? '' : `, this one ${gotBytes}`
   return new RotundaError(
     'TOO_LARGE',

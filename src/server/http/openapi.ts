@@ -8,11 +8,14 @@ import type { Permission } from '../access.js'
 import type { Route } from './route.js'
 import type { RouteAt } from './routes/index.js'
 import { BASE64URL, COUNT, type Json, NamedSchema, object, TEXT } from './schema.js'
+import { isAtomicPath } from './url.js'
 
 const DESCRIPTION = `A key-value store that takes every write and shows conflicts instead of losing them.
 
 Read a key, keep its Rotunda-Context, and send that with the next write: the write then replaces what was read. Writes that did not see each
 other become siblings, and a read answers 300 with all of them.
+
+Atomic keys, at /v1/atomic, have conditional writes instead of siblings, and need a majority of their owners.
 
 Every error is JSON of one form; its code says what happened. Unknown query parameters are a 400 and never ignored, unknown paths a 404,
 known paths with another method a 405.`
@@ -109,19 +112,19 @@ function parametersOf({ path, query, headers = {} }: RouteAt): Json[] {
   ]
 }
 
-const MAX_BYTES: Readonly<Record<string, number>> = { bucket: limits.bucketBytes, key: limits.keyBytes }
-
 /** A bucket or a key in a path. */
 function pieceOf(name: string, path: string): Json {
+  const isAtomic = isAtomicPath(path)
+  const bucketBytes = isAtomic ? limits.atomicBucketBytes : limits.bucketBytes
   const inBase64 = path.includes('64/{bucket}')
   const bytes = inBase64
     ? 'any kind in base64url without padding.'
-    : 'UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers remove "." and "..": use kv64 for those.'
+    : `UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers remove "." and "..": use ${isAtomic ? 'atomic64' : 'kv64'} for those.`
   return {
     name,
     in: 'path',
     required: true,
-    description: `1 to ${MAX_BYTES[name]} bytes of ${bytes}`,
+    description: `1 to ${name === 'key' ? limits.keyBytes : bucketBytes} bytes of ${bytes}`,
     schema: inBase64 ? BASE64URL : { ...TEXT, minLength: 1 },
   }
 }
@@ -141,14 +144,20 @@ const ALWAYS: readonly ErrorCode[] = [
   'NOT_READY',
 ]
 
+const WRITTEN = {
+  ...TEXT,
+  enum: ['no', 'maybe'],
+  description: 'With a write of an atomic key that the cluster could not finish: may it still take effect?',
+}
+
 const ERROR = new NamedSchema(
   'Error',
   object(
     {
       error: {
-        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }),
+        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, { written: WRITTEN }),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
-        additionalProperties: { type: 'number' },
+        additionalProperties: true,
       },
     },
     { requestId: { ...TEXT, description: 'With INTERNAL: find it in the log.' } },

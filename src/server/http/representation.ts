@@ -36,7 +36,7 @@ const END_OF_LIST = ']}'
 const META_HEADER = 'Rotunda-Meta-'
 
 /** Content type, encoding and meta as headers. */
-function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): HeaderList {
+export function attributeHeaders({ contentType, contentEncoding, meta }: Attributes): HeaderList {
   const headers: HeaderList = ['Content-Type', asHeader(contentType) || DEFAULT_CONTENT_TYPE]
   const encoding = asHeader(contentEncoding)
   if (encoding) headers.push('Content-Encoding', encoding)
@@ -241,7 +241,7 @@ export interface ReadOptions {
 }
 
 /** Keep browsers from caching a value without revalidation, sniffing its type, or running it as a page of this origin. */
-const VALUE_HEADERS: readonly string[] = [
+export const VALUE_HEADERS: readonly string[] = [
   'Cache-Control',
   'no-cache',
   'Vary',

@@ -27,7 +27,7 @@ import { acceptPlain } from './plain-acceptor.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
 import type { ClientSocket } from './types.js'
-import { bucketOf, classify, type Target, VALUE_PATH, VALUE64_PATH } from './url.js'
+import { ATOMIC_PATH, ATOMIC64_PATH, bucketOf, classify, VALUE_PATH, VALUE64_PATH } from './url.js'
 
 const OK = 200
 const NO_ROUTE = '/no-such-route'
@@ -85,8 +85,7 @@ function serveOne(server: ServerState, served: Served): RequestHandler {
     const exchange = new Exchange(server, request, response, operation)
     const { path } = exchange.target
     exchange.variesByAccept = hasEvents || path === '/'
-    exchange.wantsEvents =
-      hasEvents && asksForEvents(request.method, request.fields, path === VALUE_PATH || path === VALUE64_PATH)
+    exchange.wantsEvents = hasEvents && asksForEvents(request.method, request.fields, path.endsWith('{key}'))
     if (isAudited) exchange.audited = new AuditEntry(server.audit, request, isPart)
     const socket = request.socket as Socket & { pipeline?: Pipeline }
     socket.pipeline ??= new Pipeline()
@@ -156,15 +155,16 @@ export function registerRoutes(app: FastifyInstance, server: ServerState): void 
 /** Routes values directly. Fastify would only look up the method and create two objects that are never used. */
 function bypassFastifyForValues(app: FastifyInstance, server: ServerState): void {
   const httpServer = app.server
-  const byMethod = new Map<string, RequestHandler>()
-  for (const route of ROUTES) if (route.path === VALUE_PATH) byMethod.set(route.method, serve(server, route))
-  const valuesAt = ({ path }: Target, method: string): RequestHandler | undefined =>
-    path === VALUE_PATH || path === VALUE64_PATH ? byMethod.get(method) : undefined
+  const handlers = new Map<string, Map<string, RequestHandler>>()
+  for (const path of [VALUE_PATH, VALUE64_PATH, ATOMIC_PATH, ATOMIC64_PATH]) {
+    const routes = ROUTES.filter((route) => route.path === path)
+    handlers.set(path, new Map(routes.map((route) => [route.method, serve(server, route)])))
+  }
   httpServer.off('request', app.routing)
   httpServer.on('request', (request: HttpRequest, response: ServerResponse) => {
     const target = classify(request.url ?? '')
     request.target = target
-    const take = valuesAt(target, request.method ?? '')
+    const take = handlers.get(target.path)?.get(request.method ?? '')
     if (take === undefined) app.routing(request, response)
     else take(request, response)
   })

@@ -8,13 +8,18 @@ import { coreIn } from '../../common/core-address.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { QuorumChoice } from '../../node/requests.js'
-import { TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
+import { atomicBucket } from '../../protocol/atomic/key-space.js'
+import { refuseReservedBucket, TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 import { COUNT, fits, type Json, TEXT, TIME } from './schema.js'
 
 export const VALUE_PATH = '/v1/kv/{bucket}/{key}'
 export const VALUE64_PATH = '/v1/kv64/{bucket}/{key}'
 export const BUCKET_PATH = '/v1/kv/{bucket}'
 export const BUCKET64_PATH = '/v1/kv64/{bucket}'
+export const ATOMIC_PATH = '/v1/atomic/{bucket}/{key}'
+export const ATOMIC64_PATH = '/v1/atomic64/{bucket}/{key}'
+export const ATOMIC_BUCKET_PATH = '/v1/atomic/{bucket}'
+export const ATOMIC_BUCKET64_PATH = '/v1/atomic64/{bucket}'
 export const EXPLAIN_PATH = '/v1/explain/{bucket}/{key}'
 export const PROPERTIES_PATH = '/v1/buckets/{bucket}'
 export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
@@ -46,6 +51,7 @@ const BUCKET: UrlComponent = {
   code: 'BAD_KEY',
   form: false,
 }
+const ATOMIC_BUCKET: UrlComponent = { ...BUCKET, maxBytes: limits.atomicBucketBytes }
 const KEY: UrlComponent = {
   name: 'key',
   minBytes: 1,
@@ -90,7 +96,10 @@ const BUCKETS64: Prefix = {
   bare: BEYOND_PROPERTIES,
   clear: CLEAR64_PATH,
 }
+const ATOMIC64: Prefix = { text: '/v1/atomic64/', keyed: ATOMIC64_PATH, bare: ATOMIC_BUCKET64_PATH }
 const OTHERS: readonly Prefix[] = [
+  { text: '/v1/atomic/', keyed: ATOMIC_PATH, bare: ATOMIC_BUCKET_PATH },
+  ATOMIC64,
   { text: '/v1/explain/', keyed: EXPLAIN_PATH, bare: EXPLAIN_PATH },
   { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH, clear: CLEAR_PATH },
   BUCKETS64,
@@ -141,16 +150,28 @@ export function classify(raw: string): Target {
     pathEnd,
     bucketAt,
     bucketEnd,
-    base64: prefix === VALUES64 || prefix === BUCKETS64,
+    base64: prefix === VALUES64 || prefix === BUCKETS64 || prefix === ATOMIC64,
     core,
     authority,
   }
 }
 
-/** The bucket's bytes; throws BAD_KEY. */
-export function bucketOf(target: Target): Buffer {
+/** True for the routes of atomic keys. */
+export function isAtomicPath(path: string): boolean {
+  return path.startsWith('/v1/atomic')
+}
+
+/** The bucket's bytes, as clients name it; throws BAD_KEY. */
+export function bucketOf(target: Target, isAtomic = isAtomicPath(target.path)): Buffer {
   const decode = target.base64 ? decodeBase64urlComponent : decodePercent
-  return decode(target.url, target.bucketAt, target.bucketEnd, BUCKET)
+  const bucket = decode(target.url, target.bucketAt, target.bucketEnd, isAtomic ? ATOMIC_BUCKET : BUCKET)
+  refuseReservedBucket(bucket)
+  return bucket
+}
+
+/** The stored name of the bucket that is listed, watched or explained; throws BAD_KEY. */
+export function storedBucketOf(target: Target, isAtomic = isAtomicPath(target.path)): Uint8Array {
+  return isAtomic ? atomicBucket(bucketOf(target, true)) : bucketOf(target, false)
 }
 
 /** The key's bytes: all after the bucket's slash, in which a raw slash is an error; throws BAD_KEY. */
@@ -243,7 +264,7 @@ export function decodePercent(raw: string, from: number, to: number, component: 
   checkLength(component, length)
   const decoded = length === bytes.length ? bytes : bytes.subarray(0, length)
   if (beyondAscii && !isUtf8(decoded)) {
-    refuse(component, 'is not UTF-8; use /v1/kv64 for other bytes')
+    refuse(component, 'is not UTF-8; use /v1/kv64 or /v1/atomic64 for other bytes')
   }
   return decoded
 }
@@ -479,6 +500,17 @@ export const EXPIRES_AT = parameter(
   TIME_SYNTAX,
   timeMsOf,
 )
+
+export const INCREMENT: Parameter<number | undefined> = {
+  ...parameter(
+    'The number to add. It may be negative.',
+    { type: 'integer', minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER },
+    'a safe integer, such as 1 or -5',
+    (text) =>
+      /^(0|-?[1-9]\d*)$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined,
+  ),
+  required: true,
+}
 
 const ID = { type: 'string', pattern: '^[0-9a-f]{32}$' }
 

@@ -2,19 +2,22 @@
 import { isUtf8 } from 'node:buffer'
 import { ERRORS, type Failure, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
-import { DEFAULT_CONTENT_TYPE, type Sibling } from '../../kernel/index.js'
+import type { Sibling } from '../../kernel/index.js'
+import { attributeFields } from '../attribute-fields.js'
 import { digestText } from '../http/representation.js'
-import { asText } from '../http/request.js'
 import type { ServerState } from '../state.js'
-import { attributesOf, expiresAt, versionsOf } from '../values.js'
+import { expiresAt, versionsOf } from '../values.js'
 
 /** Undefined fields are left out when it is encoded. */
 export type Answer = { readonly status: string } & Readonly<Record<string, unknown>>
 
 /** An error answer. A failed write says whether it may have happened. */
-export function errorAnswer(op: unknown, { code, message, numbers }: Omit<Failure, 'status'>): Answer {
+export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
+  const { code, message, numbers } = failure
   const { sentence, mayBeWritten } = ERRORS[code]
-  const written = operationNamed(op)?.writes ? { written: mayBeWritten ? 'maybe' : 'no' } : undefined
+  const written = operationNamed(op)?.writes
+    ? { written: failure.written ?? (mayBeWritten ? 'maybe' : 'no') }
+    : undefined
   return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
 }
 
@@ -46,12 +49,12 @@ export function versionsAnswer(
 }
 
 function versionOf(sibling: Sibling): Record<string, unknown> {
-  const { contentType, contentEncoding, meta } = attributesOf(sibling)
+  const { contentType, contentEncoding, meta } = attributeFields(sibling)
   return {
     value: sibling.value,
-    contentType: contentType === '' ? DEFAULT_CONTENT_TYPE : asText(contentType),
-    contentEncoding: contentEncoding === '' ? undefined : asText(contentEncoding),
-    meta: Object.fromEntries(meta.map(([name, text]) => [name, asText(text)])),
+    contentType,
+    contentEncoding,
+    meta,
     writtenAt: isoTime(sibling.wallMs),
     expiresAt: expiresAt(sibling.expiryMs),
   }
@@ -79,8 +82,8 @@ export function textOrBytes(key: Uint8Array): string | Uint8Array {
 }
 
 /** The bytes of an answer's values, plus `overhead` for each. */
-export function valueBytesOf({ versions }: Readonly<Record<string, unknown>>, overhead = 0): number {
-  let bytes = 0
+export function valueBytesOf({ versions, value }: Readonly<Record<string, unknown>>, overhead = 0): number {
+  let bytes = (value as Uint8Array | undefined)?.length ?? 0
   if (Array.isArray(versions))
     for (const { value } of versions) bytes += (value as Uint8Array).length + overhead
   return bytes

@@ -8,9 +8,10 @@ import { setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
+import type { Link } from './ask.js'
 import type { Fields } from './fields.js'
 import { BadFrame, type Format, inParts, type Message } from './formats.js'
-import { type Link, NO_ANSWER, perform } from './operations.js'
+import { NO_ANSWER, perform } from './operations.js'
 import { SocketWatches } from './socket-watches.js'
 
 const NO_ID = 'A request is a map with an id, a whole number from 0 to 2^53 - 1.'
@@ -229,7 +230,7 @@ export class ClientConnection {
   }
 
   #answer(id: number, { op }: Fields, answer: Answer): void {
-    const fits = answer.versions === undefined || this.#canBuffer(sizeOf(answer))
+    const fits = (answer.versions ?? answer.value) === undefined || this.#canBuffer(sizeOf(answer))
     if (fits) this.#add({ id, ...answer })
     // The put has succeeded, so send its context without the versions.
     else if (op === 'put') this.#add({ id, status: 'written', context: answer.context })

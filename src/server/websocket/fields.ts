@@ -4,12 +4,14 @@
  */
 import { type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { isAtomicRequest } from '../../common/operations.js'
 import { isBytes } from '../../common/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import type { QuorumChoice } from '../../node/requests.js'
+import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { type Change, checkChange } from '../../protocol/documents/change.js'
 import { CHANGE_TYPE, changeParser } from '../document-body.js'
-import { TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
+import { refuseReservedBucket, TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 
 /** Replaces a field that is not valid base64. */
 export const NOT_BASE64 = Symbol('not base64')
@@ -39,8 +41,17 @@ function boundedKey(value: unknown, name: string, least: number, most: number): 
   return bytes
 }
 
-export function bucketField({ bucket }: Fields): Uint8Array {
-  return boundedKey(bucket, 'bucket', 1, limits.bucketBytes)
+/** The name that clients use, also for a bucket of atomic keys. */
+export function bucketField(fields: Fields): Uint8Array {
+  const most = isAtomicRequest(fields) ? limits.atomicBucketBytes : limits.bucketBytes
+  const bucket = boundedKey(fields.bucket, 'bucket', 1, most)
+  refuseReservedBucket(bucket)
+  return bucket
+}
+
+/** The stored name of the bucket that is listed or watched. */
+export function storedBucketField(fields: Fields): Uint8Array {
+  return flagField(fields, 'atomic', false) ? atomicBucket(bucketField(fields)) : bucketField(fields)
 }
 
 export function keyField({ key }: Fields): Uint8Array {
@@ -103,6 +114,17 @@ export function numberField(
   if (typeof value !== 'number' || !Number.isInteger(value) || value < least || value > most)
     refuse(name, `a whole number from ${least} to ${most}`)
   return value
+}
+
+/** The condition of a write of an atomic key. */
+export function versionField(fields: Fields): number {
+  if ((fields.version ?? undefined) === undefined)
+    throw new RotundaError('CONDITION_REQUIRED', `${fields.op} needs the field version; nothing was written.`)
+  return numberField(fields, 'version', 1, Number.MAX_SAFE_INTEGER, 0)
+}
+
+export function incrementField(fields: Fields): number {
+  return numberField(fields, 'increment', Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER, 1)
 }
 
 export function timeoutField(fields: Fields): number {

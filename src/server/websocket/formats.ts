@@ -167,8 +167,9 @@ function withBytes(request: unknown): unknown {
 
 /** A message as JSON can hold it. */
 export function withBase64(message: Message | Answer): Message {
-  const { versions, keys, key } = message as Fields
+  const { versions, keys, key, value } = message as Fields
   if (isBytes(key)) return withBase64({ ...message, key: undefined, ...(keyWithBase64(key) as Message) })
+  if (isBytes(value)) return versionWithBase64(message)
   if (Array.isArray(versions)) return { ...message, versions: versions.map(versionWithBase64) }
   return Array.isArray(keys) ? { ...message, keys: keys.map(keyWithBase64) } : message
 }

@@ -5,17 +5,18 @@
 
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { OPERATION_NAMES, OPERATIONS, type OperationName, type RequestName } from '../../common/operations.js'
+import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../common/operations.js'
 import { isBytes } from '../../common/realms.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Database, Written } from '../../node/requests.js'
 import type { Caller, Permission } from '../access.js'
-import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import { auditedName } from '../http/audit.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { contextOf, expiresAt, featuresOf } from '../values.js'
-import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './answers.js'
+import { type Answer, textOrBytes, thrown, versionsAnswer } from './answers.js'
+import { ask, type Link, type OpContext } from './ask.js'
+import { ATOMIC_OPS } from './atomic.js'
 import {
   ageField,
   attributesField,
@@ -30,33 +31,16 @@ import {
   prefixField,
   quorumField,
   returnField,
+  storedBucketField,
   textField,
   timeoutField,
   touchTtlField,
   ttlField,
   valueField,
 } from './fields.js'
-import type { SocketWatches } from './socket-watches.js'
-
-/** What an operation knows of its connection. */
-export interface Link {
-  /** The client's address, for the audit log. */
-  readonly from: string | null
-  readonly watches?: SocketWatches
-}
 
 /** For a request that has succeeded and is not answered. */
 export const NO_ANSWER: Answer = { status: 'none' }
-
-export interface OpContext {
-  readonly server: ServerState
-  readonly caller: Caller
-  readonly fields: Fields
-  readonly startMs: number
-  readonly link: Link
-  /** Called once, possibly before the request's function returns. */
-  readonly answer: (answer: Answer) => void
-}
 
 interface Op {
   /** Its label in metrics. */
@@ -81,6 +65,7 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
   clear,
   buckets,
   watch,
+  ...ATOMIC_OPS,
 }
 
 /** The operations of the table, and those that only a connection has. */
@@ -169,32 +154,6 @@ function authenticate({ server, caller, fields, answer }: OpContext): void {
       ? { status: 'ok', name: nodeName }
       : { status: 'ok' },
   )
-}
-
-/** Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. */
-function ask<Name extends RequestName>(
-  { server, caller, fields, answer }: OpContext,
-  name: Name,
-  given: Arguments[Name],
-  then: (result: Results[Name]) => Answer,
-): void {
-  const start = HANDLERS[name](server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
-  if (!server.admit()) {
-    const retryAfterSeconds = server.database.retryAfterSeconds()
-    throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
-  }
-  server.inProgress++
-  start((outcome) => {
-    server.inFlight--
-    server.inProgress--
-    let encoded: Answer
-    try {
-      encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
-    } catch (error) {
-      encoded = thrown(server, fields.op, error)
-    }
-    answer(encoded)
-  })
 }
 
 function get(call: OpContext): void {
@@ -293,7 +252,7 @@ function change(call: OpContext): void {
 function list(call: OpContext): void {
   const { fields, startMs } = call
   const given = {
-    bucket: bucketField(fields),
+    bucket: storedBucketField(fields),
     prefix: prefixField(fields),
     limit: numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault),
     cursor: textField(fields, 'cursor'),
@@ -309,6 +268,7 @@ function buckets(call: OpContext): void {
     prefix: prefixField(fields),
     cursor: textField(fields, 'cursor'),
     limit: numberField(fields, 'limit', 1, limits.listPageBuckets, limits.listPageBuckets),
+    atomic: flagField(fields, 'atomic', false),
     deadlineMs: startMs + timeoutField(fields),
   }
   ask(call, 'buckets', given, (page) => page)
@@ -349,7 +309,7 @@ function watch({ caller, fields, link, answer }: OpContext): void {
   if (exact && (fields.prefix ?? undefined) !== undefined)
     throw new RotundaError('BAD_PARAM', 'A watch takes a key or a prefix, not both.')
   const query = {
-    bucket: bucketField(fields),
+    bucket: storedBucketField(fields),
     prefix: exact ? keyField(fields) : prefixField(fields),
     exact,
     initial: flagField(fields, 'initial', true),

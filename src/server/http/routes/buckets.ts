@@ -32,6 +32,7 @@ import {
   QUORUM_SYNTAX,
   quorum,
   rawText,
+  storedBucketOf,
   TIMEOUT,
   type UrlComponent,
   word,
@@ -75,7 +76,7 @@ export const listKeys = defineRoute({
   summary: 'List the live keys of a bucket, in byte order',
   ...ofOperation('list', {
     prefix: rawText(
-      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 path.',
+      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 or atomic64 path.',
       TEXT,
     ),
     limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
@@ -92,11 +93,11 @@ export const listKeys = defineRoute({
   }),
   answers: { 200: { description: 'A page of live keys.', content: inJson(KEYS) } },
   errors: ['QUORUM_UNMET'],
-  work({ exchange, bucket, query, sinceMs }) {
+  work({ exchange, query, sinceMs }) {
     const { cursor, limit, timeout } = query
     const prefix = prefixIn(query.prefix ?? '', exchange.target.base64)
     const given = {
-      bucket,
+      bucket: storedBucketOf(exchange.target),
       prefix,
       cursor,
       limit,
@@ -196,12 +197,19 @@ export const listBuckets = defineRoute({
     prefix: rawText('A prefix of the bucket names, percent-encoded.'),
     limit: number('How many buckets a page has at most.', 1, limits.listPageBuckets, limits.listPageBuckets),
     cursor: rawText('From the page before. Empty: from the start.'),
+    atomic: word('true: the buckets of atomic keys instead of the plain ones.', ['true', 'false'], 'false'),
     timeout: TIMEOUT,
   }),
   answers: { 200: { description: 'A page of names.', content: inJson(BUCKETS) } },
   errors: ['QUORUM_UNMET'],
-  work({ exchange, query: { prefix = '', cursor, limit, timeout }, sinceMs }) {
-    const query = { prefix: prefixIn(prefix, false), cursor, limit, deadlineMs: sinceMs + timeout }
+  work({ exchange, query: { prefix = '', cursor, limit, atomic, timeout }, sinceMs }) {
+    const query = {
+      prefix: prefixIn(prefix, false),
+      cursor,
+      limit,
+      atomic: atomic === 'true',
+      deadlineMs: sinceMs + timeout,
+    }
     exchange.carryOut('buckets', query, (page) =>
       sendJson(exchange, { buckets: page.buckets, cursor: page.cursor }),
     )

@@ -1,12 +1,13 @@
 /** GET /v1/explain: where a key lives and what each replica holds. It shows the sizes of values, not the values. */
 import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
 import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
+import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'
 import { bytesMember, NAMED_KEY } from '../representation.js'
 import { asText } from '../request.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { COUNT, FLAG, listOf, NamedSchema, object, project, TEXT, TIME } from '../schema.js'
-import { TIMEOUT } from '../url.js'
+import { storedBucketOf, TIMEOUT, word } from '../url.js'
 
 const CLOCK_ENTRY = object({
   actor: TEXT,
@@ -30,20 +31,34 @@ const DOTTED = new NamedSchema(
   ),
 )
 
+const REGISTER = object(
+  {
+    promised: {
+      ...COUNT,
+      description: 'The highest ballot promised. Above accepted: a round is unfinished.',
+    },
+    accepted: { ...COUNT, description: 'The ballot at which the state was accepted.' },
+  },
+  { version: { ...COUNT, description: 'The version of the value, or of its deletion.' } },
+)
+
 const REPLICA = new NamedSchema(
   'Replica',
-  object({
-    node: TEXT,
-    name: TEXT,
-    answer: { enum: ['ok', 'missing', 'unknown', 'timeout', 'down', 'refused'] },
-    tookMs: { type: ['number', 'null'] },
-    reason: { type: ['string', 'null'], description: 'Why there is no answer.' },
-    hint: { ...FLAG, description: 'A hint: a copy that a fallback keeps for an owner that was away.' },
-    incomplete: { ...FLAG, description: 'This replica may lack rows and does not count towards R.' },
-    clock: listOf(CLOCK_ENTRY),
-    versions: listOf(DOTTED),
-    tombstones: listOf(DOTTED),
-  }),
+  object(
+    {
+      node: TEXT,
+      name: TEXT,
+      answer: { enum: ['ok', 'missing', 'unknown', 'timeout', 'down', 'refused'] },
+      tookMs: { type: ['number', 'null'] },
+      reason: { type: ['string', 'null'], description: 'Why there is no answer.' },
+      hint: { ...FLAG, description: 'A hint: a copy that a fallback keeps for an owner that was away.' },
+      incomplete: { ...FLAG, description: 'This replica may lack rows and does not count towards R.' },
+      clock: listOf(CLOCK_ENTRY),
+      versions: listOf(DOTTED),
+      tombstones: listOf(DOTTED),
+    },
+    { atomic: REGISTER },
+  ),
 )
 
 const EXPLAINED = new NamedSchema(
@@ -83,7 +98,12 @@ function siblingJson(sibling: Version): Record<string, unknown> {
   }
 }
 
-function replicaJson(replica: ReplicaExplanation): unknown {
+function registerJson(object: Uint8Array | undefined): Record<string, unknown> {
+  const { promised, accepted, state } = decodeRegister(object)
+  return { promised, accepted, version: state?.version }
+}
+
+function replicaJson(replica: ReplicaExplanation, isAtomic: boolean): unknown {
   const { all, tombstones, clock } = versionsOf(replica.object)
   return project(REPLICA, {
     ...replica,
@@ -91,17 +111,23 @@ function replicaJson(replica: ReplicaExplanation): unknown {
     clock: decodeClock(clock).map(clockEntryJson),
     versions: all.map(siblingJson),
     tombstones: tombstones.map(siblingJson),
+    ...(isAtomic && replica.object !== undefined && { atomic: registerJson(replica.object) }),
   })
 }
 
-function explainedJson(bucket: Uint8Array, key: Uint8Array, explained: Explained): Record<string, unknown> {
+function explainedJson(
+  bucket: Uint8Array,
+  key: Uint8Array,
+  explained: Explained,
+  isAtomic: boolean,
+): Record<string, unknown> {
   return {
     ...bytesMember('bucket', bucket),
     ...bytesMember('key', key),
     hash: explained.hash.toString(16).padStart(16, '0'),
     partition: explained.partition,
     preferenceList: explained.preferenceList.map(({ nodeId: node, name, owner }) => ({ node, name, owner })),
-    replicas: explained.replicas.map(replicaJson),
+    replicas: explained.replicas.map((replica) => replicaJson(replica, isAtomic)),
   }
 }
 
@@ -110,14 +136,19 @@ export const explainKey = defineRoute({
   operation: 'explain',
   needs: 'read',
   summary: 'Where a key lives, and what each replica holds',
-  query: { timeout: TIMEOUT },
+  query: { timeout: TIMEOUT, atomic: word('true: the atomic key of this name.', ['true', 'false'], 'false') },
   admits: true,
   answers: { 200: { description: 'Partition, preference list, replicas.', content: inJson(EXPLAINED) } },
   work({ exchange, bucket, key, query, sinceMs }) {
-    const request = { bucket, key, deadlineMs: sinceMs + query.timeout }
+    const isAtomic = query.atomic === 'true'
+    const request = {
+      bucket: storedBucketOf(exchange.target, isAtomic),
+      key,
+      deadlineMs: sinceMs + query.timeout,
+    }
     exchange.ask<Explained>(
       (done) => exchange.server.database.explain(request, done),
-      (explained) => sendJson(exchange, explainedJson(bucket, key, explained)),
+      (explained) => sendJson(exchange, explainedJson(bucket, key, explained, isAtomic)),
     )
   },
 })

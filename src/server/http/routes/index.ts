@@ -6,6 +6,10 @@ import { PAGE_ROUTES } from '../page.js'
 import { defineRoute, type Route, sendJson } from '../route.js'
 import type { Json } from '../schema.js'
 import {
+  ATOMIC_BUCKET_PATH,
+  ATOMIC_BUCKET64_PATH,
+  ATOMIC_PATH,
+  ATOMIC64_PATH,
   BUCKET_PATH,
   BUCKET64_PATH,
   CLEAR_PATH,
@@ -16,6 +20,7 @@ import {
   VALUE_PATH,
   VALUE64_PATH,
 } from '../url.js'
+import { deleteAtomic, getAtomic, incrementAtomic, putAtomic } from './atomic.js'
 import { readBackupPage, restoreRows } from './backup.js'
 import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
 import { showRing } from './cluster.js'
@@ -77,12 +82,18 @@ const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   list: withWatch(listKeys, false),
   clear: clearBucket,
   buckets: listBuckets,
+  'atomic.get': withWatch(getAtomic, true),
+  'atomic.create': putAtomic,
+  'atomic.replace': putAtomic,
+  'atomic.delete': deleteAtomic,
+  'atomic.increment': incrementAtomic,
 }
 
 function operationsAt(path: OperationEntry['path']): readonly Route[] {
-  return Object.entries(OF_OPERATIONS).flatMap(([name, route]) =>
+  const routes = Object.entries(OF_OPERATIONS).flatMap(([name, route]) =>
     operationNamed(name)?.path === path ? [route] : [],
   )
+  return [...new Set(routes)]
 }
 
 const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
@@ -90,6 +101,10 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [VALUE64_PATH]: operationsAt('value'),
   [BUCKET_PATH]: operationsAt('keys'),
   [BUCKET64_PATH]: operationsAt('keys'),
+  [ATOMIC_PATH]: operationsAt('atomic'),
+  [ATOMIC64_PATH]: operationsAt('atomic'),
+  [ATOMIC_BUCKET_PATH]: operationsAt('keys'),
+  [ATOMIC_BUCKET64_PATH]: operationsAt('keys'),
   [EXPLAIN_PATH]: [explainKey],
   '/v1/buckets': operationsAt('buckets'),
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],

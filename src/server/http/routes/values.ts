@@ -38,19 +38,18 @@ type Meta = [name: string, value: string][]
 
 const NO_META: Meta = []
 
-/** For the OpenAPI document. */
-export const WRITE_HEADERS = {
-  'Rotunda-Context': CONTEXT,
-  'Rotunda-Operation': {
-    description:
-      'A name for this write, chosen by the client: the same operation twice is one write, so a retry is safe.',
-    schema: { ...TEXT, minLength: 1, maxLength: limits.operationBytes, pattern: '^[!-~]+$' },
-  },
+export const OPERATION = {
+  description:
+    'A name for this write, chosen by the client: the same operation twice is one write, so a retry is safe.',
+  schema: { ...TEXT, minLength: 1, maxLength: limits.operationBytes, pattern: '^[!-~]+$' },
 }
 
-const CONTENT_ENCODING = { description: 'Kept with the value and given back with it.', schema: TEXT }
+/** For the OpenAPI document. */
+export const WRITE_HEADERS = { 'Rotunda-Context': CONTEXT, 'Rotunda-Operation': OPERATION }
 
-function refuseHeader(name: string, why: string): never {
+export const CONTENT_ENCODING = { description: 'Kept with the value and given back with it.', schema: TEXT }
+
+export function refuseHeader(name: string, why: string): never {
   throw new RotundaError('BAD_PARAM', `The header ${name} ${why}`)
 }
 
@@ -59,7 +58,8 @@ function refuseHeader(name: string, why: string): never {
  * do what the client ruled out.
  */
 export function refuseWriteConditions({ request: { fields } }: Exchange): void {
-  const why = 'is not taken with a write; use Rotunda-Context. Nothing was written.'
+  const why =
+    'is not taken with this write; use Rotunda-Context, or an atomic key at /v1/atomic for a conditional write. Nothing was written.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-none-match'] !== undefined) refuseHeader('If-None-Match', why)
   if (fields['if-modified-since'] !== undefined) refuseHeader('If-Modified-Since', why)
@@ -68,7 +68,7 @@ export function refuseWriteConditions({ request: { fields } }: Exchange): void {
 }
 
 /** The same for a read, other than If-None-Match. If-Modified-Since is only ever an optimisation and is ignored. Throws BAD_PARAM. */
-function refuseReadConditions({ request: { fields } }: Exchange): void {
+export function refuseReadConditions({ request: { fields } }: Exchange): void {
   const why = 'is not taken with a read; use If-None-Match.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
   if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
@@ -130,7 +130,7 @@ function bounded(attributes: Attributes): Uint8Array {
 }
 
 /** Encodes the attributes that are stored with the value. Throws BAD_REQUEST, BAD_PARAM, HEADERS_TOO_LARGE. */
-function attributesFrom(exchange: Exchange): Uint8Array {
+export function attributesFrom(exchange: Exchange): Uint8Array {
   const { head, rawHeaders } = exchange.request
   // A proxy may have gone by the other type.
   if (head.hasTwoTypes) {
@@ -258,7 +258,7 @@ export const putValue: Route = {
   ...PUT,
   summary: 'Write a key',
   description:
-    'Conditional headers are a 400: the context says what a write replaces. The body may be chunked.',
+    'Conditional headers are a 400: the context says what a write replaces, and conditional writes are at /v1/atomic. The body may be chunked.',
   query: PUT_QUERY,
   headers: { ...WRITE_HEADERS, 'Content-Encoding': CONTENT_ENCODING, Accept: ACCEPT },
   body: {

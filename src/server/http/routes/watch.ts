@@ -13,7 +13,7 @@ import { type Exchange, refuseBody } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'
-import { bucketOf, keyOf, Query, rawText, word } from '../url.js'
+import { keyOf, Query, rawText, storedBucketOf, word } from '../url.js'
 import { prefixIn } from './buckets.js'
 
 const PARAMETERS = {
@@ -65,7 +65,7 @@ export function withWatch(route: Route, exact: boolean): Route {
 
 function watch(exchange: Exchange, exact: boolean): void {
   const { request, target } = exchange
-  const bucket = bucketOf(target)
+  const bucket = storedBucketOf(target)
   const {
     initial,
     cursor,
@@ -156,7 +156,8 @@ function jsonOf(answer: Answer): string {
     text: textOf(raw![at]!),
     ...one,
   }))
-  const json = oneLineJson({ type, ...fields, versions: shown })
+  const text = answer.value === undefined ? undefined : textOf(answer)
+  const json = oneLineJson({ type, ...fields, text, versions: shown })
   encoded.set(answer, json)
   return json
 }

@@ -1,0 +1,122 @@
+/** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
+import { checkFields } from './arguments.js'
+import { queueIdOf } from './bucket.js'
+import type { Caller } from './client.js'
+import type { Deadline } from './deadline.js'
+import { RotundaError } from './errors.js'
+import type { Fields, Reply } from './target.js'
+
+/** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
+export type AtomicReply = Reply & {
+  readonly version?: number
+  readonly expiresAt?: string | null
+  /** Absent from a refusal if the token may not read. */
+  readonly value?: Uint8Array
+  readonly contentType: string
+  /** This is the refusal of a write whose earlier attempt got no answer. */
+  readonly isRepeat?: true
+}
+
+/** As `limits.atomicValueBytes`, which would add all limits to the browser bundle. A test compares the two. */
+export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
+
+const FIRST_PAUSE_MS = 4
+const MAX_PAUSE_MS = 100
+
+export function isWritten({ status }: Reply): boolean {
+  return status === 'written'
+}
+
+export class AtomicKey {
+  readonly caller: Caller
+  readonly fields: { readonly bucket: string | Uint8Array; readonly key: string | Uint8Array }
+
+  /** Throws BAD_KEY. */
+  constructor(caller: Caller, bucket: string | Uint8Array, key: string | Uint8Array) {
+    this.caller = caller
+    this.fields = { bucket, key }
+    checkFields(this.fields)
+  }
+
+  read(deadline: Deadline): Promise<AtomicReply> {
+    return this.#ask('atomic.get', {}, deadline)
+  }
+
+  /** Replaces `version`, or creates the key if there is none. `content`: value, content type and expiry. */
+  async write(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
+    const gotBytes = (content.value as Uint8Array | undefined)?.length ?? 0
+    // Sent over WebSocket, a very large one would close the connection with all its other calls.
+    if (gotBytes > MAX_ATOMIC_VALUE_BYTES)
+      throw new RotundaError({
+        code: 'TOO_LARGE',
+        message: `an atomic value has at most ${MAX_ATOMIC_VALUE_BYTES} bytes, this one ${gotBytes}; nothing was sent`,
+        numbers: { limitBytes: MAX_ATOMIC_VALUE_BYTES, gotBytes },
+      })
+    const fields = { operation: this.caller.operation(), ...content }
+    return await (version === undefined
+      ? this.#ask('atomic.create', fields, deadline)
+      : this.#ask('atomic.replace', { version, ...fields }, deadline))
+  }
+
+  delete(version: number, deadline: Deadline): Promise<AtomicReply> {
+    return this.#ask('atomic.delete', { version, operation: this.caller.operation() }, deadline)
+  }
+
+  increment(fields: Fields, deadline: Deadline): Promise<AtomicReply> {
+    return this.#ask('atomic.increment', fields, deadline)
+  }
+
+  /**
+   * Calls `attempt` with the key's state until that writes, or returns nothing. Resolves with the write's answer, or else
+   * with the last state. Rivals pause for random times, so that one of them gets through.
+   */
+  async untilWritten(
+    first: AtomicReply,
+    deadline: Deadline,
+    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    read = () => this.read(deadline),
+  ): Promise<AtomicReply> {
+    let state = first
+    for (let refusals = 1; ; refusals++) {
+      const reply = await attempt(state)
+      if (reply === undefined || isWritten(reply)) return reply ?? state
+      state = reply
+      // A refusal shows the newest state, but a pause outdates it.
+      if (refusals % 2 === 1) continue
+      await deadline.pause(
+        this.caller.platform.random() * Math.min(FIRST_PAUSE_MS * 2 ** (refusals / 2), MAX_PAUSE_MS),
+      )
+      if (deadline.leftMs <= 0)
+        throw timedOut(
+          `other writes of this key came first for ${deadline.timeoutMs} ms; nothing was written`,
+        )
+      state = await read()
+    }
+  }
+
+  /** Runs `work` after this client's earlier calls of the key in the same `line`, which would only refuse each other. */
+  async inTurn<Result>(line: string, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
+    const { caller, fields } = this
+    let result!: Result
+    // Each job has a group of its own, so none shares a write.
+    await caller
+      .queueOf(line + queueIdOf(fields.bucket, fields.key))
+      .add(caller.operation(), deadline, async () => {
+        result = await work()
+        return undefined
+      })
+    return result
+  }
+
+  #ask(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {
+    return this.caller.call(
+      { op, ...this.fields, ...fields },
+      op !== 'atomic.get',
+      deadline,
+    ) as Promise<AtomicReply>
+  }
+}
+
+export function timedOut(message: string): RotundaError {
+  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
+}

@@ -1,0 +1,330 @@
+/** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
+import { badArgument, checkOption, checkOptions, VERSION_OPTIONS } from './arguments.js'
+import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
+import { asOneCall, ttlField, watchFields } from './bucket.js'
+import { keyText, listKeys } from './bulk.js'
+import type { Caller, CallOptions } from './client.js'
+import { CODECS } from './codecs.js'
+import type { Deadline } from './deadline.js'
+import { RotundaError } from './errors.js'
+import { acquireLock, type Lock } from './lock.js'
+import type { Fields } from './target.js'
+import { ValueCoder, type ValueOptions } from './value-coder.js'
+import type { Watch, WatchError, WatchMark, WatchOptions } from './watch.js'
+
+export interface AtomicWriteOptions extends CallOptions {
+  /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: never. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface LockOptions extends CallOptions {
+  /** How long the lock outlives a holder that has died: 100 ms or more. Default 30,000. */
+  readonly ttlMs?: number | undefined
+}
+
+export interface Versioned {
+  /** Grows with every write of the key, also across deletion and expiry. It has gaps. */
+  readonly version: number
+  /** Absent if the value never expires. */
+  readonly expiresAt?: Date
+}
+
+export interface AtomicValue<Value> extends Versioned {
+  readonly value: Value
+}
+
+interface NoValue {
+  readonly value?: undefined
+  readonly version?: undefined
+  readonly expiresAt?: undefined
+}
+
+export type AtomicRead<Value> =
+  | ({ readonly found: true } & AtomicValue<Value>)
+  | ({ readonly found: false } & NoValue)
+
+export interface AtomicWritten extends Versioned {
+  readonly written: true
+  readonly value?: undefined
+}
+
+/** The condition failed. It shows the key as it is: without a version if it is missing, without a value if the token may not read. */
+export interface AtomicRefused<Value> extends Partial<AtomicValue<Value>> {
+  readonly written: false
+}
+
+export type AtomicOutcome<Value> = AtomicWritten | AtomicRefused<Value>
+
+export type AtomicChange<Value, Key = string> = AtomicRead<Value> & {
+  readonly type: 'change'
+  readonly key: Key
+  /** Covers only earlier events. */
+  readonly cursor: string | undefined
+}
+
+export type AtomicWatchEvent<Value, Key = string> = WatchMark | AtomicChange<Value, Key> | WatchError
+
+type Key = string | Uint8Array
+
+const DEFAULT_LOCK_MS = 30_000
+const SHORTEST_LOCK_MS = 100
+
+function versionIn({ version, expiresAt }: AtomicReply): Versioned {
+  return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
+}
+
+function checkedVersion(version: unknown): number {
+  if (Number.isSafeInteger(version) && (version as number) > 0) return version as number
+  throw badArgument('version must be that of an earlier read or write')
+}
+
+/** The version of a key. A token that may only write guesses one, and learns the right one from the refusal. */
+async function readVersion(key: AtomicKey, deadline: Deadline): Promise<AtomicReply> {
+  try {
+    return await key.read(deadline)
+  } catch (error) {
+    if ((error as RotundaError | undefined)?.code !== 'FORBIDDEN') throw error
+    return { status: 'value', version: 1, contentType: '' }
+  }
+}
+
+/** For loops. The refusal of a repeated create does not prove that its first attempt failed, so they must not write again. */
+async function writeOnce(
+  key: AtomicKey,
+  version: number | undefined,
+  content: Fields,
+  deadline: Deadline,
+): Promise<AtomicReply> {
+  const reply = await key.write(version, content, deadline)
+  if (version !== undefined || !reply.isRepeat) return reply
+  const message = 'the key is there now, and an unanswered attempt of this call may have created it'
+  throw new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
+}
+
+export class AtomicBucket<Value> {
+  readonly #caller: Caller
+  readonly #name: Key
+  readonly #coder: ValueCoder<Value>
+
+  constructor(caller: Caller, name: Key, options: ValueOptions<Value>) {
+    checkOptions(options)
+    checkOption('ttlMs', (options as LockOptions).ttlMs, false, 'given to each write, not to the bucket')
+    this.#caller = caller
+    this.#name = name
+    this.#coder = new ValueCoder(caller, name, options)
+  }
+
+  /** Shows every write that has finished before this call, through whichever client. */
+  get(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
+    return this.#call(key, options, async (it, deadline) =>
+      this.#toRead(key, await it.read(deadline), deadline),
+    )
+  }
+
+  /** Writes only if the key is missing. Of any number of callers, one is told `written: true`. */
+  create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicOutcome<Value>> {
+    return this.#writeIf(key, undefined, value, options)
+  }
+
+  /** Writes only if the key still has `version`. The new value has its own `ttlMs`, or never expires. */
+  async replace(
+    key: Key,
+    value: Value,
+    options: AtomicWriteOptions & { readonly version: number },
+  ): Promise<AtomicOutcome<Value>> {
+    return await this.#writeIf(key, checkedVersion(options?.version), value, options)
+  }
+
+  /** Deletes the key if it still has `version`. Without a version it deletes any value, and `written` says whether there was one. */
+  async delete(
+    key: Key,
+    options: CallOptions & { readonly version?: number } = {},
+  ): Promise<AtomicOutcome<Value>> {
+    checkOptions(options, VERSION_OPTIONS)
+    // A version that is undefined by mistake must not make the delete unconditional.
+    const version = 'version' in options ? checkedVersion(options.version) : undefined
+    return await this.#call(key, options, async (it, deadline) => {
+      const reply = await (version === undefined
+        ? this.#overwrite(it, deadline, (state) =>
+            state.version ? it.delete(state.version, deadline) : undefined,
+          )
+        : it.delete(version, deadline))
+      return this.#toOutcome(key, reply, deadline)
+    })
+  }
+
+  /** Writes the value, whether or not the key is there. */
+  set(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicWritten> {
+    return this.#call(key, options, async (it, deadline) => {
+      const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
+      const reply = await this.#overwrite(it, deadline, ({ version }) =>
+        writeOnce(it, version, content, deadline),
+      )
+      return { written: true, ...versionIn(reply) }
+    })
+  }
+
+  /**
+   * Writes what `change` makes of the value, unless another write came between. Then `change` runs again, so it must
+   * have no other effects. Without `ttlMs` the value keeps its expiry.
+   */
+  async update(
+    key: Key,
+    change: (value: Value | undefined) => Value | Promise<Value>,
+    options: AtomicWriteOptions = {},
+  ): Promise<AtomicValue<Value>> {
+    if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
+    return await this.#call(key, options, async (it, deadline) => {
+      const ttl = ttlField(options.ttlMs)
+      let value!: Value
+      const reply = await this.#readAndWrite(it, deadline, async (state) => {
+        value = await deadline.holds(change((await this.#toRead(key, state, deadline)).value))
+        const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
+        return writeOnce(it, state.version, await this.#content(key, value, expiry, deadline), deadline)
+      })
+      return { value, ...versionIn(reply) }
+    })
+  }
+
+  /** Deletes the key and resolves with what it held. Of any number of callers, one finds it. */
+  take(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
+    return this.#call(key, options, async (it, deadline) => {
+      let taken!: AtomicRead<Value>
+      const remove = async (state: AtomicReply): Promise<AtomicReply> => {
+        // A value that cannot be decoded stays where it is.
+        taken = await this.#toRead(key, state, deadline)
+        return it.delete(state.version!, deadline)
+      }
+      const reply = await this.#readAndWrite(it, deadline, (state) =>
+        state.version ? remove(state) : undefined,
+      )
+      return isWritten(reply) ? taken : { found: false }
+    })
+  }
+
+  /**
+   * Adds a safe integer, and resolves with the sum. A missing key counts from 0, and only then does `ttlMs` apply. An
+   * increment that may have counted is never repeated: its error has `isIndeterminate`.
+   */
+  increment(key: Key, by = 1, options: AtomicWriteOptions = {}): Promise<AtomicValue<number>> {
+    return this.#call(key, options, async (it, deadline) => {
+      if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
+      if (this.#coder.codec === CODECS.msgpack)
+        throw badArgument('a counter is JSON, which msgpack would misread')
+      const reply = await it.increment({ increment: by, ...ttlField(options.ttlMs) }, deadline)
+      return { value: reply.count as number, ...versionIn(reply) }
+    })
+  }
+
+  /**
+   * Waits for its turn until `timeoutMs`, and holds the lock until it is released or lost. `signal` of the options ends
+   * only the wait. The key's value belongs to the lock, whichever codec and schema the bucket has.
+   */
+  lock(key: Key, options: LockOptions = {}): Promise<Lock> {
+    return this.#call(key, options, (it, deadline) => {
+      const ttlMs = options.ttlMs ?? DEFAULT_LOCK_MS
+      checkOption(
+        'ttlMs',
+        ttlMs,
+        Number.isFinite(ttlMs) && ttlMs >= SHORTEST_LOCK_MS,
+        '100 or more, and finite',
+      )
+      return it.inTurn('lock ', deadline, () => acquireLock(it, ttlMs, deadline))
+    })
+  }
+
+  /** Iterates over the live keys in byte order. A listing is not linearizable. */
+  keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
+    checkOptions(options)
+    return listKeys(this.#caller, { bucket: this.#name, atomic: true }, options)
+  }
+
+  /** As the watch of a plain bucket. It shows only states that `get` could have given. */
+  watch<Watched extends Key = string>(
+    options: WatchOptions<Watched> = {},
+  ): Watch<AtomicWatchEvent<Value, Watched>> {
+    const fields = { bucket: this.#name, atomic: true, ...watchFields(options) }
+    const { key, prefix, initial, cursor, ...rest } = options
+    return this.#caller.watch(
+      fields,
+      rest,
+      async (reply, cursor): Promise<AtomicWatchEvent<Value, Watched>> => {
+        const changed = key ?? (reply.key as Key)
+        try {
+          const read = await this.#toRead(changed, reply as AtomicReply, this.#caller.deadline(rest))
+          return { type: 'change', key: key ?? (keyText(changed) as Watched), ...read, cursor }
+        } catch (error) {
+          return { type: 'error', key: changed, error: error as Error, cursor }
+        }
+      },
+    )
+  }
+
+  async #call<Result>(
+    key: Key,
+    options: CallOptions,
+    work: (it: AtomicKey, deadline: Deadline) => Promise<Result>,
+  ): Promise<Result> {
+    const deadline = this.#caller.deadline(options)
+    const { r, w, context } = options as Fields
+    checkOption(
+      'r, w and context',
+      r ?? w ?? context,
+      false,
+      'left out: an atomic key has a majority and a version',
+    )
+    const it = new AtomicKey(this.#caller, this.#name, key)
+    return await asOneCall(this.#caller, deadline, () => work(it, deadline))
+  }
+
+  #writeIf(
+    key: Key,
+    version: number | undefined,
+    value: Value,
+    options: AtomicWriteOptions,
+  ): Promise<AtomicOutcome<Value>> {
+    return this.#call(key, options, async (it, deadline) => {
+      const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
+      return this.#toOutcome(key, await it.write(version, content, deadline), deadline)
+    })
+  }
+
+  #readAndWrite(
+    it: AtomicKey,
+    deadline: Deadline,
+    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    read = () => it.read(deadline),
+  ): Promise<AtomicReply> {
+    return it.inTurn('write ', deadline, async () => it.untilWritten(await read(), deadline, attempt, read))
+  }
+
+  /** Like `#readAndWrite`, for an attempt that needs only the version. */
+  #overwrite(
+    it: AtomicKey,
+    deadline: Deadline,
+    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+  ): Promise<AtomicReply> {
+    return this.#readAndWrite(it, deadline, attempt, () => readVersion(it, deadline))
+  }
+
+  async #content(key: Key, value: Value, expiry: Fields | undefined, deadline: Deadline): Promise<Fields> {
+    const { contentType } = this.#coder.codec
+    return { value: await this.#coder.encoded(key, value, deadline), contentType, ...expiry }
+  }
+
+  #valueIn(key: Key, { value, contentType }: AtomicReply, deadline: Deadline): Promise<Value> {
+    return this.#coder.checked(key, this.#coder.decoded(key, { value: value!, contentType }), deadline, value)
+  }
+
+  async #toRead(key: Key, reply: AtomicReply, deadline: Deadline): Promise<AtomicRead<Value>> {
+    if (reply.version === undefined) return { found: false }
+    return { found: true, value: await this.#valueIn(key, reply, deadline), ...versionIn(reply) }
+  }
+
+  async #toOutcome(key: Key, reply: AtomicReply, deadline: Deadline): Promise<AtomicOutcome<Value>> {
+    if (isWritten(reply)) return { written: true, ...versionIn(reply) }
+    if (reply.version === undefined) return { written: false }
+    const shown = reply.value && { value: await this.#valueIn(key, reply, deadline) }
+    return { written: false, ...shown, ...versionIn(reply) }
+  }
+}

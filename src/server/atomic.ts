@@ -1,0 +1,158 @@
+/** Atomic keys, for HTTP and WebSocket alike: the handlers of their operations, and a value as answers show it. */
+import { type Failure, RotundaError } from '../common/errors.js'
+import { limits } from '../common/limits.js'
+import type { AtomicDone, AtomicRequest } from '../node/requests.js'
+import type { AtomicOperation, AtomicResult, AtomicValue } from '../protocol/atomic/operation.js'
+import type { Caller } from './access.js'
+import { attributeFields } from './attribute-fields.js'
+import type { Start } from './buckets.js'
+import type { ServerState } from './state.js'
+import { expiresAt, expiryOf } from './values.js'
+
+export type AtomicKey = Omit<AtomicRequest, 'operation'>
+
+export interface AtomicDelete extends AtomicKey {
+  /** The version that the key must have, or ABSENT. */
+  readonly expects: number
+  readonly operation: Uint8Array | undefined
+}
+
+export interface AtomicPut extends AtomicDelete {
+  readonly value: Uint8Array
+  readonly attributes: Uint8Array
+  readonly ttlMs: number | 'none' | undefined
+  readonly expiresAtMs: number | undefined
+}
+
+export interface AtomicIncrement extends AtomicKey {
+  readonly by: number
+  readonly ttlMs: number | 'none' | undefined
+}
+
+type Done<Result> = { readonly status: 'ok' } & Extract<AtomicResult, { readonly result: Result }>
+
+export type AtomicRead = Done<'read'>
+export type Counted = Done<'counted'>
+
+export interface ConditionFailed {
+  readonly status: 'ok'
+  readonly result: 'refused'
+  readonly current: AtomicValue | undefined
+  /** The further fields of the error. They hold the value only if the caller may read it. */
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+export type AtomicWritten = Done<'written'> | ConditionFailed
+
+/** The largest value of an atomic key that this node takes. */
+export function atomicValueBytes({ valueBytes }: ServerState): number {
+  return Math.min(valueBytes, limits.atomicValueBytes)
+}
+
+/** The expiry of an atomic key as the functions for plain values take it. */
+export function atomicExpiry({ expiryMs }: { readonly expiryMs: number }): number | undefined {
+  return expiryMs === 0 ? undefined : expiryMs
+}
+
+/** The fields of an answer that tell of a write. */
+export function versionFields(written: Pick<AtomicValue, 'version' | 'expiryMs'>): Record<string, unknown> {
+  return { version: written.version, expiresAt: expiresAt(atomicExpiry(written)) }
+}
+
+/** The fields of an answer that show a value. */
+export function valueFields(current: AtomicValue): Record<string, unknown> {
+  return Object.assign(versionFields(current), { value: current.value }, attributeFields(current))
+}
+
+export function atomicGet(server: ServerState, _: Caller | undefined, given: AtomicKey): Start<AtomicRead> {
+  const { bucket, key, deadlineMs } = given
+  return (done) =>
+    server.database.atomic({ bucket, key, operation: { kind: 'get' }, deadlineMs }, (outcome) =>
+      done(outcome as AtomicRead | Failure),
+    )
+}
+
+export function atomicPut(
+  server: ServerState,
+  caller: Caller | undefined,
+  given: AtomicPut,
+): Start<AtomicWritten> {
+  const { expects, value, attributes, operation: name } = given
+  const wallMs = server.clock.wallMs()
+  const expiryMs = expiryOf(wallMs, given.ttlMs, given.expiresAtMs)
+  const ttlMs = expiryMs ? Math.min(Math.max(1, expiryMs - wallMs), limits.ttlSeconds * 1_000) : 0
+  return conditional(server, caller, given, { kind: 'put', expects, value, attributes, ttlMs, name })
+}
+
+export function atomicDelete(
+  server: ServerState,
+  caller: Caller | undefined,
+  given: AtomicDelete,
+): Start<AtomicWritten> {
+  return conditional(server, caller, given, { kind: 'delete', expects: given.expects, name: given.operation })
+}
+
+const UNCOUNTABLE = {
+  'no-integer': 'The value of this key is no safe integer; nothing was written.',
+  overflow: 'The sum would be beyond the safe integers, 2^53 - 1 either way; nothing was written.',
+}
+
+export function atomicIncrement(
+  server: ServerState,
+  caller: Caller | undefined,
+  given: AtomicIncrement,
+): Start<Counted> {
+  // The answer tells the value, so an increment is a read too.
+  if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+  const ttlMs = typeof given.ttlMs === 'number' ? given.ttlMs : 0
+  return write<Counted>(server, given, { kind: 'increment', by: given.by, ttlMs }, (outcome) =>
+    outcome.result === 'uncountable'
+      ? { status: 'error', code: 'WRONG_TYPE', message: UNCOUNTABLE[outcome.why] }
+      : (outcome as Counted),
+  )
+}
+
+function conditional(
+  server: ServerState,
+  caller: Caller | undefined,
+  given: AtomicKey,
+  operation: AtomicOperation,
+): Start<AtomicWritten> {
+  return write<AtomicWritten>(server, given, operation, (outcome) => {
+    if (outcome.result !== 'refused') return outcome as Done<'written'>
+    const { current, forgotten } = outcome
+    const shown = current && (mayRead(server, caller, given.bucket) ? valueFields : versionFields)(current)
+    return {
+      status: 'ok',
+      result: 'refused',
+      current,
+      fields: { ...shown, forgotten: forgotten || undefined },
+    }
+  })
+}
+
+function write<Result>(
+  server: ServerState,
+  { bucket, key, deadlineMs }: AtomicKey,
+  operation: AtomicOperation,
+  resultOf: (outcome: AtomicDone) => Result | Failure,
+): Start<Result> {
+  return (done) =>
+    server.database.atomic({ bucket, key, operation, deadlineMs }, (outcome) =>
+      done(
+        outcome.status === 'ok'
+          ? resultOf(outcome)
+          : { ...outcome, written: outcome.begun === false ? 'no' : 'maybe' },
+      ),
+    )
+}
+
+function mayRead({ access }: ServerState, caller: Caller | undefined, bucket: Uint8Array): boolean {
+  try {
+    if (caller !== undefined) access.authorize(caller, 'read', bucket)
+    return true
+  } catch (error) {
+    if (error instanceof RotundaError) return false
+    throw error
+  }
+}

@@ -1,0 +1,232 @@
+/** The routes of one atomic key. Its version is its entity tag, and every write names one as its condition. */
+import { RotundaError } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
+import { ABSENT, type AtomicValue } from '../../../protocol/atomic/operation.js'
+import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
+import { attributesOf } from '../../values.js'
+import { withBase64 } from '../../websocket/formats.js'
+import { type Exchange, sendBuffered, tooLarge } from '../exchange.js'
+import {
+  ANY_BYTES,
+  attributeHeaders,
+  EXPIRES,
+  matchesIfNoneMatch,
+  VALUE_HEADERS,
+  withExpires,
+} from '../representation.js'
+import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
+import { COUNT, FLAG, NamedSchema, object, TEXT, TIME } from '../schema.js'
+import type { HeaderList } from '../types.js'
+import { badParameter, EXPIRES_AT, INCREMENT, TIMEOUT, TTL } from '../url.js'
+import {
+  attributesFrom,
+  CONTENT_ENCODING,
+  OPERATION,
+  operationOf,
+  refuseHeader,
+  refuseReadConditions,
+} from './values.js'
+
+const OK = 200
+const CREATED = 201
+const NO_CONTENT = 204
+const NOT_MODIFIED = 304
+
+/** Stands for a tag that no key can have. Versions stay far below it. */
+const NO_SUCH_VERSION = Number.MAX_SAFE_INTEGER
+const VERSION_TAG = /^"(0|[1-9]\d{0,15})"$/
+
+function etagOf(version: number): string {
+  return `"${version}"`
+}
+
+function versionHeaders(written: Pick<AtomicValue, 'version' | 'expiryMs'>): HeaderList {
+  return withExpires(['ETag', etagOf(written.version)], atomicExpiry(written))
+}
+
+/** Ignoring one of these would do what the client ruled out. Throws BAD_PARAM. */
+function refuseOtherConditions({ request: { fields } }: Exchange): void {
+  const why = 'is not taken with an atomic key, whose writes name a version. Nothing was written.'
+  if (fields['rotunda-context'] !== undefined) refuseHeader('Rotunda-Context', why)
+  if (fields['if-modified-since'] !== undefined) refuseHeader('If-Modified-Since', why)
+  if (fields['if-unmodified-since'] !== undefined) refuseHeader('If-Unmodified-Since', why)
+  if (fields['content-range'] !== undefined) refuseHeader('Content-Range', why)
+}
+
+/** The version that a PUT or DELETE expects; ABSENT for a create. Throws BAD_PARAM, CONDITION_REQUIRED. */
+function conditionOf(exchange: Exchange): number {
+  refuseOtherConditions(exchange)
+  const { method, fields } = exchange.request
+  const { 'if-match': match, 'if-none-match': noneMatch } = fields
+  if (noneMatch !== undefined) {
+    if (noneMatch === '*' && match === undefined && method === 'PUT') return ABSENT
+    refuseHeader('If-None-Match', 'takes only *, with a PUT that has no If-Match. Nothing was written.')
+  }
+  if (match === undefined) throw new RotundaError('CONDITION_REQUIRED')
+  const version = Number(VERSION_TAG.exec(match)?.[1])
+  if (!Number.isSafeInteger(version))
+    refuseHeader('If-Match', 'takes one version in double quotes, as the ETag has it. Nothing was written.')
+  return version === ABSENT ? NO_SUCH_VERSION : version
+}
+
+function answerWrite(exchange: Exchange, status: number, outcome: AtomicWritten): void {
+  if (outcome.result === 'written')
+    exchange.send(status, versionHeaders(outcome), status === CREATED ? '' : undefined)
+  else {
+    const headers = outcome.current === undefined ? [] : versionHeaders(outcome.current)
+    exchange.fail('CONDITION_FAILED', { headers, fields: withBase64(outcome.fields) })
+  }
+}
+
+const ETAG = { description: 'The version in double quotes. It grows with every write.', schema: TEXT }
+const VERSIONED = { ETag: ETAG, 'Rotunda-Expires': EXPIRES }
+const IF_MATCH = { description: 'The version that the key must have, as its ETag.', schema: TEXT }
+
+const REFUSED = {
+  412: {
+    headers: VERSIONED,
+    schema: new NamedSchema(
+      'Refusal',
+      object({
+        error: object(
+          {},
+          {
+            version: { ...COUNT, description: 'The present version; absent if the key is missing.' },
+            expiresAt: TIME,
+            value: { ...TEXT, contentEncoding: 'base64', description: 'Only if the caller may read it.' },
+            contentType: TEXT,
+            contentEncoding: TEXT,
+            meta: { type: 'object', additionalProperties: TEXT },
+            forgotten: {
+              ...FLAG,
+              description: 'The key no longer knows whether an earlier attempt of this operation succeeded.',
+            },
+          },
+        ),
+      }),
+    ),
+  },
+}
+
+const WRITE_ERRORS = ['CONDITION_FAILED', 'CONDITION_REQUIRED', 'QUORUM_UNMET', 'STORAGE_FULL'] as const
+
+export const getAtomic = defineRoute({
+  ...ofOperation('atomic.get', { timeout: TIMEOUT }),
+  summary: 'Read an atomic key',
+  description: 'The read is linearizable, and needs a majority of the owners.',
+  headers: { 'If-None-Match': { description: '304 if the key still has this version.', schema: TEXT } },
+  answers: {
+    200: {
+      description: 'The value, with the Content-Type and the Rotunda-Meta- headers of its put.',
+      headers: VERSIONED,
+      content: ANY_BYTES,
+    },
+    304: { description: 'The client has this already.', headers: VERSIONED },
+  },
+  errors: ['NOT_FOUND', 'QUORUM_UNMET'],
+  work({ exchange, bucket, key, query, sinceMs }) {
+    refuseReadConditions(exchange)
+    exchange.carryOut('atomic.get', { bucket, key, deadlineMs: sinceMs + query.timeout }, ({ current }) => {
+      if (current === undefined) return exchange.fail('NOT_FOUND')
+      const headers = [...versionHeaders(current), ...VALUE_HEADERS]
+      const noneMatch = exchange.request.fields['if-none-match']
+      if (noneMatch !== undefined && matchesIfNoneMatch(noneMatch, etagOf(current.version)))
+        return exchange.send(NOT_MODIFIED, headers)
+      sendBuffered(exchange, OK, [...headers, ...attributeHeaders(attributesOf(current))], current.value)
+    })
+  },
+})
+
+export const putAtomic = defineRoute({
+  ...ofOperation('atomic.replace', {
+    timeout: TIMEOUT,
+    ttl: { ...TTL, description: 'The value expires after this many seconds. Default: never.' },
+    expiresAt: EXPIRES_AT,
+  }),
+  summary: 'Create an atomic key, or replace one version of it',
+  description: 'It needs one of the headers If-None-Match and If-Match.',
+  headers: {
+    'If-None-Match': {
+      description: 'Create the key only if it is missing.',
+      schema: { ...TEXT, enum: ['*'] },
+    },
+    'If-Match': IF_MATCH,
+    'Rotunda-Operation': OPERATION,
+    'Content-Encoding': CONTENT_ENCODING,
+  },
+  body: {
+    what: 'The value of an atomic key',
+    maxBytes: limits.atomicValueBytes,
+    read: (bytes) => bytes,
+    content: ANY_BYTES,
+  },
+  answers: {
+    201: { description: 'Created.', headers: VERSIONED },
+    204: { description: 'Replaced.', headers: VERSIONED },
+  },
+  errors: WRITE_ERRORS,
+  besideErrors: REFUSED,
+  work({ exchange, bucket, key, query, body: value, sinceMs }) {
+    const limitBytes = atomicValueBytes(exchange.server)
+    if (value.length > limitBytes) throw tooLarge('A value', limitBytes, value.length)
+    const expects = conditionOf(exchange)
+    const given = {
+      bucket,
+      key,
+      expects,
+      value,
+      attributes: attributesFrom(exchange),
+      operation: operationOf(exchange),
+      ttlMs: query.ttl,
+      expiresAtMs: query.expiresAt,
+      deadlineMs: sinceMs + query.timeout,
+    }
+    const creates = expects === ABSENT
+    exchange.carryOut(creates ? 'atomic.create' : 'atomic.replace', given, (outcome) =>
+      answerWrite(exchange, creates ? CREATED : NO_CONTENT, outcome),
+    )
+  },
+})
+
+export const deleteAtomic = defineRoute({
+  ...ofOperation('atomic.delete', { timeout: TIMEOUT }),
+  summary: 'Delete one version of an atomic key',
+  headers: { 'If-Match': { ...IF_MATCH, required: true }, 'Rotunda-Operation': OPERATION },
+  answers: { 204: { description: 'Deleted.', headers: { ETag: ETAG } } },
+  errors: WRITE_ERRORS,
+  besideErrors: REFUSED,
+  work({ exchange, bucket, key, query, sinceMs }) {
+    const expects = conditionOf(exchange)
+    const operation = operationOf(exchange)
+    const given = { bucket, key, expects, operation, deadlineMs: sinceMs + query.timeout }
+    exchange.carryOut('atomic.delete', given, (outcome) => answerWrite(exchange, NO_CONTENT, outcome))
+  },
+})
+
+export const incrementAtomic = defineRoute({
+  ...ofOperation('atomic.increment', {
+    increment: INCREMENT,
+    ttl: { ...TTL, description: 'Only if the key is missing: it expires after this many seconds.' },
+    timeout: TIMEOUT,
+  }),
+  summary: 'Add to the number in an atomic key',
+  description:
+    'A missing key counts from 0. Needs the scopes write and read. Do not repeat it after an error with "written":"maybe".',
+  answers: {
+    200: { description: 'The new number.', headers: VERSIONED, content: inJson({ type: 'integer' }) },
+  },
+  errors: ['WRONG_TYPE', 'QUORUM_UNMET', 'STORAGE_FULL'],
+  work({ exchange, bucket, key, query: { increment: by, ttl, timeout }, sinceMs }) {
+    if (by === undefined) throw badParameter('A POST needs the parameter increment, such as ?increment=1')
+    refuseOtherConditions(exchange)
+    const { fields } = exchange.request
+    if (fields['if-match'] !== undefined || fields['if-none-match'] !== undefined)
+      throw badParameter('An increment takes no condition. Nothing was written')
+    if (fields['rotunda-operation'] !== undefined)
+      refuseHeader('Rotunda-Operation', 'is not taken with an increment, whose repeat would count again.')
+    const given = { bucket, key, by, ttlMs: ttl, deadlineMs: sinceMs + timeout }
+    exchange.carryOut('atomic.increment', given, (counted) =>
+      sendJson(exchange, counted.count, versionHeaders(counted)),
+    )
+  },
+})

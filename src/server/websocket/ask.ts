@@ -1,0 +1,52 @@
+/** What every operation of rotunda.v1 is given, and how it calls its handler. */
+import { RotundaError } from '../../common/errors.js'
+import type { RequestName } from '../../common/operations.js'
+import type { Caller } from '../access.js'
+import { type Arguments, HANDLERS, type Results } from '../handlers.js'
+import type { ServerState } from '../state.js'
+import { type Answer, errorAnswer, thrown } from './answers.js'
+import type { Fields } from './fields.js'
+import type { SocketWatches } from './socket-watches.js'
+
+/** What an operation knows of its connection. */
+export interface Link {
+  /** The client's address, for the audit log. */
+  readonly from: string | null
+  readonly watches?: SocketWatches
+}
+
+export interface OpContext {
+  readonly server: ServerState
+  readonly caller: Caller
+  readonly fields: Fields
+  readonly startMs: number
+  readonly link: Link
+  /** Called once, possibly before the request's function returns. */
+  readonly answer: (answer: Answer) => void
+}
+
+/** Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. */
+export function ask<Name extends RequestName>(
+  { server, caller, fields, answer }: OpContext,
+  name: Name,
+  given: Arguments[Name],
+  then: (result: Results[Name]) => Answer,
+): void {
+  const start = HANDLERS[name](server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
+  if (!server.admit()) {
+    const retryAfterSeconds = server.database.retryAfterSeconds()
+    throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
+  }
+  server.inProgress++
+  start((outcome) => {
+    server.inFlight--
+    server.inProgress--
+    let encoded: Answer
+    try {
+      encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
+    } catch (error) {
+      encoded = thrown(server, fields.op, error)
+    }
+    answer(encoded)
+  })
+}

@@ -1,0 +1,76 @@
+/** The operations of rotunda.v1 for atomic keys. */
+import { ABSENT } from '../../protocol/atomic/operation.js'
+import {
+  type AtomicKey,
+  type AtomicWritten,
+  atomicValueBytes,
+  valueFields,
+  versionFields,
+} from '../atomic.js'
+import { type Answer, errorAnswer } from './answers.js'
+import { ask, type OpContext } from './ask.js'
+import {
+  attributesField,
+  bucketField,
+  expiresAtField,
+  incrementField,
+  keyField,
+  operationField,
+  timeoutField,
+  ttlField,
+  valueField,
+  versionField,
+} from './fields.js'
+
+export const ATOMIC_OPS = {
+  'atomic.get': get,
+  'atomic.create': (call: OpContext) => put(call, 'atomic.create', ABSENT),
+  'atomic.replace': (call: OpContext) => put(call, 'atomic.replace', versionField(call.fields)),
+  'atomic.delete': remove,
+  'atomic.increment': increment,
+}
+
+function keyOf({ fields, startMs }: OpContext): AtomicKey {
+  return { bucket: bucketField(fields), key: keyField(fields), deadlineMs: startMs + timeoutField(fields) }
+}
+
+function get(call: OpContext): void {
+  ask(call, 'atomic.get', keyOf(call), ({ current }) =>
+    current === undefined ? { status: 'missing' } : { status: 'value', ...valueFields(current) },
+  )
+}
+
+function put(call: OpContext, name: 'atomic.create' | 'atomic.replace', expects: number): void {
+  const { server, fields } = call
+  const given = {
+    expects,
+    value: valueField(fields, atomicValueBytes(server)),
+    attributes: attributesField(fields),
+    ttlMs: ttlField(fields),
+    expiresAtMs: expiresAtField(fields),
+    operation: operationField(fields),
+    ...keyOf(call),
+  }
+  ask(call, name, given, (outcome) => writtenAnswer(name, outcome))
+}
+
+function remove(call: OpContext): void {
+  const { fields } = call
+  const given = { expects: versionField(fields), operation: operationField(fields), ...keyOf(call) }
+  ask(call, 'atomic.delete', given, (outcome) => writtenAnswer(fields.op, outcome))
+}
+
+function writtenAnswer(op: unknown, outcome: AtomicWritten): Answer {
+  return outcome.result === 'written'
+    ? { status: 'written', ...versionFields(outcome) }
+    : { ...errorAnswer(op, { code: 'CONDITION_FAILED' }), ...outcome.fields }
+}
+
+function increment(call: OpContext): void {
+  const given = { by: incrementField(call.fields), ttlMs: ttlField(call.fields), ...keyOf(call) }
+  ask(call, 'atomic.increment', given, (counted) => ({
+    status: 'written',
+    count: counted.count,
+    ...versionFields(counted),
+  }))
+}
