@@ -21,6 +21,10 @@ export const limits = {
   atomicBucketBytes: 247,
   /** Every round of an atomic key sends its whole value to all owners. */
   atomicValueBytes: 64 * KiB,
+  /** An atomic key recognises repeats of this many writes. Each takes 16 bytes of its row. */
+  atomicNames: 32,
+  /** The tombstone of an atomic key keeps those names for twice as long as a request may be under way. */
+  atomicRestMs: 120_000,
   /** A change of a document is parsed and applied in one turn of the event loop: its JSON, and its fields and members. */
   changeBytes: MiB,
   changeFields: 20_000,

@@ -153,13 +153,18 @@ function expiryMeasurements({ expiryBacklog }: RunningNode, out: Map<Series, num
   out.set('expiry_growth_bytes_per_second', expiryBacklog.growthBytesPerSecond)
 }
 
-function watchMeasurements({ watches, watchReads, publisher }: RunningNode, out: Map<Series, number>): void {
+function watchMeasurements(
+  { watches, watchReads, atomicKeys, publisher }: RunningNode,
+  out: Map<Series, number>,
+): void {
   out.set('watches', watches.size)
   out.set('watch_subscriptions', publisher.subscriptions)
   out.set('watch_changes_total', watches.counts.changes)
   for (const [reason, count] of Object.entries(watches.counts.restarts))
     out.set(`watch_restarts_total{reason="${reason}"}`, count)
   out.set('watch_reads_total', watchReads.reads)
+  out.set('atomic_rounds_total', atomicKeys.counts.rounds)
+  out.set('atomic_collisions_total', atomicKeys.counts.collisions)
   out.set('watch_queued_bytes', watches.memory.bytes)
 }
 

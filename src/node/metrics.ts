@@ -116,6 +116,8 @@ export const METRICS = {
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
   lost_partitions: 'Partitions that removals left without any copy, until an operator acknowledges the loss',
+  atomic_rounds_total: 'Atomic keys: rounds run here, each for all requests that waited for one key',
+  atomic_collisions_total: 'Atomic keys: attempts that the ballot of another coordinator ended',
   watches: 'Watches that this node serves',
   watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
   watch_changes_total: 'Changes that watches have shown',

@@ -4,6 +4,7 @@ import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
+import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { speaksOf } from '../protocol/membership/versions.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
@@ -99,11 +100,10 @@ const NO_DOCUMENTS: Failure = {
     'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
 }
 
-const NO_ATOMIC_KEYS: Failure = {
+const NO_PLAIN_WRITE: Failure = {
   status: 'error',
-  code: 'NOT_READY',
-  message: 'Atomic keys work once every member is upgraded, and one still runs an older build.',
-  begun: false,
+  code: 'BAD_KEY',
+  message: 'This bucket name is reserved for atomic keys; nothing was written.',
 }
 
 export class RotundaNode implements Database {
@@ -229,6 +229,7 @@ export class RotundaNode implements Database {
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
+    if (isAtomicBucket(request.bucket)) return done(NO_PLAIN_WRITE)
     // Clients retry a write with an operation id on another node. Applied here after a pause, it could replace newer
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
@@ -239,8 +240,13 @@ export class RotundaNode implements Database {
     done(NO_DOCUMENTS)
   }
 
-  atomic(_request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
-    done(NO_ATOMIC_KEYS)
+  atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done({ ...this.#notReady, begun: false })
+    // The request may have waited through the pause, beyond its client's deadline.
+    if (request.operation.kind !== 'get' && running.mayReadBacklog())
+      return done({ ...WAS_PAUSED, begun: false })
+    running.atomicKeys.request(request, this.#timed(running, done))
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {

@@ -77,6 +77,8 @@ export interface NodeOptions {
   readonly gcEveryMs?: number
   /** Minimum age of a tombstone before GC. Default `limits.gcAfterMs`. */
   readonly gcAfterMs?: number
+  /** The same for atomic keys. Default `limits.atomicRestMs`. */
+  readonly atomicRestMs?: number
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
   /** Expired values wait for every member and every hint, as they do below wire version 11. */
@@ -153,6 +155,7 @@ export type RunningOptions = Pick<
   | 'tombstoneBytes'
   | 'gcEveryMs'
   | 'gcAfterMs'
+  | 'atomicRestMs'
   | 'expiryGraceMs'
   | 'expiryAsksAll'
   | 'inlineObjectBytes'

@@ -4,12 +4,16 @@
  */
 import { limits } from '../common/limits.js'
 import type { Channel, Hello } from '../ports/network.js'
+import { withFloor } from '../protocol/atomic/floor.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/key-queues.js'
 import type { Message } from '../wire/messages.js'
 import { WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
+import { Adoptions } from './atomic/adoptions.js'
+import { AtomicKeys } from './atomic/atomic-keys.js'
+import { Electorates } from './atomic/electorates.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
 import { ExpiryBacklog } from './expiry/expiry-backlog.js'
@@ -66,6 +70,7 @@ export class RunningNode implements NodeServices {
   /** Undefined if API tokens are off. */
   readonly tokens: TokenService | undefined
   readonly backups: Backups
+  readonly atomicKeys: AtomicKeys
   readonly membershipService: MembershipService
   readonly identity: IdentityService
   readonly prunable: PrunableFingerprints
@@ -185,6 +190,22 @@ export class RunningNode implements NodeServices {
     this.tokens = options.tokens
       ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
       : undefined
+    const adoptions = new Adoptions({ clock, membership, wireWith, reply })
+    const raiseFloor = (floor: number) => {
+      const raised = withFloor(membership.latest, membership.self, floor)
+      if (raised !== membership.latest) membershipService.offer(raised)
+    }
+    const atomicKeys = new AtomicKeys({
+      ...{ clock, random, guard, membership, peers, conversations, coordinator, replica, reads, reply },
+      ...{ wireInUse, wireWith, adoptions, raiseFloor },
+      electorates: new Electorates(membership),
+      admission: requests.admission,
+      startupMembers: this.startupMembers,
+      durability: options.durability,
+      holdsWrites: () => membershipService.holdsWrites,
+      suspect: (rowKey) => this.rebuilder.suspect(rowKey),
+    })
+    this.atomicKeys = atomicKeys
     this.clientOutcomes = new ClientOutcomes(clock)
     this.restarts = new Restarts({ clock, membership, guard })
     const send = (to: string, message: Message) => {
@@ -244,6 +265,7 @@ export class RunningNode implements NodeServices {
       hintReplay,
       partitionTransfer,
       refill,
+      adoptions,
     })
     this.antiEntropy = antiEntropy
     const completed = () => membershipService.describeSelf({ incomplete: false })
@@ -261,6 +283,8 @@ export class RunningNode implements NodeServices {
         perform,
         mayCompare: () => antiEntropy.mayCompare,
         completed,
+        adoptions,
+        revise: () => membershipService.describeSelf({}),
       },
       started,
     )
@@ -282,6 +306,7 @@ export class RunningNode implements NodeServices {
       ...gcTimings(options),
       isRemembered: (rowKey) => this.watches.remembers(rowKey),
       begun: history,
+      raiseFloor,
       hasExpiry,
       hasRemovals: () => options.expiryAsksAll !== true && wireInUse() >= WIRE_OF_REMOVALS,
     })
@@ -308,7 +333,10 @@ export class RunningNode implements NodeServices {
     })
     this.backups = new Backups({ clock, scheduler, condition }, guard, this, memberProxy)
     const { publisher, watchReads, watches } = watchServices(
-      { clock, scheduler, guard, membership, peers, requests, wireWith, syncTimes: antiEntropy.syncTimes },
+      {
+        ...{ clock, scheduler, guard, membership, peers, requests, wireWith, atomicKeys },
+        syncTimes: antiEntropy.syncTimes,
+      },
       started,
       options,
     )
@@ -335,6 +363,8 @@ export class RunningNode implements NodeServices {
       this.identity,
       membershipService,
       this.prunable,
+      adoptions,
+      atomicKeys,
       this.rebuilder,
       // These two share one rate limit, and hints have priority.
       hintReplay,
@@ -369,6 +399,7 @@ export class RunningNode implements NodeServices {
   leave(): void {
     this.hintReplay.stop()
     this.requests.coordinator.refuseDeferred()
+    this.atomicKeys.tick(Number.POSITIVE_INFINITY)
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens?.tick(Number.POSITIVE_INFINITY)
@@ -388,7 +419,7 @@ export class RunningNode implements NodeServices {
   }
 
   get isIdle(): boolean {
-    return this.requests.isIdle && this.listing.size === 0
+    return this.requests.isIdle && this.listing.size === 0 && !this.atomicKeys.isBusy
   }
 
   /** Call at the start of each outside event. Detects process pauses and returns the time. */

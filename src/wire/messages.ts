@@ -10,6 +10,7 @@
 
 import { limits } from '../common/limits.js'
 import { decodeEntropy, type EntropyMessage, encodeEntropy } from './anti-entropy.js'
+import { type AtomicMessage, decodeAtomic, encodeAtomic } from './atomic.js'
 import {
   asFlag,
   ByteReader,
@@ -36,6 +37,7 @@ import { decodeGc, encodeGc, type GcMessage } from './tombstone-gc.js'
 import { decodeWatch, encodeWatch, type WatchMessage } from './watch.js'
 
 export type * from './anti-entropy.js'
+export type * from './atomic.js'
 export { type Digest64, type RemoteFailure, ReplicaStatus } from './bytes.js'
 export type * from './member-proxy.js'
 export type * from './membership.js'
@@ -121,6 +123,14 @@ const CODECS: readonly Codec[] = [
     watchRows: 97,
     watchGap: 115,
     watchGapAnswer: 116,
+  }),
+  family(encodeAtomic, decodeAtomic, {
+    atomicAsk: 130,
+    atomicVote: 131,
+    forwardAtomic: 132,
+    forwardAtomicDone: 133,
+    adoptionAsk: 134,
+    adoptionAnswer: 135,
   }),
 ].flat()
 
@@ -302,6 +312,7 @@ export type Message =
   | MembershipMessage
   | EntropyMessage
   | WatchMessage
+  | AtomicMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {

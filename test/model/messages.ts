@@ -48,6 +48,27 @@ const written = record({
   context: bytes(50),
 })
 
+const is = <const T>(value: T) => fc.constant(value)
+const version = fc.maxSafeNat()
+const condition = { expects: version, name: fc.option(bytes(64, 1), { nil: undefined }) }
+const atomicOperation = fc.oneof(
+  record({ kind: is('get') }),
+  record({ kind: is('put'), ...condition, ttlMs: u32, attributes: bytes(20), value: bytes(60) }),
+  record({ kind: is('delete'), ...condition }),
+  record({ kind: is('increment'), by: fc.maxSafeInteger(), ttlMs: u32 }),
+)
+const current = fc.option(record({ version, expiryMs: u48, attributes: bytes(20), value: bytes(60) }), {
+  nil: undefined,
+})
+const ok = is('ok')
+const atomicResult = fc.oneof(
+  record({ status: ok, result: is('read'), asOf: version, current }),
+  record({ status: ok, result: is('refused'), forgotten: fc.boolean(), current }),
+  record({ status: ok, result: is('written'), version, expiryMs: u48 }),
+  record({ status: ok, result: is('counted'), version, expiryMs: u48, count: fc.maxSafeInteger() }),
+  record({ status: ok, result: is('uncountable'), why: fc.constantFrom('no-integer', 'overflow') }),
+)
+
 const newcomer = {
   nodeId: shortText,
   name: text,
@@ -267,6 +288,29 @@ export const message = fc.oneof(
     keys: fc.array(record({ seq: u48, rowKey }), { maxLength: 5 }),
   }),
   of('watchScan', { ring, range, after: bytes(50), maxBytes: u32 }),
+  of('atomicAsk', {
+    step: u32,
+    electorate: ring,
+    phase: fc.constantFrom('read', 'prepare', 'accept'),
+    ballot: fc.maxSafeNat(),
+    known: fc.maxSafeNat(),
+    addsValue: fc.boolean(),
+    rowKey,
+    object: bytes(60),
+  }),
+  of('atomicVote', {
+    step: u32,
+    status,
+    promised: fc.maxSafeNat(),
+    accepted: fc.maxSafeNat(),
+    floor: fc.maxSafeNat(),
+    hasState: fc.boolean(),
+    object: bytes(60),
+  }),
+  of('forwardAtomic', { leftMs: u32, rowKey, operation: atomicOperation }),
+  of('forwardAtomicDone', { outcome: fc.oneof(failure, atomicResult) }),
+  of('adoptionAsk', {}),
+  of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
   of('watchGapAnswer', {
     status,

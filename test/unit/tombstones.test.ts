@@ -99,7 +99,10 @@ class Node {
   /** Keys of those that are known. */
   get known(): string[] {
     this.tombstones.nowMs = Number.MAX_SAFE_INTEGER
-    const due = this.tombstones.due({ afterMs: 0, pruneAfterMs: 0, maxKeys: 1_000 }, () => true)
+    const due = this.tombstones.due(
+      { afterMs: 0, pruneAfterMs: 0, atomicRestMs: 0, maxKeys: 1_000 },
+      () => true,
+    )
     return due.map(({ rowKey }) => Buffer.from(rowKey).toString('latin1').slice(-6)).sort()
   }
 }
@@ -206,7 +209,10 @@ test('after an overflow the keys of other nodes make way for those that this one
   const isMine = (rowKey: Uint8Array) => mine.includes(nameOf(rowKey))
   const gone: string[] = []
   for (let rounds = 0; rounds < 10; rounds++) {
-    for (const { rowKey } of node.tombstones.due({ afterMs: 0, pruneAfterMs: 0, maxKeys: 100 }, isMine)) {
+    for (const { rowKey } of node.tombstones.due(
+      { afterMs: 0, pruneAfterMs: 0, atomicRestMs: 0, maxKeys: 100 },
+      isMine,
+    )) {
       node.drop(nameOf(rowKey))
       gone.push(nameOf(rowKey))
     }

@@ -68,6 +68,7 @@ export interface AntiEntropyDeps {
   readonly hintReplay: { isReplayingTo(peer: string): boolean }
   /** The refill in progress, if this replica lost the end of its log. */
   refill(): TreeRefill | undefined
+  readonly adoptions: { mayRefillFrom(peer: string): boolean }
   /** Requests exchanges with pending owners. */
   readonly partitionTransfer: PartitionTransfer
   reply(to: string, message: Message): void
@@ -275,7 +276,9 @@ export class AntiEntropy implements Service {
   #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
     const { everyMs, partitionTransfer } = this.#deps
     const requester = this.#deps.refill() ?? partitionTransfer
-    const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer))
+    const isUsable = (peer: string) =>
+      requester === partitionTransfer || this.#deps.adoptions.mayRefillFrom(peer)
+    const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer) && isUsable(peer))
     if (chunk !== undefined || requester !== partitionTransfer) return { chunk, requester }
     const isDue = (due: Chunk) =>
       this.#isFree(due.peer) &&

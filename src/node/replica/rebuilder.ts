@@ -8,7 +8,10 @@ import type { Log } from '../../ports/log.js'
 import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { usesAtomicKeys } from '../../protocol/atomic/floor.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
@@ -25,6 +28,7 @@ import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const ROW_DEADLINE_MS = 5000
 const ROW_RETRY_MS = 5000
+const REGISTER_RETRY_MS = 500
 const ROWS_AT_ONCE = 16
 /** The most keys queued for recovery. Other rows stay marked on disk and are noticed at their next read. */
 const SUSPECT_ROWS = 100_000
@@ -43,6 +47,9 @@ interface RebuilderDeps {
   mayCompare(): boolean
   perform(effect: IoEffect): void
   completed(): void
+  readonly adoptions: { mayRefillFrom(peer: string): boolean }
+  /** Gives this node's facts a new revision. */
+  revise(): void
 }
 
 export class Rebuilder implements Service {
@@ -50,7 +57,9 @@ export class Rebuilder implements Service {
   /** Counts unreadable or incomplete rows that were recovered. */
   rowsRecovered = 0
   readonly #deps: RebuilderDeps
-  readonly #suspects = new Map<string, Uint8Array>()
+  /** `revision`: this node's, when the row was first found damaged. */
+  readonly #suspects = new Map<string, { readonly rowKey: Uint8Array; readonly revision: number }>()
+  #knewAtomicKeys: boolean
   #recovering = 0
   #rowsAgainMs = 0
   #rebuild: Rebuild | undefined
@@ -60,6 +69,7 @@ export class Rebuilder implements Service {
 
   constructor(deps: RebuilderDeps, { rebuild: progress, report, forgotOthers }: Started) {
     this.#deps = deps
+    this.#knewAtomicKeys = usesAtomicKeys(deps.membership.state)
     this.#byTrees = report.lost === 'tail' || isByTrees(progress)
     // A node that has forgotten its peers must learn the membership first.
     if (deps.membership.own.incomplete && !forgotOthers) this.#begin(progress)
@@ -85,9 +95,12 @@ export class Rebuilder implements Service {
     this.#begin(undefined)
   }
 
-  /** Restarts the rebuild if the owners have changed. */
+  /** Restarts the rebuild if the owners have changed, or if it began without the care that atomic keys need. */
   adopted(ringChanged: boolean): void {
-    if (ringChanged && this.#deps.membership.own.incomplete) this.#begin(undefined)
+    const { state, own } = this.#deps.membership
+    const isFirstUse = !this.#knewAtomicKeys && usesAtomicKeys(state)
+    this.#knewAtomicKeys ||= isFirstUse
+    if (own.incomplete && (ringChanged || (isFirstUse && this.isBusy))) this.#begin(undefined)
   }
 
   #begin(progress: Uint8Array | undefined): void {
@@ -109,9 +122,10 @@ export class Rebuilder implements Service {
 
   /** Queues a row for recovery that is unreadable or was written over an unreadable one. */
   suspect(rowKey: Uint8Array): void {
-    const { ring, self } = this.#deps.membership
-    if (!ring.holdersOf(rowKey).includes(self)) return
-    if (this.#suspects.size < SUSPECT_ROWS) this.#suspects.set(Buffer.from(rowKey).toString('latin1'), rowKey)
+    const { ring, self, own } = this.#deps.membership
+    if (!ring.holdersOf(rowKey).includes(self) || this.#suspects.size >= SUSPECT_ROWS) return
+    const name = Buffer.from(rowKey).toString('latin1')
+    if (!this.#suspects.has(name)) this.#suspects.set(name, { rowKey, revision: own.revision })
   }
 
   owns(id: number): boolean {
@@ -140,9 +154,9 @@ export class Rebuilder implements Service {
 
   /** Does nothing until the previous page is done. Pages are small so that they delay other work little. */
   #requestNextPage(nowMs: number): void {
-    const { peers, governor } = this.#deps
+    const { peers, governor, adoptions } = this.#deps
     if (this.#rebuild === undefined || !governor.may('rebuild')) return
-    const up = peers.ids.filter((id) => peers.isUp(id))
+    const up = peers.ids.filter((id) => peers.isUp(id) && adoptions.mayRefillFrom(id))
     this.#run((out) => this.#rebuild?.tick(nowMs, up, out))
   }
 
@@ -187,8 +201,13 @@ export class Rebuilder implements Service {
   #recoverRows(nowMs: number): void {
     const { conversations, coordinator, membership } = this.#deps
     this.#rowsAgainMs = nowMs + ROW_RETRY_MS
-    for (const [name, rowKey] of this.#suspects) {
+    for (const [name, { rowKey, revision }] of this.#suspects) {
       if (this.#recovering >= ROWS_AT_ONCE) break
+      const asked = isAtomicRowKey(rowKey) ? this.#sourcesOfRegister(rowKey, revision) : 'majority'
+      if (asked === undefined) {
+        this.#rowsAgainMs = nowMs + REGISTER_RETRY_MS
+        continue
+      }
       this.#recovering++
       const placement = coordinator.placement(rowKey)
       const machine = new RecoverRowMachine(
@@ -197,6 +216,7 @@ export class Rebuilder implements Service {
         rowKey,
         placement,
         nowMs + ROW_DEADLINE_MS,
+        asked,
       )
       conversations.begin(machine, nowMs, (outcome) => {
         this.#recovering--
@@ -207,6 +227,18 @@ export class Rebuilder implements Service {
         this.#rowsAgainMs = 0
       })
     }
+  }
+
+  /**
+   * A damaged row of an atomic key has lost votes. This node takes a new revision, and recovers the row from owners
+   * that know of it. Undefined while there are too few of them.
+   */
+  #sourcesOfRegister(rowKey: Uint8Array, damagedAt: number): readonly string[] | undefined {
+    const { membership, peers, adoptions, revise } = this.#deps
+    if (membership.own.revision === damagedAt) revise()
+    const others = membership.ring.ownersOf(rowKey).filter((owner) => owner !== membership.self)
+    const sources = others.filter((owner) => peers.isUp(owner) && adoptions.mayRefillFrom(owner))
+    return sources.length >= Math.min(others.length, quorum(others.length)) ? sources : undefined
   }
 
   /**

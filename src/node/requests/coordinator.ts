@@ -94,6 +94,13 @@ export interface CoordinatedRead {
   readonly forwarded: boolean
 }
 
+interface TakenForward {
+  readonly status: 'ok'
+  readonly deadlineMs: number
+  /** Call it with the answer. */
+  ended(): void
+}
+
 type WriteDone = (outcome: Written | Failure) => void
 type ReadDone = (outcome: Found | Failure) => void
 
@@ -101,6 +108,11 @@ const STOPPING: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'The owner is stopping; nothing was written.',
+}
+const WAS_OUT_OF_REACH: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The owner was out of reach for a while; nothing was written.',
 }
 /** The id of an unsolicited reply. */
 const NO_CONVERSATION = 0
@@ -236,25 +248,10 @@ export class Coordinator {
 
   forwardedWrite(from: string, message: ForwardWrite): void {
     const { id, leftMs, w } = message
-    if (!this.#isNew(`${from} ${id}`)) return
-    if (this.#refusingForwards !== undefined) {
-      this.#refusingForwards.lastMs = this.#deps.clock.monotonicMs()
-      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(STOPPING, false) })
-      return
-    }
-    if (this.#deps.peers.owesRoundTrip(from)) {
-      const paused: Failure = {
-        status: 'error',
-        code: 'NOT_READY',
-        message: 'The owner was out of reach for a while; nothing was written.',
-      }
-      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(paused, false) })
-      return
-    }
-    if (this.#hasTooManyForwards) {
-      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(OVERLOADED, false) })
-      return
-    }
+    const forward = this.takeForward(from, id, leftMs)
+    if (forward === undefined) return
+    if (forward.status === 'error')
+      return this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(forward, false) })
     // Same field order as in `write`, so that V8 gives both one shape.
     const write: CoordinatedWrite = {
       rowKey: message.rowKey,
@@ -273,12 +270,11 @@ export class Coordinator {
       sloppy: !message.strict,
       returnObject: message.returnObject,
       preferred: '',
-      deadlineMs: this.#deadline(from, leftMs),
+      deadlineMs: forward.deadlineMs,
       forwarded: true,
     }
-    this.#forwarded++
     this.#write(write, (outcome) => {
-      this.#forwarded--
+      forward.ended()
       const remote =
         outcome.status === 'error'
           ? remoteFailure(outcome, isBegun(outcome))
@@ -291,6 +287,23 @@ export class Coordinator {
             } as const)
       this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
     })
+  }
+
+  /** Admits a forwarded write, or refuses it before it begins. Undefined for a duplicate, which gets no answer. */
+  takeForward(from: string, id: number, leftMs: number): TakenForward | Failure | undefined {
+    if (!this.#isNew(`${from} ${id}`)) return undefined
+    if (this.#refusingForwards !== undefined) {
+      this.#refusingForwards.lastMs = this.#deps.clock.monotonicMs()
+      return STOPPING
+    }
+    if (this.#deps.peers.owesRoundTrip(from)) return WAS_OUT_OF_REACH
+    if (this.#hasTooManyForwards) return OVERLOADED
+    this.#forwarded++
+    return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: this.#forwardEnded }
+  }
+
+  readonly #forwardEnded = (): void => {
+    this.#forwarded--
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. */

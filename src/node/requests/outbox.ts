@@ -11,6 +11,7 @@ import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
+import { atomicValueBytes } from '../../wire/atomic.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { PING } from '../membership/peers.js'
@@ -432,6 +433,11 @@ export function valueBytesOf(message: Message): number {
       return message.outcome.status === 'ok' ? message.outcome.object.length : 0
     case 'forwardWrite':
       return message.value.length
+    case 'atomicAsk':
+    case 'atomicVote':
+    case 'forwardAtomic':
+    case 'forwardAtomicDone':
+      return atomicValueBytes(message)
     case 'rangeRows':
     case 'watchRows':
       return message.rows.reduce((sum, { rowKey, object }) => sum + rowKey.length + object.length, 0)
@@ -456,6 +462,10 @@ function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Mes
   switch (message.type) {
     case 'replicaRow':
       return { ...message, status, object: NOTHING }
+    case 'atomicVote':
+      return { ...message, status, object: NOTHING }
+    // Only a read or a refusal has a value, so nothing was written.
+    case 'forwardAtomicDone':
     case 'forwardReadDone':
       return {
         ...message,

@@ -349,7 +349,7 @@ function summary(
   return { live: liveCount(visible) > 0, conflict: hasConflict(visible), digest }
 }
 
-function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
+export function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
   switch (fault) {
     case 'full':
       return ReplicaStatus.full

@@ -502,6 +502,7 @@ export class RequestPath {
         const { operation, fault } = effect
         const buffered = this.replica.isBuffered && !needsDisk(operation)
         if (operation.kind === 'drop') this.#dropped(operation.ticket, fault === undefined)
+        else if (operation.kind === 'merge' && operation.vote !== undefined) operation.vote.done(fault)
         else if (operation.kind === 'merge' && operation.peer !== '')
           this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered)
         else this.#route(operation.conversation, committed(fault, buffered))

@@ -5,6 +5,8 @@
 
 import { limits } from '../../common/limits.js'
 import { digestOf, rowObject } from '../../kernel/index.js'
+import { mayForget } from '../../protocol/atomic/floor.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { hintAgrees } from '../../protocol/hints/expiry.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
@@ -180,11 +182,17 @@ export class GcResponder {
         each: (row, index) => {
           const key = keys[index]!
           const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, this.#owns(key.rowKey))
-          if (!matches) gcWatchList.touched(key.rowKey)
+          if (!matches || this.#keepsPromise(key, row)) gcWatchList.touched(key.rowKey)
         },
         done: () => this.#checkHints(keys, done),
       },
     )
+  }
+
+  /** The removal of an expired value leaves the promise in the row. */
+  #keepsPromise({ rowKey, expiry }: GcKey, { object }: LocalRow): boolean {
+    if (object === undefined || expiry !== undefined || !isAtomicRowKey(rowKey)) return false
+    return !mayForget(this.#deps.membership.state, object)
   }
 
   #checkHints(keys: readonly GcKey[], done: () => void): void {

@@ -5,11 +5,14 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { digestOf } from '../../kernel/index.js'
+import { digestOf, liveCount } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { clockBallot, floorOf, mayForget } from '../../protocol/atomic/floor.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import { promiseIn } from '../../protocol/atomic/register.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import { isOnlyVersionExpired } from '../../protocol/hints/expiry.js'
@@ -58,6 +61,9 @@ export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' |
   readonly afterMs: number
   /** How long a live row must be unchanged before its version vector is pruned. */
   readonly pruneAfterMs: number
+  /** See `limits.atomicRestMs`. The floor is raised at most twice in this time. */
+  readonly atomicRestMs: number
+  raiseFloor(floor: number): void
   /** See `limits.expiryGraceMs`. */
   readonly expiryGraceMs: number
   /** True if all members can take part in removing expired values. */
@@ -107,6 +113,9 @@ export class TombstoneGc implements Service {
   /** Callers that came during a flush. Their messages may be behind it, so they need the next one. */
   #flushNext: Flushing[] = []
   #nextMs = 0
+  /** The highest promise that keeps a row of an atomic key from its round, and when the floor may be raised again. */
+  #neededFloor = 0
+  #floorAgainMs = 0
   /** Expired values wait for a round. */
   #hasExpired = false
   /** Expired values had the last turn. */
@@ -239,12 +248,14 @@ export class TombstoneGc implements Service {
   }
 
   #begin(): void {
-    const { replica, membership, guard, afterMs, pruneAfterMs } = this.#deps
+    const { replica, membership, guard, afterMs, pruneAfterMs, atomicRestMs } = this.#deps
     if (guard.state !== 'open' || !membership.confirmed) return
     // A round with a member that hangs would keep expired values waiting until its deadline.
     this.#stoppedBy = this.leftOut ?? this.#absent()
     if (this.#stoppedBy.length > 0) return
-    const due = replica.tombstones.due({ afterMs, pruneAfterMs, maxKeys: this.#keysPerRound }, this.#isMine)
+    if (this.#raisesFloor()) return
+    const ages = { afterMs, pruneAfterMs, atomicRestMs }
+    const due = replica.tombstones.due({ ...ages, maxKeys: this.#keysPerRound }, this.#isMine)
     if (due.length === 0) {
       if (replica.tombstones.isWalking) this.#nextMs = 0
       return
@@ -263,6 +274,22 @@ export class TombstoneGc implements Service {
         },
       },
     )
+  }
+
+  /**
+   * A new floor stops the rounds of all members. So it goes up to the clock, which also covers the tombstones that
+   * others will propose next.
+   */
+  #raisesFloor(): boolean {
+    const { membership, clock, atomicRestMs, raiseFloor } = this.#deps
+    const nowMs = clock.monotonicMs()
+    if (this.#neededFloor === 0 || nowMs < this.#floorAgainMs) return false
+    const needed = this.#neededFloor
+    this.#neededFloor = 0
+    if (needed <= floorOf(membership.latest)) return false
+    this.#floorAgainMs = nowMs + atomicRestMs / 2
+    raiseFloor(Math.max(needed, clockBallot(clock.wallMs())))
+    return true
   }
 
   #beginExpiry(): void {
@@ -300,6 +327,11 @@ export class TombstoneGc implements Service {
 
   #candidate(tombstone: Tombstone, { object, known, incomplete }: LocalRow): GcCandidate[] {
     const { replica, membership } = this.#deps
+    if (object !== undefined && isAtomicRowKey(tombstone.rowKey) && !mayForget(membership.state, object)) {
+      if (liveCount(object) > 0) replica.tombstones.forget(tombstone.rowKey)
+      else this.#neededFloor = Math.max(this.#neededFloor, promiseIn(object))
+      return []
+    }
     tombstone.sinceMs = replica.tombstones.nowMs
     if (!known || incomplete) return []
     if (object === undefined || replica.tombstones.kindOf(object) === undefined) {
@@ -424,8 +456,9 @@ function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
 
 export function gcTimings(
   options: RunningOptions,
-): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'pruneAfterMs' | 'expiryGraceMs'> {
+): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'pruneAfterMs' | 'expiryGraceMs' | 'atomicRestMs'> {
   const { gcEveryMs = limits.gcEveryMs, gcAfterMs = limits.gcAfterMs } = options
   const { pruneAfterMs = limits.pruneAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
-  return { everyMs: gcEveryMs, afterMs: gcAfterMs, pruneAfterMs, expiryGraceMs }
+  const { atomicRestMs = limits.atomicRestMs } = options
+  return { everyMs: gcEveryMs, afterMs: gcAfterMs, pruneAfterMs, expiryGraceMs, atomicRestMs }
 }

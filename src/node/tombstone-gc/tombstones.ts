@@ -9,8 +9,16 @@
 
 import { limits } from '../../common/limits.js'
 import { isBytes } from '../../common/realms.js'
-import { clockActors, isLiveRow, liveCount, rowObject, unusedEntries } from '../../kernel/index.js'
+import {
+  clockActors,
+  isLiveRow,
+  liveCount,
+  rowObject,
+  siblingCount,
+  unusedEntries,
+} from '../../kernel/index.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 
@@ -30,12 +38,15 @@ const STORED_BYTES = 32
 export class Tombstone {
   /** The row holds a value, so only its version vector is pruned. */
   readonly isLive: boolean
+  /** It is the tombstone of an atomic key, and holds the names of its last writes. */
+  readonly hasNames: boolean
   /** When it was written or last proposed, on the monotonic clock and to within a tick. */
   sinceMs: number
   /** The row key as a string, shared with the map to save memory. */
   readonly #text: string
 
-  constructor(text: string, isLive: boolean, sinceMs: number) {
+  constructor(text: string, isLive: boolean, sinceMs: number, hasNames = false) {
+    this.hasNames = hasNames
     this.#text = text
     this.isLive = isLive
     this.sinceMs = sinceMs
@@ -51,6 +62,8 @@ export interface DueRows {
   readonly afterMs: number
   /** The least age of a live row with a prunable version vector. */
   readonly pruneAfterMs: number
+  /** The least age of the tombstone of an atomic key. */
+  readonly atomicRestMs: number
   readonly maxKeys: number
 }
 
@@ -136,7 +149,7 @@ export class Tombstones {
 
   /** The next entries that are old enough, up to `maxKeys` and `limits.gcKeyBytes`. */
   due(
-    { afterMs, pruneAfterMs, maxKeys }: DueRows,
+    { afterMs, pruneAfterMs, atomicRestMs, maxKeys }: DueRows,
     isMine: (rowKey: Uint8Array) => boolean,
   ): readonly Tombstone[] {
     const due: Tombstone[] = []
@@ -148,7 +161,7 @@ export class Tombstones {
         this.#walk = undefined
         break
       }
-      const restMs = tombstone.isLive ? pruneAfterMs : afterMs
+      const restMs = tombstone.isLive ? pruneAfterMs : tombstone.hasNames ? atomicRestMs : afterMs
       if (this.nowMs - tombstone.sinceMs < restMs) continue
       const { rowKey } = tombstone
       if (!isMine(rowKey)) {
@@ -240,17 +253,18 @@ export class Tombstones {
     return { first: next.first, end, cursor: startOfRange(next.first)! }
   }
 
-  /** A candidate is listed if the table is below `share` of its limits. */
+  /** A candidate is listed if the table is below `share` of its limits. Pruning would take an atomic key's promise. */
   #saw(rowKey: Uint8Array, row: Uint8Array | undefined, share = 1): void {
     const isLive = row !== undefined && isLiveRow(row)
-    if (row === undefined || (isLive && !this.#needsPruning(row))) {
+    if (row === undefined || (isLive && (!this.#needsPruning(row) || isAtomicRowKey(rowKey)))) {
       if (this.#found.size > 0) this.#forget(textOf(rowKey))
     } else if (this.#hasCapacity(share)) {
       const text = textOf(rowKey)
       this.#forget(text)
       if (isLive) this.#live++
       this.#bytes += ENTRY_BYTES + text.length
-      this.#found.set(text, new Tombstone(text, isLive, this.nowMs))
+      const hasNames = isAtomicRowKey(rowKey) && siblingCount(rowObject(row)) > 0
+      this.#found.set(text, new Tombstone(text, isLive, this.nowMs, hasNames))
     } else this.#defer(rowKey)
   }
 

@@ -8,6 +8,8 @@ import { limits } from '../../common/limits.js'
 import { checkObject, makeRowKey, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import { objectOfRead } from '../../protocol/atomic/register.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input } from '../../protocol/effects.js'
@@ -25,6 +27,7 @@ import {
   type WatchRows,
 } from '../../wire/messages.js'
 import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
+import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
@@ -34,6 +37,7 @@ export interface QuorumReadsDeps {
   readonly scheduler: Scheduler
   readonly membership: Membership
   readonly coordinator: Coordinator
+  readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Conversations
   readonly watchPageBytes: number
   /** True if the member is connected and supports this wire version. */
@@ -166,6 +170,7 @@ export class QuorumReads implements Service {
    * write may have reached only the new owners, which reads do not ask yet, and those will not tell of it again.
    */
   #readKey(rowKey: Uint8Array, done: (read: KeyRead) => void): void {
+    if (isAtomicRowKey(rowKey)) return this.#readAtomicKey(rowKey, done)
     const { clock, coordinator, conversations, membership } = this.#deps
     const order = {
       rowKey,
@@ -196,6 +201,29 @@ export class QuorumReads implements Service {
     })
   }
 
+  #readAtomicKey(rowKey: Uint8Array, done: (read: KeyRead) => void): void {
+    this.reads++
+    this.#deps.atomicKeys.read(rowKey, this.#deadlineMs, (outcome) => {
+      if (outcome.status === 'error' || outcome.result !== 'read')
+        done({ object: undefined, isQuorum: false })
+      else done({ object: objectOfRead(outcome.current, outcome.asOf ?? 0), isQuorum: true })
+    })
+  }
+
+  /** Rows of atomic keys only name the keys to read: a state in them may never be chosen. */
+  #readEach(page: Page, done: (page: Page) => void): void {
+    if (page.status === 'failed' || page.items.length === 0) return done(page)
+    const items: Row[] = []
+    let [left, hasFailed] = [page.items.length, false]
+    page.items.forEach(({ rowKey }, index) => {
+      this.key(rowKey, always, ({ object, isQuorum }) => {
+        hasFailed ||= !isQuorum
+        items[index] = { rowKey, object }
+        if (--left === 0) done(hasFailed ? FAILED : { ...page, items })
+      })
+    })
+  }
+
   /** Merges the rows of all members, up to where the shortest unfinished answer ends. */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
     const { ring } = this.#deps.membership
@@ -210,7 +238,9 @@ export class QuorumReads implements Service {
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
       const hasQuorum = hasMajorities(ring, (member) => pages.get(member)?.incomplete === false)
-      done(hasQuorum ? mergePages([...pages.values()]) : FAILED)
+      const page = hasQuorum ? mergePages([...pages.values()]) : FAILED
+      if (isAtomicBucket(range.bucket)) this.#readEach(page, done)
+      else done(page)
     })
   }
 

@@ -6,12 +6,13 @@ import type { RequestPath } from '../requests/request-path.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
 import { Publisher, type PublisherDeps } from './publisher.js'
-import { QuorumReads } from './quorum-reads.js'
+import { QuorumReads, type QuorumReadsDeps } from './quorum-reads.js'
 import { Watches, type WatchesDeps } from './watches.js'
 
 export interface WatchServicesDeps extends Pick<WatchesDeps, 'clock' | 'scheduler' | 'membership' | 'peers'> {
   readonly guard: StorageGuard
   readonly requests: RequestPath
+  readonly atomicKeys: QuorumReadsDeps['atomicKeys']
   readonly syncTimes: PublisherDeps['syncTimes']
   wireWith(peer: string): number
 }

@@ -11,6 +11,7 @@ import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { earliestExpiryMs, liveCount, makeRowKey, splitRowKey, visibleObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
+import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
@@ -84,6 +85,8 @@ export class Topic {
   readonly #deps: TopicDeps
   /** Only for a single key. */
   readonly #rowKey: Uint8Array | undefined
+  /** Notices of atomic keys only say which key to read, and only a round decides that a value has expired. */
+  readonly #isAtomic: boolean
   readonly #keys = new ChangedKeys()
   readonly #effects: ChangedKeyEffect[] = []
   readonly #pages: SharedPages
@@ -104,6 +107,7 @@ export class Topic {
   constructor(deps: TopicDeps, range: KeyRange) {
     this.#deps = deps
     this.range = range
+    this.#isAtomic = isAtomicBucket(range.bucket)
     // Not from Buffer's pool, of which it would keep 8 KiB alive.
     this.#rowKey = range.exact ? new Uint8Array(makeRowKey(range.bucket, range.prefix)) : undefined
     this.#pages = new SharedPages({
@@ -349,8 +353,11 @@ export class Topic {
     this.#deps.startTicks(this)
   }
 
-  #tell(by: string, notice: ChangeNotice, nowMs: number): void {
+  #tell(by: string, sent: ChangeNotice, nowMs: number): void {
     const { membership, clock } = this.#deps
+    const notice: ChangeNotice = this.#isAtomic
+      ? { rowKey: sent.rowKey, kind: 'digest', bytes: NOTHING }
+      : sent
     const told = { by, notice, placement: membership.ring.placementOf(notice.rowKey) }
     if (notice.kind === 'expired') this.#keys.tellExpiry(told, nowMs, clock.wallMs(), this.#effects)
     else this.#keys.tell(told, nowMs, this.#effects)
@@ -397,13 +404,14 @@ export class Topic {
    */
   #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
     const wallMs = this.#deps.clock.wallMs()
-    const object = stored && visibleObject(stored, wallMs, this.#rules.newest)
+    const object = this.#isAtomic ? stored : stored && visibleObject(stored, wallMs, this.#rules.newest)
     const expiryMs = object === undefined ? 0 : earliestExpiryMs(object)
     const needsTimer =
       expiryMs > 0 &&
       (isDue || this.range.exact || expiryMs < wallMs + NEAR_MS || earliestExpiryMs(stored!) < expiryMs)
     if (needsTimer && this.#timers.size < limits.watchExpiries) {
-      const dueMs = Math.min(isDue ? expiryMs : expiryMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)
+      const atMs = Math.max(expiryMs, wallMs)
+      const dueMs = Math.min(isDue ? atMs : atMs + TELL_MS, this.#timers.get(name)?.dueMs ?? NEVER)
       this.#timers.set(name, { rowKey: this.#rowKey ?? rowKey, dueMs })
       this.nextExpiryMs = Math.min(this.nextExpiryMs, dueMs)
       this.#deps.startTimer(this)

@@ -65,6 +65,27 @@ export function valueIn(state: RegisterState | undefined): AtomicValue | undefin
   return { version, value, attributes, expiryMs }
 }
 
+/** The result of a get as an object, for watches. Equal results have equal bytes, and a merge keeps the later one. */
+export function objectOfRead(current: AtomicValue | undefined, asOf: number): Uint8Array | undefined {
+  if (current === undefined) return asOf > 0 ? encodeRemoved(asOf) : undefined
+  return encodeAccepted(current.version, { ...current, wallMs: 0, names: [], horizon: 0 })
+}
+
+/** The promise in a row's object; 0 if it is no register. */
+export function promiseIn(object: Uint8Array): number {
+  return registerIn(object)?.promised ?? 0
+}
+
+/** Undefined for an ordinary object. Only a build without atomic keys can have stored one under such a name. */
+export function registerIn(object: Uint8Array | undefined): Register | undefined {
+  try {
+    return decodeRegister(object)
+  } catch (error) {
+    if (!(error instanceof KernelError)) throw error
+    return undefined
+  }
+}
+
 /** What the kernel's merge makes of two registers. Under one ballot a removed state stays removed. */
 export function joinRegisters(a: Register, b: Register): Register {
   const newest = a.accepted > b.accepted || (a.accepted === b.accepted && a.state === undefined) ? a : b
@@ -127,8 +148,13 @@ function notARegister(): never {
 /** The object that promises `ballot` when it is merged into a row. */
 export function encodePromise(ballot: number): Uint8Array {
   const out = new Writer(4 + entryBytes(ballot) + 1)
-  out.head(1).entry(PROMISED, ballot).varint(0)
-  return out.bytes
+  return out.head(1).entry(PROMISED, ballot).varint(0).bytes
+}
+
+/** The object that takes away every state up to `ballot`, as the removal of an expired value does. */
+export function encodeRemoved(ballot: number): Uint8Array {
+  const out = new Writer(4 + 2 * entryBytes(ballot) + 1)
+  return out.head(2).entry(ACCEPTED, ballot).entry(PROMISED, ballot).varint(0).bytes
 }
 
 /** The object that accepts `state` at `ballot` when it is merged into a row. */

@@ -16,16 +16,28 @@
  * fallback.
  */
 import { ERRORS, type ErrorCode, type Failure } from '../../common/errors.js'
-import type { ForwardRead, ForwardWrite, Message, RemoteFailure } from '../../wire/messages.js'
+import type {
+  ForwardAtomic,
+  ForwardAtomicDone,
+  ForwardRead,
+  ForwardWrite,
+  Message,
+  RemoteFailure,
+} from '../../wire/messages.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
 import type { Found } from './read.js'
 import type { Written } from './write.js'
 
 export type ForwardedWrite = Omit<ForwardWrite, 'id' | 'leftMs'>
-export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | ForwardedWrite
+type ForwardedAtomic = Omit<ForwardAtomic, 'id' | 'leftMs'>
+export type ForwardBody = Omit<ForwardRead, 'id' | 'leftMs'> | ForwardedWrite | ForwardedAtomic
+
+type AtomicAnswer = Extract<ForwardAtomicDone['outcome'], { status: 'ok' }>
 
 /** An owner's answer to a forwarded read or write. */
-export type ForwardAnswer<Body> = (Body extends ForwardedWrite ? Written : Found) | Failure
+export type ForwardAnswer<Body> =
+  | (Body extends ForwardedWrite ? Written : Body extends ForwardedAtomic ? AtomicAnswer : Found)
+  | Failure
 
 /** No owner started the request. */
 export interface Unreached {
@@ -87,8 +99,10 @@ export class ForwardMachine<Body extends ForwardBody>
         if (this.#asked.has(input.to)) this.#tryNext(input.to, nowMs, out)
         return
       case 'suspected':
-        // A suspected owner may still apply a write that it has, so wait for the deadline.
-        if (this.#asked.has(input.to) && !this.#isWriteSent) this.#tryNext(input.to, nowMs, out)
+        if (!this.#asked.has(input.to)) return
+        // A suspected owner may still apply a write that it has. Wait for it, unless the client can safely repeat.
+        if (!this.#isWriteSent) this.#tryNext(input.to, nowMs, out)
+        else if (isNamedAtomic(this.#body)) this.#finish(out, { ...indeterminate(), message: OWNER_SILENT })
         return
       case 'lost':
         if (!this.#asked.has(input.to)) return
@@ -109,7 +123,7 @@ export class ForwardMachine<Body extends ForwardBody>
 
   /** An owner has the write and may apply it. */
   get #isWriteSent(): boolean {
-    return this.#sent && this.#body.type === 'forwardWrite'
+    return this.#sent && isWrite(this.#body)
   }
 
   expire(_nowMs: number, out: Effects<Body>): void {
@@ -118,7 +132,11 @@ export class ForwardMachine<Body extends ForwardBody>
       code: 'TIMEOUT',
       message: 'No owner of the key accepted the write in time; nothing was written.',
     }
-    this.#finish(out, this.#sent ? indeterminate() : notSent)
+    this.#finish(out, this.#sent ? indeterminate() : this.#notBegun(notSent))
+  }
+
+  #notBegun(failure: Failure): Failure {
+    return this.#body.type === 'forwardAtomic' ? { ...failure, begun: false } : failure
   }
 
   /** Gives up on an owner and tries the next, unless another is being asked already. */
@@ -136,10 +154,10 @@ export class ForwardMachine<Body extends ForwardBody>
       this.#finish(out, { status: 'unreached', failure })
       return
     }
-    if (this.#body.type === 'forwardWrite') this.#asked.clear()
+    if (isWrite(this.#body)) this.#asked.clear()
     this.#asked.add(target.id)
     this.#lateMs = nowMs + target.lateAfterMs
-    this.#sent = target.fresh || this.#body.type === 'forwardRead'
+    this.#sent = target.fresh || !isWrite(this.#body)
     this.#send(target.id, this.#sent ? this.#request(nowMs) : { type: 'forwardOffer', id: this.id }, out)
   }
 
@@ -155,7 +173,7 @@ export class ForwardMachine<Body extends ForwardBody>
     if (message.type === 'forwardAccept' && !this.#sent) {
       this.#sent = true
       this.#send(from, this.#request(nowMs), out)
-    } else if (message.type === 'forwardReadDone' || message.type === 'forwardWriteDone') {
+    } else if (isAnswer(message)) {
       const outcome = message.outcome
       if (outcome.status === 'error') this.#failed(from, outcome, nowMs, out)
       else this.#finish(out, found(message) as ForwardAnswer<Body>)
@@ -166,7 +184,7 @@ export class ForwardMachine<Body extends ForwardBody>
     if (!failure.begun && (this.#asked.size > 1 || this.#targets.length > 0)) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
       this.#finish(out, { status: 'unreached', failure: localFailure(failure) })
-    else this.#finish(out, localFailure(failure))
+    else this.#finish(out, failure.begun ? localFailure(failure) : this.#notBegun(localFailure(failure)))
   }
 
   #finish(out: Effects<Body>, outcome: ForwardAnswer<Body> | Unreached): void {
@@ -177,9 +195,25 @@ export class ForwardMachine<Body extends ForwardBody>
 
 const OWNER_LOST =
   'The write was forwarded to an owner of the key, and the connection to it was lost before it answered. The write may or may not have happened.'
+const OWNER_SILENT =
+  'The write was forwarded to an owner of the key, which has stopped answering. The write may or may not have happened.'
 const NO_OWNER = 'No owner of the key can be reached from here; nothing was written.'
 
-function found(message: Message): Found | Written {
+function isWrite(body: ForwardBody): boolean {
+  return body.type === 'forwardAtomic' ? body.operation.kind !== 'get' : body.type === 'forwardWrite'
+}
+
+function isNamedAtomic(body: ForwardBody): boolean {
+  return body.type === 'forwardAtomic' && 'name' in body.operation && body.operation.name !== undefined
+}
+
+function isAnswer(message: Message): message is Message & { type: `forward${string}Done` } {
+  const { type } = message
+  return type === 'forwardReadDone' || type === 'forwardWriteDone' || type === 'forwardAtomicDone'
+}
+
+function found(message: Message): Found | Written | AtomicAnswer {
+  if (message.type === 'forwardAtomicDone' && message.outcome.status === 'ok') return message.outcome
   if (message.type === 'forwardReadDone' && message.outcome.status === 'ok') {
     const { known, object, fastest } = message.outcome
     return { status: 'ok', object: known ? object : undefined, fastest }

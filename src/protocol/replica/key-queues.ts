@@ -51,6 +51,21 @@ interface KeyMerge {
   readonly completes?: boolean
   /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
   readonly durable?: boolean
+  /** For an atomic key. It takes the result in place of a conversation or peer. */
+  readonly vote?: PendingVote
+}
+
+/** A row as a merge found it. `known` is false if it was unreadable. */
+interface RowBefore {
+  readonly object: Uint8Array | undefined
+  readonly known: boolean
+  readonly incomplete: boolean
+}
+
+export interface PendingVote {
+  /** The queue sets it when it applies the merge. */
+  before: RowBefore | undefined
+  done(fault: LocalFault | 'refused' | undefined): void
 }
 
 /**
@@ -313,6 +328,7 @@ export class KeyQueues {
   }
 
   #merge(queue: KeyQueue, operation: KeyMerge, out: KeyEffect[]): void {
+    if (operation.vote !== undefined) operation.vote.before = rowBefore(queue)
     const isAbsent = queue.row === undefined && !queue.unreadable
     const object = this.#withoutCollected(queue, operation.object)
     if (isAbsent && object === undefined) {
@@ -417,6 +433,11 @@ export class KeyQueues {
   #release(queue: KeyQueue): void {
     if (queue.ready && !queue.dirty && queue.commits === 0 && !queue.broken) this.#queues.delete(queue)
   }
+}
+
+function rowBefore({ row, unreadable }: KeyQueue): RowBefore {
+  const incomplete = row !== undefined && (rowFlags(row) & INCOMPLETE) !== 0
+  return { object: row && rowObject(row), known: !unreadable, incomplete }
 }
 
 function endOf(row: CommitFields['before']): number {

@@ -5,13 +5,17 @@
  */
 import { checkObject, joinObjects } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
+import { isAtomicRowKey } from '../atomic/key-space.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** The nodes that must answer: a majority of the other owners, or all other current and pending holders. */
-export type Asked = 'majority' | 'everybody'
+/**
+ * The nodes that must answer: a majority of the other owners, or all other current and pending holders. With a list,
+ * the majority must be among these. Only that makes the row of an atomic key complete again (atomic/electorate.ts).
+ */
+export type Asked = 'majority' | 'everybody' | readonly string[]
 
 /** `recovered`: the row is complete again. `nowhere`: no node that answered has it. `later`: too few answered. */
 export type Recovered = 'recovered' | 'nowhere' | 'later'
@@ -64,7 +68,8 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
       case 'answer':
         if (input.message.type !== 'replicaRow') return
         this.#open--
-        if (!input.message.incomplete) this.#take(input.message.status, input.message.object)
+        if (!input.message.incomplete && this.#counts(input.from))
+          this.#take(input.message.status, input.message.object)
         break
       case 'unsent':
       case 'lost':
@@ -94,6 +99,10 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     for (const to of this.#others) out.push({ kind: 'send', conversation: this.id, to, message })
   }
 
+  #counts(node: string): boolean {
+    return typeof this.#asked === 'string' || this.#asked.includes(node)
+  }
+
   #take(status: ReplicaStatus, object: Uint8Array): void {
     if (status !== ReplicaStatus.ok && status !== ReplicaStatus.missing) return
     if (status === ReplicaStatus.ok && checkObject(object) !== 0) return
@@ -112,7 +121,7 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
         conversation: 0,
         rowKey: this.rowKey,
         object: this.#merged,
-        completes: true,
+        completes: typeof this.#asked !== 'string' || !isAtomicRowKey(this.rowKey),
       })
     }
     const found = this.#merged === undefined ? 'nowhere' : 'recovered'

@@ -1,0 +1,306 @@
+/**
+ * Serves requests for atomic keys. They queue at the key's first reachable owner, whose rounds take all that wait.
+ * That only avoids collisions: any node may run a round at any time. Other owners serve what a read can answer, and
+ * forward the rest.
+ */
+import { limits } from '../../common/limits.js'
+import { makeRowKey } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Random } from '../../ports/random.js'
+import { idOf } from '../../protocol/atomic/decide.js'
+import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
+import { atomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import type { AtomicOperation } from '../../protocol/atomic/operation.js'
+import {
+  AtomicRound,
+  type Outlook,
+  type RoundContext,
+  type RoundOutcome,
+  type RoundRequest,
+} from '../../protocol/atomic/round.js'
+import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
+import type { ForwardAtomic, ForwardAtomicDone } from '../../wire/atomic.js'
+import { WireError } from '../../wire/bytes.js'
+import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import type { Peers } from '../membership/peers.js'
+import type { Conversations } from '../requests/conversations.js'
+import { type Coordinator, OVERLOADED } from '../requests/coordinator.js'
+import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
+import type { MessageHandlers, Service } from '../service.js'
+import { keyText } from '../storage/format.js'
+import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
+import { Voter, type VoterDeps } from './voter.js'
+
+export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly peers: Peers
+  readonly conversations: Conversations
+  readonly coordinator: Pick<Coordinator, 'takeForward'>
+  readonly startupMembers: { readonly isTooSmall: boolean }
+  wireInUse(): number
+  wireWith(peer: string): number
+}
+
+type Done = (outcome: AtomicDone | Failure) => void
+
+interface Waiting extends RoundRequest {
+  readonly rowKey: Uint8Array
+  /** False while another owner is to lead the key. */
+  mayPropose: boolean
+  /** Undefined once it is answered. */
+  done: Done | undefined
+}
+
+interface KeyQueue {
+  running: readonly Waiting[]
+  waiting: Waiting[]
+}
+
+const NOT_UPGRADED: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'Atomic keys work once every member is upgraded, and one still runs an older build.',
+  begun: false,
+}
+const TIMEOUT: Failure = { status: 'error', code: 'TIMEOUT' }
+const FORGOTTEN: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The write was interrupted, and the key has changed too often since to tell whether it happened.',
+}
+const NONE: readonly never[] = []
+
+export class AtomicKeys implements Service {
+  readonly handlers: MessageHandlers = {
+    atomicAsk: (from, message) => this.#voter.ask(from, message),
+    forwardAtomic: (from, message) => this.#forwarded(from, message),
+  }
+  readonly counts = { rounds: 0, collisions: 0 }
+  readonly #deps: AtomicKeysDeps
+  readonly #voter: Voter
+  readonly #context: RoundContext
+  readonly #queues = new Map<string, KeyQueue>()
+  /** Writes that wait for the cluster's members, or for the record of the first use. */
+  #held: Waiting[] = []
+  #unanswered = 0
+  #lastClockBallot = 0
+
+  constructor(deps: AtomicKeysDeps) {
+    this.#deps = deps
+    this.#voter = new Voter(deps)
+    const { membership, clock, random } = deps
+    this.#context = {
+      self: membership.self,
+      outlook: (rowKey) => this.#outlook(rowKey),
+      wallMs: () => clock.wallMs(),
+      clockBallot: (count) => {
+        this.#lastClockBallot = Math.max(this.#lastClockBallot, clockBallot(clock.wallMs())) + count
+        return this.#lastClockBallot
+      },
+      chance: (bound) => random.below(bound),
+    }
+  }
+
+  get isBusy(): boolean {
+    return this.#unanswered > 0
+  }
+
+  request({ bucket, key, operation, deadlineMs }: AtomicRequest, done: Done): void {
+    this.#take(makeRowKey(atomicBucket(bucket), key), operation, deadlineMs, false, done)
+  }
+
+  /** A get, for watches. */
+  read(rowKey: Uint8Array, deadlineMs: number, done: Done): void {
+    this.#take(rowKey, { kind: 'get' }, deadlineMs, false, done)
+  }
+
+  adopted(): void {
+    this.#releaseHeld()
+  }
+
+  /** With an infinite time, it answers all requests. */
+  tick(nowMs: number): void {
+    if (this.#unanswered === 0) return
+    const isOpen = (request: Waiting) => {
+      if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
+      return request.done !== undefined
+    }
+    for (const queue of [...this.#queues.values()]) {
+      for (const request of [...queue.running, ...queue.waiting]) isOpen(request)
+      queue.waiting = queue.waiting.filter(({ done }) => done !== undefined)
+    }
+    for (const request of [...this.#held]) isOpen(request)
+    this.#releaseHeld()
+  }
+
+  #take(
+    rowKey: Uint8Array,
+    operation: AtomicOperation,
+    deadlineMs: number,
+    leads: boolean,
+    done: Done,
+  ): void {
+    const { wireInUse, electorates, membership } = this.#deps
+    const { holders } = electorates.of(rowKey)
+    if (wireInUse() < WIRE_OF_ATOMIC_KEYS || holders.some(this.#isOlder)) return done(NOT_UPGRADED)
+    if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
+    this.#unanswered++
+    const mayPropose = leads || this.#ownersAhead(rowKey).length === 0
+    const request = { rowKey, operation, id: idOf(operation), proposals: NONE, deadlineMs, mayPropose, done }
+    const mayBeRead = operation.kind !== 'increment' && holders.includes(membership.self)
+    if (mayPropose || mayBeRead) this.#enqueue(request)
+    else this.#forward(request)
+  }
+
+  /** A member may have gone back to an older build before gossip has told so. */
+  readonly #isOlder = (node: string): boolean =>
+    this.#deps.peers.isConnected(node) && this.#deps.wireWith(node) < WIRE_OF_ATOMIC_KEYS
+
+  /** The reachable owners that come before this node in the preference list. */
+  #ownersAhead(rowKey: Uint8Array): readonly string[] {
+    const { membership, peers } = this.#deps
+    const owners = membership.ring.ownersOf(rowKey)
+    const place = owners.indexOf(membership.self)
+    if (place === 0) return NONE
+    return (place < 0 ? owners : owners.slice(0, place)).filter((owner) => peers.isUp(owner))
+  }
+
+  /** If no owner ahead can serve the request, this node runs it. */
+  #forward(request: Waiting): void {
+    const { conversations, peers, clock, membership } = this.#deps
+    const { rowKey, operation, deadlineMs } = request
+    const nowMs = clock.monotonicMs()
+    const targets = peers.willing(this.#ownersAhead(rowKey), nowMs).map((id) => {
+      return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
+    })
+    const body = { type: 'forwardAtomic', rowKey, operation } as const
+    const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
+    conversations.begin(machine, nowMs, (outcome) => {
+      if (outcome.status !== 'unreached' && !isCutOff(outcome)) return this.#answer(request, outcome)
+      request.mayPropose = true
+      this.#enqueue(request)
+    })
+  }
+
+  #forwarded(from: string, { id, leftMs, rowKey, operation }: ForwardAtomic): void {
+    if (!isAtomicRowKey(rowKey)) throw new WireError('a forwarded atomic request names a plain key')
+    const { coordinator, reply } = this.#deps
+    const answer = (outcome: ForwardAtomicDone['outcome']) =>
+      reply(from, { type: 'forwardAtomicDone', id, outcome })
+    const forward = coordinator.takeForward(from, id, leftMs)
+    if (forward === undefined) return
+    if (forward.status === 'error') return answer(remoteFailure(forward, false))
+    this.#take(rowKey, operation, forward.deadlineMs, true, (outcome) => {
+      forward.ended()
+      answer(outcome.status === 'ok' ? outcome : remoteFailure(outcome, outcome.begun !== false))
+    })
+  }
+
+  get #holdsWrites(): boolean {
+    return this.#deps.electorates.floor < IN_USE || this.#deps.startupMembers.isTooSmall
+  }
+
+  #releaseHeld(): void {
+    const held = this.#held.filter(({ done }) => done !== undefined)
+    this.#held = held
+    if (held.length === 0 || this.#deps.startupMembers.isTooSmall) return
+    const failure = this.#holdsWrites ? advanceFirstUse(this.#deps) : undefined
+    if (failure === undefined && this.#holdsWrites) return
+    this.#held = []
+    for (const request of held) {
+      if (failure === undefined) this.#enqueue(request)
+      else this.#fail(request, failure)
+    }
+  }
+
+  #enqueue(request: Waiting): void {
+    if (request.operation.kind !== 'get' && this.#holdsWrites) {
+      if (this.#held.push(request) === 1) this.#releaseHeld()
+      return
+    }
+    const name = keyText(request.rowKey)
+    const queue = this.#queues.get(name)
+    if (queue === undefined) this.#run(name, { running: NONE, waiting: [request] })
+    else if (queue.waiting.length < limits.keyQueueOperations) queue.waiting.push(request)
+    else this.#fail(request, OVERLOADED)
+  }
+
+  /** A round takes only requests that came before it began. A later one might have to see a newer state. */
+  #run(name: string, queue: KeyQueue): void {
+    const { conversations, clock } = this.#deps
+    const requests = queue.waiting.filter(({ done }) => done !== undefined)
+    if (requests.length === 0) return void this.#queues.delete(name)
+    this.#queues.set(name, queue)
+    queue.running = requests
+    queue.waiting = []
+    const mayPropose = requests.some((request) => request.mayPropose)
+    const task = { id: conversations.nextId(), rowKey: requests[0]!.rowKey, requests, mayPropose }
+    const round = new AtomicRound(task, this.#context)
+    this.counts.rounds++
+    conversations.begin(round, clock.monotonicMs(), (outcome) => {
+      this.counts.collisions += round.collisions
+      this.#ended(queue, outcome)
+      this.#run(name, queue)
+    })
+  }
+
+  #ended(queue: KeyQueue, outcome: RoundOutcome): void {
+    const { running } = queue
+    if (outcome.status === 'error') for (const request of running) this.#fail(request, outcome)
+    else if (outcome.status === 'unsettled') {
+      for (const request of running) if (request.done !== undefined) this.#forward(request)
+    } else {
+      const later = new Set<Waiting>()
+      outcome.verdicts.forEach((verdict, index) => {
+        const request = outcome.requests[index] as Waiting
+        if (verdict === 'later') later.add(request)
+        else if (verdict === 'unknown') this.#fail(request, FORGOTTEN)
+        else this.#answer(request, { status: 'ok', ...verdict })
+      })
+      for (const request of running) if (!later.has(request)) this.#fail(request, TIMEOUT)
+      // A state without their proposals was chosen, so those can never take effect.
+      for (const request of later) request.proposals = NONE
+      queue.waiting = [...later, ...queue.waiting]
+    }
+  }
+
+  #fail(request: Waiting, failure: Failure): void {
+    if (request.done === undefined) return
+    const isWrite = request.operation.kind !== 'get'
+    const isBegun = request.proposals.length > 0
+    const message = failure.code === 'TIMEOUT' && !isBegun ? 'The deadline passed.' : failure.message
+    const fate = isBegun ? ' The write may or may not have happened.' : ' Nothing was written.'
+    const saysFate = isWrite && message !== undefined && failure !== FORGOTTEN
+    const told =
+      message === undefined ? failure : { ...failure, message: saysFate ? message + fate : message }
+    this.#answer(request, isBegun ? told : { ...told, begun: false })
+  }
+
+  #answer(request: Waiting, outcome: AtomicDone | Failure): void {
+    const { done } = request
+    if (done === undefined) return
+    request.done = undefined
+    this.#unanswered--
+    done(outcome)
+  }
+
+  /** Reads take turns among the near owners. */
+  #outlook(rowKey: Uint8Array): Outlook {
+    const { electorates, membership, peers } = this.#deps
+    const { self } = membership
+    const electorate = electorates.of(rowKey)
+    const able = electorate.holders.filter(
+      (holder) => (holder === self || peers.isUp(holder)) && !electorate.incomplete.includes(holder),
+    )
+    const near = peers.near(able.filter((holder) => holder !== self))
+    const first = near[this.counts.rounds % near.length]
+    const voters = first === undefined ? able : [first, ...able.filter((holder) => holder !== first)]
+    return { electorate, voters, floor: electorates.floor, lateAfterMs: peers.lateAfterMs(first ?? self) }
+  }
+}
+
+/** True if the owner lacked a majority before it proposed anything. This node may reach more. */
+function isCutOff(outcome: AtomicDone | Failure): boolean {
+  return outcome.status === 'error' && outcome.code === 'QUORUM_UNMET' && outcome.begun === false
+}

@@ -1,0 +1,142 @@
+/**
+ * An owner's side of the rounds of atomic keys. It merges what it is sent, waits for the disk, and tells how its row
+ * was before. It votes only if it has forgotten nothing.
+ */
+import { liveCount } from '../../kernel/index.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import { decodeRegister, encodePromise, registerIn } from '../../protocol/atomic/register.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
+import type { PendingVote } from '../../protocol/replica/key-queues.js'
+import type { AtomicAsk } from '../../wire/atomic.js'
+import { WireError } from '../../wire/bytes.js'
+import { type Message, ReplicaStatus } from '../../wire/messages.js'
+import type { LocalRow, Replica } from '../replica/replica.js'
+import type { Admission } from '../requests/admission.js'
+import { type InFlightTracker, statusOf } from '../requests/replica-handler.js'
+import type { Durability, StorageGuard } from '../storage/index.js'
+import type { Electorates } from './electorates.js'
+
+export interface VoterDeps {
+  readonly membership: Membership
+  readonly electorates: Electorates
+  readonly guard: StorageGuard
+  readonly replica: Replica
+  readonly admission: Admission
+  /** Rows that were read and not yet sent. */
+  readonly reads: InFlightTracker
+  readonly durability: Durability
+  /** True while a member joins a cluster that has promised to stay empty meanwhile. */
+  holdsWrites(): boolean
+  /** Queues a damaged row for recovery. */
+  suspect(rowKey: Uint8Array): void
+  reply(to: string, message: Message): void
+}
+
+const NOTHING = new Uint8Array(0)
+
+export class Voter {
+  readonly #deps: VoterDeps
+
+  constructor(deps: VoterDeps) {
+    this.#deps = deps
+  }
+
+  ask(from: string, ask: AtomicAsk): void {
+    const { replica, admission, holdsWrites } = this.#deps
+    const { phase, rowKey, ballot } = ask
+    const isWrong = phase === 'accept' && decodeRegister(ask.object).accepted !== ballot
+    if (isWrong || !isAtomicRowKey(rowKey) || (phase !== 'read' && ballot === 0))
+      throw new WireError('a request for a vote is malformed')
+    if (this.#isStale(ask) || holdsWrites()) return this.#decline(from, ask, ReplicaStatus.stale)
+    if (admission.isFlooded()) return this.#decline(from, ask, ReplicaStatus.overloaded)
+    if (phase === 'read') return this.#read(from, ask)
+    const object = phase === 'accept' ? ask.object : encodePromise(ballot)
+    // A full disk still takes what adds no value. Otherwise the key could not be read or deleted.
+    const fault = replica.refusal(() => !ask.addsValue || liveCount(object) === 0)
+    if (fault !== undefined) return this.#decline(from, ask, statusOf(fault))
+    const vote: PendingVote = {
+      before: undefined,
+      done: (failed) => {
+        if (failed === undefined) this.#vote(from, ask, vote.before!)
+        else this.#decline(from, ask, failed === 'refused' ? ReplicaStatus.unavailable : statusOf(failed))
+      },
+    }
+    replica.submit(rowKey, {
+      kind: 'merge',
+      conversation: 0,
+      peer: '',
+      messageId: 0,
+      object,
+      durable: true,
+      vote,
+    })
+  }
+
+  /** In the buffered modes a read sees rows that a crash would take back. */
+  #read(from: string, ask: AtomicAsk): void {
+    const { replica, guard, reads } = this.#deps
+    const begun = reads.enter()
+    replica.readOwn(ask.rowKey, (row) => {
+      const answer = (isDurable: boolean) => {
+        if (isDurable) this.#vote(from, ask, row)
+        else this.#decline(from, ask, ReplicaStatus.unavailable)
+        reads.leave(begun)
+      }
+      if (replica.isDurable(ask.rowKey)) answer(true)
+      else guard.whenDurable(answer)
+    })
+  }
+
+  /**
+   * The voters are compared again after the commit. So a vote that counts was on the disk before this node let a
+   * refill or a transfer read its rows.
+   */
+  #vote(to: string, ask: AtomicAsk, before: LocalRow): void {
+    const { electorates, reply } = this.#deps
+    if (this.#isStale(ask)) return this.#decline(to, ask, ReplicaStatus.stale)
+    const abstention = this.#abstention(ask.rowKey, before)
+    if (abstention !== undefined) return this.#decline(to, ask, abstention)
+    const register = registerIn(before.object)
+    if (register === undefined) return this.#decline(to, ask, ReplicaStatus.unknown)
+    const { promised, accepted, state } = register
+    const hasState = state !== undefined
+    const isNews = hasState && ask.phase !== 'accept' && accepted !== ask.known
+    const [{ id, step }, { floor }, status] = [ask, electorates, ReplicaStatus.ok]
+    const object = isNews ? before.object! : NOTHING
+    reply(to, { type: 'atomicVote', id, step, status, promised, accepted, floor, hasState, object })
+  }
+
+  #isStale({ rowKey, electorate }: AtomicAsk): boolean {
+    const { electorates, membership } = this.#deps
+    const { digest, holders } = electorates.of(rowKey)
+    return !sameDigest(digest, electorate) || !holders.includes(membership.self)
+  }
+
+  /** Why this node's row does not count, if it does not. */
+  #abstention(rowKey: Uint8Array, { known, incomplete }: LocalRow): ReplicaStatus | undefined {
+    const { membership, electorates, guard, durability, suspect } = this.#deps
+    if (durability === 'os') return ReplicaStatus.refused
+    if (membership.own.incomplete || membership.isOut || guard.state !== 'open')
+      return ReplicaStatus.unavailable
+    if (!electorates.namesThisStart) return ReplicaStatus.stale
+    if (incomplete) suspect(rowKey)
+    return known && !incomplete ? undefined : ReplicaStatus.unknown
+  }
+
+  #decline(to: string, { id, step }: AtomicAsk, status: ReplicaStatus): void {
+    const { membership, reply } = this.#deps
+    const object = status === ReplicaStatus.stale ? membership.encoded : NOTHING
+    reply(to, {
+      type: 'atomicVote',
+      id,
+      step,
+      status,
+      promised: 0,
+      accepted: 0,
+      floor: 0,
+      hasState: false,
+      object,
+    })
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
+ * linearizable. One decision has at most one write: a put, a delete, or all increments together.
+ */
+import { limits } from '../../common/limits.js'
+import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
+import { ByteWriter } from '../../wire/bytes.js'
+import { ABSENT, type AtomicOperation, type AtomicResult } from './operation.js'
+import { NAME_BYTES, type Register, type RegisterState, valueIn } from './register.js'
+
+/** A write that was sent for acceptance at this ballot. If the key names the ballot, this is its result. */
+export interface Proposal {
+  readonly ballot: number
+  readonly result: AtomicResult
+}
+
+export interface Candidate {
+  readonly operation: AtomicOperation
+  /** From `idOf`. */
+  readonly id: Uint8Array | undefined
+  /** This coordinator's earlier attempts, oldest first. */
+  readonly proposals: readonly Proposal[]
+}
+
+/** `later`: it has to wait for the next decision. `unknown`: the key has forgotten whether a proposal was applied. */
+export type Verdict = AtomicResult | 'later' | 'unknown'
+
+export interface Moment {
+  /** The version that a write gets. */
+  readonly ballot: number
+  readonly wallMs: number
+  /** See floor.ts. */
+  readonly floor: number
+}
+
+export interface Decision {
+  readonly state: RegisterState
+  /** One for each candidate. They hold only once a majority has accepted `state`, or has it already. */
+  readonly verdicts: readonly Verdict[]
+  /** The indexes of the candidates that write. */
+  readonly writers: readonly number[]
+  /** False if `state` says the same as the register. */
+  readonly isChanged: boolean
+}
+
+type Conditional = Extract<AtomicOperation, { kind: 'put' | 'delete' }>
+type Increment = Extract<AtomicOperation, { kind: 'increment' }>
+
+const NOTHING = new Uint8Array(0)
+const UNNAMED = new Uint8Array(NAME_BYTES)
+const JSON_TYPE = encodeAttributes({ contentType: 'application/json', contentEncoding: '', meta: [] })
+const JSON_NUMBER = /^[ \t\r\n]*-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?[ \t\r\n]*$/
+const LONGEST_NUMBER = 64
+
+/** Identifies a named write. A name that is used again for another write is no repeat. */
+export function idOf(operation: AtomicOperation): Uint8Array | undefined {
+  if (operation.kind === 'get' || operation.kind === 'increment' || operation.name === undefined)
+    return undefined
+  const value = operation.kind === 'put' ? operation.value : undefined
+  const writer = new ByteWriter(16 + operation.name.length + (value?.length ?? 0))
+  writer.bytes(operation.name)
+  writer.u53(operation.expects)
+  if (value !== undefined) writer.bytes(value)
+  return digestOf(writer.take()).subarray(0, NAME_BYTES)
+}
+
+export function decide(register: Register, candidates: readonly Candidate[], moment: Moment): Decision {
+  const stored = stateOf(register, moment)
+  let state = withoutExpired(stored, moment.wallMs)
+  const writers: number[] = []
+  const counters: number[] = []
+  const verdicts = candidates.map((candidate, index): Verdict => {
+    const { operation } = candidate
+    const known = earlierOutcome(candidate, state)
+    if (known !== undefined) return known
+    if (operation.kind === 'get') return { result: 'read', current: valueIn(state), asOf: state.version }
+    if (operation.kind === 'increment') {
+      if (writers.length === 0) counters.push(index)
+      return 'later'
+    }
+    if (operation.expects !== (state.value === undefined ? ABSENT : state.version))
+      return refusal(operation, state)
+    if (writers.length + counters.length > 0) return 'later'
+    writers.push(index)
+    state = written(state, operation, candidate.id, moment)
+    return { result: 'written', version: state.version, expiryMs: state.expiryMs }
+  })
+  if (counters.length > 0) {
+    const increments = counters.map((index) => candidates[index]!.operation as Increment)
+    const counted = count(state, increments, moment)
+    state = counted.state
+    counted.results.forEach((result, at) => {
+      verdicts[counters[at]!] = result
+      if (result.result === 'counted') writers.push(counters[at]!)
+    })
+  }
+  return { state, verdicts, writers, isChanged: state !== stored }
+}
+
+/** A key without a state may have had any write up to the floor, or up to the ballot of a removed value. */
+function stateOf({ state, accepted }: Register, { floor, wallMs }: Moment): RegisterState {
+  if (state !== undefined) return state
+  const horizon = Math.max(accepted, floor)
+  return { version: accepted, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs, names: [], horizon }
+}
+
+/** An expired value is deleted, not hidden. Otherwise a node with a slower clock could renew it. */
+function withoutExpired(state: RegisterState, wallMs: number): RegisterState {
+  if (state.expiryMs === 0 || state.expiryMs > wallMs) return state
+  return { ...state, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs }
+}
+
+/** The result of an earlier attempt, by this coordinator or another. Undefined if the write is still to be tried. */
+function earlierOutcome({ id, proposals }: Candidate, state: RegisterState): Verdict | undefined {
+  const { names } = state
+  const applied = proposals.find(({ ballot }) => names.some(({ version }) => version === ballot))
+  if (applied !== undefined) return applied.result
+  const named = id && names.find((name) => Buffer.compare(name.id, id) === 0)
+  if (named !== undefined) {
+    const { version } = named
+    return { result: 'written', version, expiryMs: version === state.version ? state.expiryMs : 0 }
+  }
+  return proposals.length > 0 && state.horizon >= proposals[0]!.ballot ? 'unknown' : undefined
+}
+
+function refusal({ expects }: Conditional, state: RegisterState): AtomicResult {
+  const forgotten = expects !== ABSENT && state.horizon > expects
+  return { result: 'refused', current: valueIn(state), forgotten }
+}
+
+function written(
+  state: RegisterState,
+  operation: Conditional,
+  id: Uint8Array | undefined,
+  moment: Moment,
+): RegisterState {
+  if (operation.kind === 'delete')
+    return successor(state, { value: undefined, attributes: NOTHING, expiryMs: 0 }, id, moment)
+  const { value, attributes, ttlMs } = operation
+  return successor(state, { value, attributes, expiryMs: expiryAfter(ttlMs, moment) }, id, moment)
+}
+
+function successor(
+  before: RegisterState,
+  { value, attributes, expiryMs }: Pick<RegisterState, 'value' | 'attributes' | 'expiryMs'>,
+  id: Uint8Array | undefined,
+  { ballot: version, wallMs }: Moment,
+): RegisterState {
+  const names = [...before.names, { id: id ?? UNNAMED, version }]
+  const horizon = names.length > limits.atomicNames ? names.shift()!.version : before.horizon
+  return { version, value, attributes, expiryMs, wallMs, names, horizon }
+}
+
+function expiryAfter(ttlMs: number, { wallMs }: Moment): number {
+  return ttlMs > 0 ? Math.ceil(wallMs + ttlMs) : 0
+}
+
+/**
+ * Applies increments as one write. Each gets its partial sum under a version of its own, and the last one the ballot.
+ * Those for which no version is left below the ballot get no result.
+ */
+function count(
+  state: RegisterState,
+  increments: readonly Increment[],
+  moment: Moment,
+): { readonly state: RegisterState; readonly results: readonly AtomicResult[] } {
+  const isMissing = state.value === undefined
+  const start = isMissing ? 0 : integerIn(state)
+  if (start === undefined)
+    return { state, results: increments.map(() => ({ result: 'uncountable', why: 'no-integer' })) }
+  let sum = start
+  const sums = increments.slice(0, moment.ballot - Math.max(state.version, moment.floor)).map(({ by }) => {
+    if (!Number.isSafeInteger(sum + by)) return undefined
+    sum += by
+    return sum
+  })
+  const counted = increments.filter((_, at) => sums[at] !== undefined)
+  const [first] = counted
+  const expiryMs = isMissing && first !== undefined ? expiryAfter(first.ttlMs, moment) : state.expiryMs
+  let version = moment.ballot - counted.length
+  const results = sums.map((partial): AtomicResult => {
+    if (partial === undefined) return { result: 'uncountable', why: 'overflow' }
+    return { result: 'counted', count: partial, version: ++version, expiryMs }
+  })
+  if (first === undefined) return { state, results }
+  const attributes = isMissing ? JSON_TYPE : state.attributes
+  const content = { value: Buffer.from(String(sum), 'latin1'), attributes, expiryMs }
+  return { state: successor(state, content, undefined, moment), results }
+}
+
+/** MessagePack writes the numbers 48 to 57 as the bytes of digits, so the content type has a say. */
+function integerIn({ value, attributes }: RegisterState): number | undefined {
+  if (value === undefined || value.length > LONGEST_NUMBER) return undefined
+  const { contentType, contentEncoding } = decodeAttributes(attributes)
+  if (contentEncoding !== '' || /msgpack/i.test(contentType)) return undefined
+  const text = Buffer.from(value).toString('latin1')
+  return JSON_NUMBER.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined
+}

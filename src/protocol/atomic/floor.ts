@@ -1,0 +1,45 @@
+/**
+ * The *floor* is a gossiped maximum. Tombstone GC removes the row of an atomic key only if its promise is at most the
+ * floor, and every new ballot is above the floor. So versions go on growing after a key was forgotten.
+ *
+ * It is the stamp of a reserved entry among the bucket properties, which older builds carry too. Its two lowest values
+ * record that the cluster uses atomic keys at all.
+ */
+import { liveCount } from '../../kernel/index.js'
+import { type ClusterState, withBucket } from '../membership/state.js'
+import { atomicBucket } from './key-space.js'
+import { promiseIn } from './register.js'
+
+/** A member was asked for the first atomic write. */
+export const ANNOUNCED = 1
+/** A majority of the members knows that. Any majority that may remove members then knows it too. */
+export const IN_USE = 2
+
+/** Ballots follow the clock up to here, the year 2112. A clock that is far ahead leaves 2^52 versions. */
+const CLOCK_CAP = 2 ** 52
+
+const ENTRY = Buffer.from(atomicBucket(Buffer.from('floor'))).toString('latin1')
+
+export function floorOf({ buckets }: ClusterState): number {
+  return buckets.findLast(({ bucket }) => bucket === ENTRY)?.stamp ?? 0
+}
+
+export function usesAtomicKeys(state: ClusterState): boolean {
+  return floorOf(state) >= ANNOUNCED
+}
+
+/** Raises the floor. A lower one changes nothing. */
+export function withFloor(state: ClusterState, author: string, floor: number): ClusterState {
+  if (floor <= floorOf(state)) return state
+  return withBucket(state, { bucket: ENTRY, stamp: floor, author, properties: undefined })
+}
+
+/** True if tombstone GC may drop this object of an atomic key. One with a value is never pruned. */
+export function mayForget(state: ClusterState, object: Uint8Array): boolean {
+  return liveCount(object) === 0 && promiseIn(object) <= floorOf(state)
+}
+
+/** The clock in microseconds. Safety needs no clock: it keeps versions growing after data was lost. */
+export function clockBallot(wallMs: number): number {
+  return Math.min(Math.max(0, Math.floor(wallMs)) * 1_000, CLOCK_CAP)
+}

@@ -1,0 +1,397 @@
+/**
+ * A round of CASPaxos for the requests that wait for one atomic key (docs/correctness.md).
+ *
+ *     look ──▶ read ──▶ answers             if no request writes, and a majority has one settled row
+ *       │        │
+ *       └────────┴──▶ prepare ──▶ accept ──▶ answers
+ *                        └───────────┴──▶ pause ──▶ look          after a rival's ballot, or a change of voters
+ *
+ * The look is this node's own vote for a read. It tells which way to go, and spares the others sending the value.
+ * Every answer rests on a state that a majority has accepted, also a refusal: a state that only one owner has accepted
+ * may yet be dropped.
+ */
+import type { Failure } from '../../common/errors.js'
+import type { AtomicAsk, AtomicVote } from '../../wire/atomic.js'
+import { ReplicaStatus } from '../../wire/bytes.js'
+import { quorum } from '../coordinator/quorum.js'
+import type { Effect, Input, StateMachine } from '../effects.js'
+import { type Candidate, type Decision, decide, type Proposal, type Verdict } from './decide.js'
+import { type Electorate, shortList } from './electorate.js'
+import { decodeRegister, encodeAccepted, joinRegisters, NO_REGISTER, type Register } from './register.js'
+
+export interface RoundRequest extends Candidate {
+  readonly deadlineMs: number
+  /** The round adds to them. While there are none, the write cannot take effect. */
+  proposals: readonly Proposal[]
+}
+
+/** What the node knows when an attempt begins. */
+export interface Outlook {
+  readonly electorate: Electorate
+  /** The holders that are up and complete, in the order in which a read asks them. */
+  readonly voters: readonly string[]
+  readonly floor: number
+  /** How long a voter usually takes at most. */
+  readonly lateAfterMs: number
+}
+
+/** Reads the node's knowledge, clock and randomness. It changes nothing outside. */
+export interface RoundContext {
+  readonly self: string
+  outlook(rowKey: Uint8Array): Outlook
+  wallMs(): number
+  /** A ballot from the clock, `count` above the last one. */
+  clockBallot(count: number): number
+  /** A random integer below `bound`. */
+  chance(bound: number): number
+}
+
+export interface RoundTask {
+  readonly id: number
+  readonly rowKey: Uint8Array
+  readonly requests: readonly RoundRequest[]
+  /** False if another owner leads the key. The round then only reads. */
+  readonly mayPropose: boolean
+}
+
+export type RoundOutcome =
+  | {
+      readonly status: 'decided'
+      /** Those that were within their deadline. */
+      readonly requests: readonly RoundRequest[]
+      readonly verdicts: readonly Verdict[]
+    }
+  /** A read was not enough, and the round may not propose. */
+  | { readonly status: 'unsettled' }
+  | Failure
+
+type Effects = Effect<RoundOutcome>[]
+type Phase = 'look' | 'read' | 'prepare' | 'accept' | 'pause' | 'over'
+
+/** Why a node's vote does not count. After `rival` and `stale` another attempt may succeed. */
+type Dissent = 'rival' | 'stale' | 'away' | 'full' | 'overloaded' | 'unsynced'
+
+/** A phase without a majority begins again after this time, which doubles for slow disks. */
+const PHASE_MS = 500
+const LOOK_MS = 100
+const PAUSE_MS = 25
+const LONGEST_PAUSE_MS = 200
+/** A round that has proposed a write waits this long for a majority to return, to spare its client the doubt. */
+const PATIENCE_MS = 1_000
+const NEVER = Number.POSITIVE_INFINITY
+const NOTHING = new Uint8Array(0)
+
+export class AtomicRound implements StateMachine<RoundOutcome> {
+  readonly id: number
+  readonly rowKey: Uint8Array
+  readonly deadlineMs: number
+  lateMs = NEVER
+  /** Attempts that a rival's ballot has ended. */
+  collisions = 0
+  readonly #context: RoundContext
+  readonly #mayPropose: boolean
+  #requests: readonly RoundRequest[]
+  #outlook: Outlook
+  #phase: Phase = 'look'
+  /** Numbers the phases, so that a late vote counts for no other. */
+  #step = 0
+  #ballot = 0
+  /** The highest promise and floor seen. */
+  #promised = 0
+  #floor = 0
+  #own: Register = NO_REGISTER
+  #decision: Decision | undefined
+  readonly #awaited = new Set<string>()
+  readonly #votes = new Map<string, Register>()
+  readonly #dissents = new Map<string, Dissent>()
+  #phaseMs = PHASE_MS
+  #patientUntilMs = NEVER
+
+  constructor({ id, rowKey, requests, mayPropose }: RoundTask, context: RoundContext) {
+    this.id = id
+    this.rowKey = rowKey
+    this.deadlineMs = requests.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0)
+    this.#context = context
+    this.#mayPropose = mayPropose
+    this.#requests = requests
+    this.#outlook = context.outlook(rowKey)
+  }
+
+  start(nowMs: number, out: Effects): void {
+    const { voters, floor } = this.#outlook
+    this.#enter('look', nowMs + LOOK_MS)
+    this.#own = NO_REGISTER
+    this.#floor = Math.max(this.#floor, floor)
+    if (!this.#hasMajority((node) => voters.includes(node))) this.#noMajority(nowMs, out)
+    else if (voters.includes(this.#context.self)) this.#ask([this.#context.self], out)
+    else this.#looked(nowMs, out)
+  }
+
+  step(input: Input, nowMs: number, out: Effects): void {
+    if (this.#phase === 'over') return
+    switch (input.kind) {
+      case 'answer':
+        if (input.message.type === 'atomicVote') this.#voted(input.from, input.message, nowMs, out)
+        return
+      case 'unsent':
+      case 'lost':
+      case 'suspected':
+        if (!this.#awaited.delete(input.to)) return
+        this.#dissents.set(input.to, 'away')
+        return this.#tally(nowMs, out)
+      case 'placement':
+        if (this.#phase === 'pause') this.#again(nowMs, out)
+        return
+      case 'late':
+        return this.#late(nowMs, out)
+      default:
+    }
+  }
+
+  expire(_nowMs: number, out: Effects): void {
+    this.#finish({ status: 'error', code: 'TIMEOUT' }, out)
+  }
+
+  #enter(phase: Phase, lateMs: number): void {
+    this.#phase = phase
+    this.lateMs = lateMs
+    this.#step++
+    this.#awaited.clear()
+    this.#votes.clear()
+    this.#dissents.clear()
+  }
+
+  #again(nowMs: number, out: Effects): void {
+    this.#outlook = this.#context.outlook(this.rowKey)
+    this.start(nowMs, out)
+  }
+
+  #late(nowMs: number, out: Effects): void {
+    if (this.#phase === 'look') return this.#looked(nowMs, out)
+    if (this.#phase === 'pause') return this.#again(nowMs, out)
+    if (this.#phase === 'read' && this.#askTheRest(nowMs, out)) return
+    if (this.#votes.size + this.#dissents.size <= 1) this.#phaseMs *= 2
+    if (this.#phase === 'read') this.#prepare(nowMs, out)
+    else this.#retry(nowMs, out)
+  }
+
+  /** A read begins with as few voters as it needs, this node among them. */
+  #looked(nowMs: number, out: Effects): void {
+    const { voters, electorate, lateAfterMs } = this.#outlook
+    const hasProposed = this.#requests.some(({ proposals }) => proposals.length > 0)
+    if (hasProposed || this.#decideAt(Number.MAX_SAFE_INTEGER, this.#own).isChanged)
+      return this.#prepare(nowMs, out)
+    this.#phase = 'read'
+    this.lateMs = nowMs + lateAfterMs
+    const isSparing = electorate.lists.length === 1 && this.#votes.size === 1 && isSettled(this.#own)
+    const others = voters.filter((voter) => !this.#isAsked(voter))
+    this.#ask(isSparing ? others.slice(0, quorum(electorate.holders.length) - 1) : others, out)
+    this.#tally(nowMs, out)
+  }
+
+  #askTheRest(nowMs: number, out: Effects): boolean {
+    const rest = this.#outlook.voters.filter((voter) => !this.#isAsked(voter))
+    if (rest.length > 0) this.lateMs = nowMs + this.#phaseMs
+    this.#ask(rest, out)
+    return rest.length > 0
+  }
+
+  #isAsked(node: string): boolean {
+    return this.#awaited.has(node) || this.#votes.has(node) || this.#dissents.has(node)
+  }
+
+  /** The ballot leaves room for a version for each increment. */
+  #prepare(nowMs: number, out: Effects): void {
+    if (!this.#mayPropose) return this.#finish({ status: 'unsettled' }, out)
+    const count = this.#requests.length
+    this.#ballot = Math.max(Math.max(this.#promised, this.#floor) + count, this.#context.clockBallot(count))
+    this.#promised = this.#ballot
+    this.#enter('prepare', nowMs + this.#phaseMs)
+    this.#ask(this.#outlook.electorate.holders, out)
+  }
+
+  #accept(register: Register, nowMs: number, out: Effects): void {
+    this.#requests = this.#requests.filter(({ deadlineMs }) => nowMs < deadlineMs)
+    if (this.#requests.length === 0) return this.expire(nowMs, out)
+    const ballot = this.#ballot
+    const decision = this.#decideAt(ballot, register)
+    for (const index of decision.writers) {
+      const request = this.#requests[index]!
+      request.proposals = [
+        ...request.proposals,
+        { ballot, result: decision.verdicts[index] as Proposal['result'] },
+      ]
+    }
+    this.#decision = decision
+    this.#enter('accept', nowMs + this.#phaseMs)
+    this.#ask(this.#outlook.electorate.holders, out, encodeAccepted(ballot, decision.state))
+  }
+
+  #decideAt(ballot: number, register: Register): Decision {
+    return decide(register, this.#requests, { ballot, wallMs: this.#context.wallMs(), floor: this.#floor })
+  }
+
+  #ask(nodes: readonly string[], out: Effects, object: Uint8Array = NOTHING): void {
+    const phase = this.#phase === 'prepare' || this.#phase === 'accept' ? this.#phase : 'read'
+    const message: AtomicAsk = {
+      type: 'atomicAsk',
+      id: this.id,
+      step: this.#step,
+      electorate: this.#outlook.electorate.digest,
+      phase,
+      ballot: phase === 'read' ? 0 : this.#ballot,
+      known: this.#own.state === undefined ? 0 : this.#own.accepted,
+      addsValue: phase === 'accept' && this.#decision!.writers.length > 0,
+      rowKey: this.rowKey,
+      object,
+    }
+    for (const to of nodes) {
+      this.#awaited.add(to)
+      out.push({ kind: 'send', conversation: this.id, to, message })
+    }
+  }
+
+  #voted(from: string, vote: AtomicVote, nowMs: number, out: Effects): void {
+    if (vote.step !== this.#step || !this.#awaited.delete(from)) return
+    if (vote.status === ReplicaStatus.stale && from !== this.#context.self)
+      out.push({ kind: 'learn', conversation: this.id, from, state: vote.object })
+    const dissent = vote.status === ReplicaStatus.ok ? this.#rivalIn(vote) : dissentOf(vote.status)
+    if (dissent !== undefined) this.#dissents.set(from, dissent)
+    else this.#votes.set(from, this.#registerIn(vote))
+    if (this.#phase === 'look') this.#own = this.#votes.get(from) ?? NO_REGISTER
+    this.#tally(nowMs, out)
+  }
+
+  /** An owner promises a ballot only once, so that two coordinators never share one. */
+  #rivalIn({ promised, floor }: AtomicVote): 'rival' | undefined {
+    this.#promised = Math.max(this.#promised, promised)
+    this.#floor = Math.max(this.#floor, floor)
+    if (this.#phase === 'prepare') return Math.max(promised, floor) < this.#ballot ? undefined : 'rival'
+    return this.#phase === 'accept' && promised > this.#ballot ? 'rival' : undefined
+  }
+
+  /** A vote leaves out the state that this node has itself. */
+  #registerIn({ promised, accepted, hasState, object }: AtomicVote): Register {
+    if (object.length > 0) return decodeRegister(object)
+    return { promised, accepted, state: hasState ? this.#own.state : undefined }
+  }
+
+  #tally(nowMs: number, out: Effects): void {
+    if (this.#phase === 'look') return this.#looked(nowMs, out)
+    if (this.#phase === 'read') return this.#tallyRead(nowMs, out)
+    const votes = this.#votes
+    if (this.#hasMajority((node) => votes.has(node))) {
+      if (this.#phase === 'accept') this.#decided(this.#decision!, out)
+      else this.#accept([...votes.values()].reduce(joinRegisters), nowMs, out)
+    } else if (this.#hasMajority((node) => votes.has(node) || this.#awaited.has(node))) this.#hurry(nowMs)
+    else if (this.#hasMajority((node) => this.#mayVoteLater(node))) this.#retry(nowMs, out)
+    else this.#noMajority(nowMs, out)
+  }
+
+  /** A read needs a majority that holds one state, and has promised nothing beyond it. */
+  #tallyRead(nowMs: number, out: Effects): void {
+    const votes = this.#votes
+    const settled = [...votes.values()].find(
+      (one) => isSettled(one) && this.#hasMajority((node) => areAlike(votes.get(node), one)),
+    )
+    if (settled !== undefined) {
+      const decision = this.#decideAt(Number.MAX_SAFE_INTEGER, settled)
+      return decision.isChanged ? this.#prepare(nowMs, out) : this.#decided(decision, out)
+    }
+    const [first = NO_REGISTER] = votes.values()
+    const differ = this.#dissents.size > 0 || [...votes.values()].some((one) => !areAlike(one, first))
+    if (differ || this.#awaited.size === 0) this.#askTheRest(nowMs, out)
+    if (this.#awaited.size > 0) {
+      if (differ) this.#hurry(nowMs, true)
+    } else if (this.#hasMajority((node) => votes.has(node))) this.#prepare(nowMs, out)
+    else if (this.#hasMajority((node) => this.#mayVoteLater(node))) this.#retry(nowMs, out)
+    else this.#noMajority(nowMs, out)
+  }
+
+  /** The phase hangs on a slow voter, although another attempt could do without it. */
+  #hurry(nowMs: number, isRead = false): void {
+    const mayDoWithout = (node: string) => !this.#awaited.has(node) && this.#mayVoteLater(node)
+    if ((isRead || this.#dissents.size > 0) && this.#hasMajority(mayDoWithout))
+      this.lateMs = Math.min(this.lateMs, nowMs + this.#outlook.lateAfterMs)
+  }
+
+  #mayVoteLater(node: string): boolean {
+    const dissent = this.#dissents.get(node)
+    return this.#votes.has(node) || this.#awaited.has(node) || dissent === 'rival' || dissent === 'stale'
+  }
+
+  #hasMajority(counts: (node: string) => boolean): boolean {
+    return shortList(this.#outlook.electorate, counts) === undefined
+  }
+
+  /** The first collision is usually with a ballot that has finished. Rivals that go on back off at random. */
+  #retry(nowMs: number, out: Effects): void {
+    const dissents = [...this.#dissents.values()]
+    if (dissents.includes('stale')) return this.#enter('pause', nowMs + PAUSE_MS)
+    if (!dissents.includes('rival') || this.collisions++ === 0) return this.#again(nowMs, out)
+    const boundMs = Math.min(LONGEST_PAUSE_MS, PAUSE_MS * this.collisions)
+    this.#enter('pause', nowMs + this.#context.chance(boundMs))
+  }
+
+  #noMajority(nowMs: number, out: Effects): void {
+    if (this.#requests.some(({ proposals }) => proposals.length > 0)) {
+      this.#patientUntilMs = Math.min(this.#patientUntilMs, nowMs + PATIENCE_MS)
+      const isFull = [...this.#dissents.values()].includes('full')
+      if (nowMs < this.#patientUntilMs && !isFull) return this.#enter('pause', nowMs + 2 * PAUSE_MS)
+    }
+    const { electorate, voters } = this.#outlook
+    const mayVote = (node: string) =>
+      this.#phase === 'look' ? voters.includes(node) : this.#mayVoteLater(node)
+    const list = shortList(electorate, mayVote)!
+    const dissents = list.map((node) => this.#dissents.get(node))
+    this.#finish(refusal(dissents, list.filter(mayVote).length), out)
+  }
+
+  #decided({ verdicts }: Decision, out: Effects): void {
+    this.#finish({ status: 'decided', requests: this.#requests, verdicts }, out)
+  }
+
+  #finish(outcome: RoundOutcome, out: Effects): void {
+    this.#enter('over', NEVER)
+    out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
+  }
+}
+
+function isSettled({ promised, accepted }: Register): boolean {
+  return promised === accepted
+}
+
+function areAlike(one: Register | undefined, other: Register): boolean {
+  if (one === undefined || one.promised !== other.promised || one.accepted !== other.accepted) return false
+  return (one.state === undefined) === (other.state === undefined)
+}
+
+function dissentOf(status: ReplicaStatus): Dissent {
+  switch (status) {
+    case ReplicaStatus.stale:
+      return 'stale'
+    case ReplicaStatus.full:
+      return 'full'
+    case ReplicaStatus.overloaded:
+      return 'overloaded'
+    case ReplicaStatus.refused:
+      return 'unsynced'
+    default:
+      return 'away'
+  }
+}
+
+/** `dissents`: one entry for each node of the list that lacks its majority. */
+function refusal(dissents: readonly (Dissent | undefined)[], got: number): Failure {
+  const n = dissents.length
+  const numbers = { needed: quorum(n), got, n }
+  const sentence = `An atomic key needs ${numbers.needed} of its ${n} owners, and ${got} can vote.`
+  if (dissents.includes('full'))
+    return { status: 'error', code: 'STORAGE_FULL', message: `${sentence} An owner's disk is full.`, numbers }
+  const why = dissents.includes('unsynced')
+    ? ' A node with --durability os never votes.'
+    : dissents.includes('overloaded')
+      ? ' An owner is overloaded.'
+      : ''
+  return { status: 'error', code: 'QUORUM_UNMET', message: sentence + why, numbers }
+}

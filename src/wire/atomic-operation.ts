@@ -1,0 +1,47 @@
+/** What a client asks of an atomic key, and what it is told (docs/atomic.md). */
+
+/** The version that a condition names for a key that is missing, deleted or expired. */
+export const ABSENT = 0
+
+export type AtomicOperation =
+  | { readonly kind: 'get' }
+  | {
+      readonly kind: 'put'
+      /** The version that the key must have; ABSENT for a create. */
+      readonly expects: number
+      readonly value: Uint8Array
+      /** From the kernel's encodeAttributes. */
+      readonly attributes: Uint8Array
+      /** 0: the value has no expiry. */
+      readonly ttlMs: number
+      /** The client's operation id (1 to 64 bytes), by which a repeat counts once. */
+      readonly name: Uint8Array | undefined
+    }
+  | { readonly kind: 'delete'; readonly expects: number; readonly name: Uint8Array | undefined }
+  /** `by` is a safe integer. `ttlMs` applies only if the key is missing. */
+  | { readonly kind: 'increment'; readonly by: number; readonly ttlMs: number }
+
+export interface AtomicValue {
+  readonly version: number
+  readonly value: Uint8Array
+  readonly attributes: Uint8Array
+  /** In wall milliseconds; 0: never. */
+  readonly expiryMs: number
+}
+
+export type AtomicResult =
+  /** Of a get. `asOf` is for watches: no write up to this version is newer than the answer, and all later ones are. */
+  | { readonly result: 'read'; readonly current: AtomicValue | undefined; readonly asOf?: number }
+  /** Of a put or delete, also of its repeat. `expiryMs` is 0 if there is none, or if the value was replaced since. */
+  | { readonly result: 'written'; readonly version: number; readonly expiryMs: number }
+  /** The condition failed. `forgotten`: the key no longer knows whether an earlier attempt of this write succeeded. */
+  | { readonly result: 'refused'; readonly current: AtomicValue | undefined; readonly forgotten: boolean }
+  /** Of an increment. */
+  | {
+      readonly result: 'counted'
+      readonly count: number
+      readonly version: number
+      readonly expiryMs: number
+    }
+  /** Of an increment: the value is no safe integer, or the sum would be none. Nothing was written. */
+  | { readonly result: 'uncountable'; readonly why: 'no-integer' | 'overflow' }

@@ -1,0 +1,304 @@
+/** Messages for atomic keys (types 130 to 135, wire version 12), and their codecs. */
+import { limits } from '../common/limits.js'
+import type { AtomicOperation, AtomicResult, AtomicValue } from './atomic-operation.js'
+import {
+  asFlag,
+  type ByteReader,
+  type ByteWriter,
+  bounded,
+  type Digest64,
+  type RemoteFailure,
+  type ReplicaStatus,
+  readChoice,
+  readDigest64,
+  readFailure,
+  readRest,
+  readRowKey,
+  readStatus,
+  WireError,
+  writeDigest64,
+  writeFailure,
+  writeShortBytes,
+} from './bytes.js'
+
+/** Asks an owner for its vote. In every phase it merges durably, and tells how its row was before. */
+export interface AtomicAsk {
+  readonly type: 'atomicAsk'
+  readonly id: number
+  /** Quoted by the vote. */
+  readonly step: number
+  /** See src/protocol/atomic/electorate.ts. */
+  readonly electorate: Digest64
+  readonly phase: (typeof PHASES)[number]
+  /** 0 for a read. */
+  readonly ballot: number
+  /** The asker has the state that was accepted at this ballot. */
+  readonly known: number
+  /** The object holds a new write, which a full disk may refuse. */
+  readonly addsValue: boolean
+  readonly rowKey: Uint8Array
+  /** Only with `accept`. */
+  readonly object: Uint8Array
+}
+
+export interface AtomicVote {
+  readonly type: 'atomicVote'
+  readonly id: number
+  readonly step: number
+  /** `refused`: this node never votes, because it does not sync its disk. The numbers count only with `ok`. */
+  readonly status: ReplicaStatus
+  readonly promised: number
+  readonly accepted: number
+  readonly floor: number
+  readonly hasState: boolean
+  /** The row's object, if the asker needs it. With `stale`, the membership state. */
+  readonly object: Uint8Array
+}
+
+export interface ForwardAtomic {
+  readonly type: 'forwardAtomic'
+  readonly id: number
+  readonly leftMs: number
+  readonly rowKey: Uint8Array
+  readonly operation: AtomicOperation
+}
+
+export interface ForwardAtomicDone {
+  readonly type: 'forwardAtomicDone'
+  readonly id: number
+  readonly outcome: RemoteFailure | ({ readonly status: 'ok' } & AtomicResult)
+}
+
+/** Asks what the receiver's membership state, as it is on its disk, says about the sender. */
+export interface AdoptionAsk {
+  readonly type: 'adoptionAsk'
+  readonly id: number
+}
+
+export interface AdoptionAnswer {
+  readonly type: 'adoptionAnswer'
+  readonly id: number
+  readonly boot: number
+  readonly revision: number
+  readonly floor: number
+}
+
+export type AtomicMessage =
+  | AtomicAsk
+  | AtomicVote
+  | ForwardAtomic
+  | ForwardAtomicDone
+  | AdoptionAsk
+  | AdoptionAnswer
+
+/** The orders are the wire's: append only. */
+const PHASES = ['read', 'prepare', 'accept'] as const
+const KINDS = ['get', 'put', 'delete', 'increment'] as const
+const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable'] as const
+const REASONS = ['no-integer', 'overflow'] as const
+
+const FAILURE = 255
+const NOTHING = new Uint8Array(0)
+
+export function encodeAtomic(writer: ByteWriter, message: AtomicMessage): void {
+  switch (message.type) {
+    case 'atomicAsk':
+      return writeAsk(writer, message)
+    case 'atomicVote':
+      return writeVote(writer, message)
+    case 'forwardAtomic':
+      writer.u32(message.leftMs)
+      writeShortBytes(writer, message.rowKey)
+      return writeOperation(writer, message.operation)
+    case 'forwardAtomicDone':
+      if (message.outcome.status === 'error') return writeFailure(writer, message.outcome)
+      return writeResult(writer, message.outcome)
+    case 'adoptionAsk':
+      return
+    case 'adoptionAnswer':
+      writer.u53(message.boot)
+      writer.u53(message.revision)
+      writer.u53(message.floor)
+      return
+    default:
+      message satisfies never
+  }
+}
+
+export function decodeAtomic(type: AtomicMessage['type'], id: number, body: ByteReader): AtomicMessage {
+  switch (type) {
+    case 'atomicAsk':
+      return readAsk(id, body)
+    case 'atomicVote':
+      return readVote(id, body)
+    case 'forwardAtomic':
+      return {
+        type,
+        id,
+        leftMs: body.u32(),
+        rowKey: readRowKey(body, body.u16()),
+        operation: readOperation(body),
+      }
+    case 'forwardAtomicDone':
+      return { type, id, outcome: readOutcome(body) }
+    case 'adoptionAsk':
+      return { type, id }
+    case 'adoptionAnswer':
+      return { type, id, boot: body.u53(), revision: body.u53(), floor: body.u53() }
+  }
+}
+
+function writeAsk(writer: ByteWriter, ask: AtomicAsk): void {
+  writer.u32(ask.step)
+  writeDigest64(writer, ask.electorate)
+  writer.u8(PHASES.indexOf(ask.phase))
+  writer.u53(ask.ballot)
+  writer.u53(ask.known)
+  writer.u8(Number(ask.addsValue))
+  writeShortBytes(writer, ask.rowKey)
+  writer.raw(ask.object)
+}
+
+function readAsk(id: number, body: ByteReader): AtomicAsk {
+  return {
+    type: 'atomicAsk',
+    id,
+    step: body.u32(),
+    electorate: readDigest64(body),
+    phase: readChoice(body, PHASES),
+    ballot: body.u53(),
+    known: body.u53(),
+    addsValue: asFlag(body.u8()),
+    rowKey: readRowKey(body, body.u16()),
+    object: readRest(body),
+  }
+}
+
+function writeVote(writer: ByteWriter, vote: AtomicVote): void {
+  writer.u32(vote.step)
+  writer.u8(vote.status)
+  writer.u53(vote.promised)
+  writer.u53(vote.accepted)
+  writer.u53(vote.floor)
+  writer.u8(Number(vote.hasState))
+  writer.raw(vote.object)
+}
+
+function readVote(id: number, body: ByteReader): AtomicVote {
+  return {
+    type: 'atomicVote',
+    id,
+    step: body.u32(),
+    status: readStatus(body),
+    promised: body.u53(),
+    accepted: body.u53(),
+    floor: body.u53(),
+    hasState: asFlag(body.u8()),
+    object: readRest(body),
+  }
+}
+
+function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
+  writer.u8(KINDS.indexOf(operation.kind))
+  if (operation.kind === 'get') return
+  if (operation.kind === 'increment') {
+    writer.f64(operation.by)
+    writer.u53(Math.ceil(operation.ttlMs))
+    return
+  }
+  writer.u53(operation.expects)
+  writeShortBytes(writer, operation.name ?? NOTHING)
+  if (operation.kind === 'delete') return
+  writer.u53(Math.ceil(operation.ttlMs))
+  writer.bytes(operation.attributes)
+  writer.bytes(operation.value)
+}
+
+function readOperation(body: ByteReader): AtomicOperation {
+  const kind = readChoice(body, KINDS)
+  if (kind === 'get') return { kind }
+  if (kind === 'increment') return { kind, by: readInteger(body), ttlMs: readTtl(body) }
+  const expects = body.u53()
+  const given = bounded(body.raw(body.u16()), limits.operationBytes)
+  const name = given.length > 0 ? given : undefined
+  if (kind === 'delete') return { kind, expects, name }
+  return { kind, expects, name, ttlMs: readTtl(body), ...readContent(body) }
+}
+
+function writeResult(writer: ByteWriter, outcome: AtomicResult): void {
+  writer.u8(RESULTS.indexOf(outcome.result))
+  switch (outcome.result) {
+    case 'read':
+      writer.u53(outcome.asOf ?? 0)
+      return writeValue(writer, outcome.current)
+    case 'refused':
+      writer.u8(Number(outcome.forgotten))
+      return writeValue(writer, outcome.current)
+    case 'uncountable':
+      return writer.u8(REASONS.indexOf(outcome.why))
+    default:
+      writer.u53(outcome.version)
+      writer.u53(outcome.expiryMs)
+      if (outcome.result === 'counted') writer.f64(outcome.count)
+  }
+}
+
+function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
+  const mark = body.u8()
+  if (mark === FAILURE) return readFailure(body)
+  const [status, result] = ['ok', RESULTS[mark]] as const
+  switch (result) {
+    case 'read':
+      return { status, result, asOf: body.u53(), current: readValue(body) }
+    case 'refused':
+      return { status, result, forgotten: asFlag(body.u8()), current: readValue(body) }
+    case 'uncountable':
+      return { status, result, why: readChoice(body, REASONS) }
+    case 'written':
+      return { status, result, version: body.u53(), expiryMs: body.u53() }
+    case 'counted':
+      return { status, result, version: body.u53(), expiryMs: body.u53(), count: readInteger(body) }
+    default:
+      throw new WireError('the result of an atomic request is unknown')
+  }
+}
+
+function writeValue(writer: ByteWriter, current: AtomicValue | undefined): void {
+  writer.u8(Number(current !== undefined))
+  if (current === undefined) return
+  writer.u53(current.version)
+  writer.u53(current.expiryMs)
+  writer.bytes(current.attributes)
+  writer.bytes(current.value)
+}
+
+function readValue(body: ByteReader): AtomicValue | undefined {
+  return asFlag(body.u8()) ? { version: body.u53(), expiryMs: body.u53(), ...readContent(body) } : undefined
+}
+
+function readContent(body: ByteReader): Pick<AtomicValue, 'attributes' | 'value'> {
+  const attributes = bounded(body.bytes(), limits.attributesBytes)
+  return { attributes, value: bounded(body.bytes(), limits.atomicValueBytes) }
+}
+
+function readInteger(body: ByteReader): number {
+  const number = body.f64()
+  if (!Number.isSafeInteger(number)) throw new WireError('a count is no safe integer')
+  return number
+}
+
+function readTtl(body: ByteReader): number {
+  const ttlMs = body.u53()
+  if (ttlMs > limits.ttlSeconds * 1_000) throw new WireError('a time to live is out of range')
+  return ttlMs
+}
+
+/** The bytes of values in a message, for the outbox. */
+export function atomicValueBytes(
+  message: AtomicAsk | AtomicVote | ForwardAtomic | ForwardAtomicDone,
+): number {
+  if (message.type === 'forwardAtomic')
+    return message.operation.kind === 'put' ? message.operation.value.length : 0
+  if (message.type !== 'forwardAtomicDone') return message.object.length
+  return 'current' in message.outcome ? (message.outcome.current?.value.length ?? 0) : 0
+}
