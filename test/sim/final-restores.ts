@@ -2,6 +2,7 @@
 import type { Backup, BackupRow } from './backup.js'
 import type { ClientWorld } from './caller.js'
 import type { GcHistoryCheck } from './check/gc-history-check.js'
+import { hasSeen, readObject } from './object-reader.js'
 import type { Prng } from './prng.js'
 import { countRows, restore } from './scenarios/backups.js'
 
@@ -11,6 +12,8 @@ export class FinalRestores {
   readonly #deps: ClientWorld
   readonly #histories: GcHistoryCheck
   readonly #prng: Prng
+  /** Rows that were sent, and are not known to be on a disk. */
+  readonly #unsettled = new Set<BackupRow>()
   #left = 0
 
   constructor(deps: ClientWorld, prng: Prng, histories: GcHistoryCheck) {
@@ -49,16 +52,27 @@ export class FinalRestores {
     const askedMs = world.timeline.nowMs
     const isCounted =
       histories.holdsGone(backup, row.rowKey) && !histories.isAccountedFor(row.key, row, askedMs)
+    this.#unsettled.add(row)
     restore(world, host, backup, [row], (outcome) => {
       if (outcome?.status !== 'ok' || outcome.failed > 0) return again()
+      this.#unsettled.delete(row)
       countRows(counters, outcome)
+      const isCovered = histories.isAccountedFor(row.key, row, askedMs) || this.#isCoveredInMemory(row)
       // A value of it has gone, and nothing covers it any more.
-      if (isCounted && outcome.held === 0 && !histories.isAccountedFor(row.key, row, askedMs))
+      if (isCounted && outcome.held === 0 && !isCovered)
         violations.add(
           'histories',
           `${host.name} did not count ${row.key} of backup ${backup.number} among what may have been deleted since`,
         )
       this.#next(backup, others)
     })
+  }
+
+  /** A write buffer shows the row of another backup before a disk has it. That row may cover these values. */
+  #isCoveredInMemory({ key, live }: BackupRow): boolean {
+    const { durability } = this.#deps.world.config
+    if (durability !== 'memory' && durability !== 'buffered') return false
+    const objects = [...this.#unsettled].filter((row) => row.key === key).map((row) => readObject(row.object))
+    return objects.some((object) => live.every((value) => hasSeen(object, value)))
   }
 }
