@@ -110,11 +110,26 @@ export class FinalPhase {
     }
   }
 
+  /** A removed node learns of it only by dialling a member. If all have moved, the operator must give it an address. */
+  #redirectStranded(): void {
+    const { world } = this.#deps
+    for (const host of world.up()) {
+      if (world.deadHosts.goneSinceMs(host) === undefined) continue
+      const others = world.hosts.filter((other) => other !== host).map(({ identity }) => identity.peerAddress)
+      const known = [...host.seeds, ...host.node!.cluster().members.map(({ peerAddress }) => peerAddress)]
+      if (known.some((address) => others.includes(address))) continue
+      world.timeline.trace.act(world.timeline.nowMs, `${host.name} is given the members' addresses`)
+      host.crash(false)
+      world.start(host)
+    }
+  }
+
   #awaitHealthy(): boolean {
     const { world, violations } = this.#deps
     if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any) removeNamesakes(world)
     this.#switchOffForgotten()
+    this.#redirectStranded()
     if (this.#within(WHOLE_MS - UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any)
       violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.whyNotHealthy()}`)

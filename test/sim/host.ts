@@ -71,6 +71,8 @@ export class SimHost {
   #boots = 0
   #moves = 0
   #hasOldCopy = false
+  /** The `--join` addresses of its latest start. */
+  seeds: readonly string[] = []
   /** How often a node has come up here. */
   ups = 0
   /** Virtual time of the last clean stop. */
@@ -146,6 +148,7 @@ export class SimHost {
   start(join: readonly string[], place?: string): void {
     if (this.#state !== 'off') throw new Error(`${this.name} runs already`)
     this.#state = 'starting'
+    this.seeds = join
     this.disturbedAtMs = this.#fabric.timeline.nowMs
     this.#boots += 1
     const process = new SimProcess(this.name, this.#fabric.timeline, this.#sink())
