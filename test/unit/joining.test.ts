@@ -78,6 +78,71 @@ test('a promise holds on while the outcome is known and cannot be written', (t) 
   t.true(membership.ring.members.includes(N4))
 })
 
+const withRemoval = (state: ClusterState, member: string) =>
+  withChange(state, nextChange(state, N2, { kind: 'remove', member, weight: 1, zone: '' }, 1))
+
+/** n4 asks n1 to join an empty cluster, and n2 has prepared. */
+function preparing(state: ClusterState) {
+  const [first, second] = state.facts.map((facts) => new Membership(state, facts)) as [Membership, Membership]
+  const [sponsor, member] = [new Sponsor(first), new Sponsor(second)]
+  const request: JoinRequest = {
+    ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n4', address: 'n4:1', peerAddress: 'n4:2' },
+    ...{ zone: '', weight: 1, boot: 1, incarnation: 'f'.repeat(16) },
+  }
+  const out: MembershipEffect[] = []
+  let nodeId = ''
+  const deliver = () => {
+    for (const effect of out.splice(0)) {
+      if (effect.kind !== 'tell' || effect.to !== N2) continue
+      const { message } = effect
+      if (message.type === 'joinAbort') member.aborted(message.nodeId)
+      if (message.type !== 'joinPrepare') continue
+      nodeId = message.nodeId
+      member.prepare(nodeId, message.ring, VIEW, 0)
+    }
+  }
+  const answer = (from: string, verdict: 'ready' | 'busy' | 'data') => {
+    sponsor.prepared(from, { type: 'joinPrepared', id: 0, verdict, state: new Uint8Array(0) }, VIEW, out)
+    deliver()
+  }
+  sponsor.request('x', request, VIEW, 0, out)
+  deliver()
+  answer(N2, 'ready')
+  const admitted = () => first.latest.facts.find(({ name }) => name === 'n4')?.id
+  return { membership: first, member, nodeId, answer, admitted }
+}
+
+test('a failed round releases the members, however many ids of the node have timed out', (t) => {
+  let state = THREE
+  for (let timeouts = 0; timeouts < 4; timeouts++) {
+    const { member, nodeId, answer } = preparing(state)
+    t.true(member.holdsWrites)
+    answer(N3, 'busy')
+    t.false(member.holdsWrites)
+    state = withRemoval(state, nodeId)
+  }
+  const { nodeId, answer, admitted } = preparing(state)
+  answer(N3, 'ready')
+  t.is(admitted(), nodeId)
+})
+
+test('a node that is to get rows never joins under a prepared id', (t) => {
+  for (const state of [THREE, withRemoval(THREE, N4)]) {
+    const { nodeId, answer, admitted } = preparing(state)
+    answer(N3, 'data')
+    t.regex(admitted() ?? '', /^[0-9a-f]{32}$/)
+    t.not(admitted(), nodeId)
+  }
+})
+
+test('a round fails if a member has timed out before the last one answers', (t) => {
+  const { membership, nodeId, answer, admitted } = preparing(THREE)
+  membership.offer(withRemoval(THREE, nodeId), [])
+  membership.persisted([])
+  answer(N3, 'ready')
+  t.is(admitted(), undefined)
+})
+
 test('a place is kept in vain for a host that is in already under another id', (t) => {
   t.is(staleReservation(KEPT, N1), undefined)
   const twice = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))

@@ -71,6 +71,8 @@ interface Round {
   readonly kind: 'new' | 'moving' | 'return' | 'place'
   readonly joiner: string
   readonly request: JoinRequest
+  /** The id that the members were asked about. */
+  readonly nodeId: string
   readonly waiting: Set<string>
   readonly asked: readonly string[]
   readonly untilMs: number
@@ -285,24 +287,28 @@ export class Sponsor {
   ): void {
     const asked = others.map(({ id }) => id)
     const [waiting, untilMs, speaks] = [new Set(asked), nowMs + ROUND_MS, view.speaks(joiner)]
-    this.#round = { kind, joiner, request, old, asked, waiting, untilMs, speaks }
-    const nodeId = old?.id ?? this.#newId(kind, request)
+    const nodeId = old?.id ?? (kind === 'new' ? this.#idToPrepare(request) : secondId(request.nodeId))
+    this.#round = { kind, joiner, request, nodeId, old, asked, waiting, untilMs, speaks }
     const message = { type: 'joinPrepare', id: 0, nodeId, ring: this.#membership.ring.digest } as const
     for (const to of asked) out.push({ kind: 'tell', to, message })
     if (asked.length === 0) this.#finishRound(this.#round, view, out)
   }
 
-  /**
-   * The first id may still be removed by a cut-off member whose prepare has timed out. A join that brings data
-   * therefore uses a second id, derived from the first, so that such a removal never hits a member with rows.
-   */
-  #newId(kind: Round['kind'], { nodeId }: JoinRequest): string {
-    return kind === 'new' && !departed(this.#membership.state).has(nodeId) ? nodeId : secondId(nodeId)
+  /** The node's own id or, once timeouts have removed that, the next in a chain of hashes. Never its second id. */
+  #idToPrepare({ nodeId }: JoinRequest): string {
+    const away = departed(this.#membership.state)
+    if (!away.has(nodeId)) return nodeId
+    let id = hashedId(secondId(nodeId))
+    while (away.has(id)) id = hashedId(id)
+    return id
   }
 
   #finishRound(round: Round, view: SponsorView, out: MembershipEffect[]): void {
     this.#round = undefined
     if (round.kind === 'new' && !view.empty) return this.#giveUp(round, 'data', view.wallMs, out)
+    // A member has timed out, and holds no writes back any more.
+    if (round.kind === 'new' && departed(this.#membership.latest).has(round.nodeId))
+      return this.#giveUp(round, 'silent', view.wallMs, out)
     const isBack = round.kind === 'place' && view.isUp(round.old!.id)
     if (isBack) return this.#giveUp(round, 'busy', view.wallMs, out)
     this.#accept(round, view.wallMs, out)
@@ -312,7 +318,7 @@ export class Sponsor {
     this.#round = undefined
     const { request } = round
     const before = round.kind === 'return' ? round.old : undefined
-    const nodeId = before?.id ?? this.#newId(round.kind, request)
+    const nodeId = before?.id ?? (round.kind === 'new' ? round.nodeId : secondId(request.nodeId))
     const answer = acceptance(request, nodeId, before?.boot ?? 0, EMPTY)
     const facts = newcomer(nodeId, round, before)
     this.#accepted = { round, answer, facts }
@@ -358,9 +364,8 @@ export class Sponsor {
     if (round.kind === 'new') this.#abort(round, out)
   }
 
-  #abort({ asked, request }: Round, out: MembershipEffect[]): void {
-    for (const to of asked)
-      out.push({ kind: 'tell', to, message: { type: 'joinAbort', id: 0, nodeId: request.nodeId } })
+  #abort({ asked, nodeId }: Round, out: MembershipEffect[]): void {
+    for (const to of asked) out.push({ kind: 'tell', to, message: { type: 'joinAbort', id: 0, nodeId } })
   }
 }
 
@@ -386,7 +391,15 @@ function newcomer(id: string, { request, speaks }: Round, before: MemberFacts | 
   return { id, name, address, peerAddress, ...life, ...asFacts(speaks, 1) }
 }
 
+/**
+ * A prepared id may still be removed by a cut-off member that times out. A join that brings data therefore uses a
+ * second id, which is never prepared, so that such a removal never hits a member with rows.
+ */
 function secondId(nodeId: string): string {
+  return hashedId(nodeId)
+}
+
+function hashedId(nodeId: string): string {
   const digest = new Uint8Array(16)
   objectDigest(Buffer.from(nodeId, 'hex'), digest)
   return Buffer.from(digest).toString('hex')
