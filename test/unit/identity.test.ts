@@ -131,6 +131,24 @@ test('an old copy is noticed although it has been started more often than the me
   t.deepEqual(n1.after(HEAR_MS), ['is-outdated'])
 })
 
+test('a peer that knows a start in a gap of the record is admitted only when it was dialled', (t) => {
+  const startOf = (boot: number) => ({ boot, session: sessionOf(1, boot) })
+  const n1 = restarted(startOf(5), [0, 2, 4, 5].map(startOf))
+  const inGap = { boot: 3, session: 'f'.repeat(16) }
+  const copy = helloOf(2, { boot: 2, peerAddress: 'copy:2' }, inGap)
+  t.false(n1.admits(helloOf(2, {}, inGap), false))
+  t.false(n1.admits(copy, false))
+  t.deepEqual(n1.after(2 * HEAR_MS), [], 'a dial to the known address may still succeed')
+  n1.guard.unreachable(idOf(2))
+  t.false(n1.admits(copy, false))
+  t.deepEqual(n1.after(2 * HEAR_MS), ['unverified'])
+  t.true(n1.admits(copy, true))
+  t.true(n1.admits(helloOf(3, {}, startOf(2)), false))
+  t.true(n1.admits(helloOf(3, {}, startOf(1)), false), 'the saved membership has this start')
+  t.true(n1.admits(helloOf(3, {}, { ...startOf(4), boot: 3 }), false), 'a session may have two counts')
+  t.true(restarted(startOf(5), [4, 5].map(startOf)).admits(helloOf(3, {}, inGap), false), 'before the record')
+})
+
 test('an objector that a majority has outlasted is reported once for each call, and never ends this one', (t) => {
   const n1 = restarted()
   n1.link(helloOf(3))

@@ -179,6 +179,8 @@ export class IdentityService implements Service {
         return challenge(effect.peer, effect.number)
       case 'clone-refused':
         return this.#report(effect.hello, 'clone', this.#cloneText(effect.hello))
+      case 'unverified':
+        return this.#report(effect.hello, 'clone', this.#unverifiedText(effect.hello))
       case 'split':
         return this.#report(effect.hello, 'split', this.#splitText(effect.hello, effect.cause))
       case 'refute':
@@ -217,6 +219,11 @@ export class IdentityService implements Service {
 
   #cloneText({ name, peerAddress }: Hello): string {
     return `A second process of ${name} was started at ${peerAddress}, from a copy of its data directory, and was refused`
+  }
+
+  #unverifiedText({ name, peerAddress }: Hello): string {
+    const own = hostName(this.#deps.membership.own.name)
+    return `A process of ${name} at ${peerAddress} knows a start of ${own} that ${own} has no record of, and was refused as a copy. If ${name} has moved there, restart ${own} with --join ${peerAddress}`
   }
 
   #splitText({ name, peerAddress, summary }: Hello, cause: 'removal' | 'copy'): string {

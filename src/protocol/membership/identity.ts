@@ -19,6 +19,7 @@
  * 4. A member that was cut off may have admitted a clone, whose boot count then spreads by gossip. The established
  *    process refutes it with a higher count, as in SWIM. The clone recognises the session that it displaced, and ends.
  * 5. Two nodes that have removed each other never link: merging their states would end one side.
+ * 6. A peer that knows a start which is missing from this directory's record is linked only if this node has dialled it.
  */
 
 import type { Hello, PeerView } from '../../common/hello.js'
@@ -56,6 +57,8 @@ export type IdentityEffect =
   | { readonly kind: 'challenge'; readonly peer: string; readonly number: number }
   /** This process was refused, because the first process of its member runs. */
   | { readonly kind: 'clone-refused'; readonly hello: Hello }
+  /** This process was refused: it called from a new address, and knows a start that is missing from the record. */
+  | { readonly kind: 'unverified'; readonly hello: Hello }
   /** This node belongs to another cluster with the same id. `cause`: why there are two. */
   | { readonly kind: 'split'; readonly hello: Hello; readonly cause: 'removal' | 'copy' }
   /** Raise this node's boot count to `boot`, then call `refuted`. */
@@ -87,6 +90,8 @@ export class IdentityGuard {
   readonly #membership: Membership
   readonly #links: Links
   readonly #earlier: readonly Start[]
+  /** The last session that this directory has gossiped. It may be missing from `#earlier`. */
+  readonly #lastSession: string
   readonly #hearMs: number
   readonly #startedMs: number
   /** The address of this directory's last start, if this one has another. */
@@ -123,6 +128,7 @@ export class IdentityGuard {
     const { state, self, own } = membership
     const before = factsOf(state, self) ?? own
     this.#movedFrom = before.peerAddress === own.peerAddress ? undefined : before.peerAddress
+    this.#lastSession = before.session
     this.#displace(before.session)
   }
 
@@ -172,6 +178,11 @@ export class IdentityGuard {
         out.push(splitBy(hello, claim))
       return false
     }
+    if (!isDialled && view !== undefined && this.#isUnrecorded(view) && this.#hadCompany()) {
+      const isMoved = hello.peerAddress !== facts?.peerAddress
+      if (isMoved && this.#unreachable.has(id)) out.push({ kind: 'unverified', hello })
+      return false
+    }
     if (isDialled) this.#objections.delete(id)
     if (view !== undefined && !this.#isEstablished) this.#displace(view.session)
     // An unknown node may have joined the other cluster, if it does not know this one either, or while copies call.
@@ -196,6 +207,16 @@ export class IdentityGuard {
     if (this.#refuted.has(known.session)) return false
     const own = this.#earlier.filter(({ boot }) => boot === known.boot)
     return own.length > 0 && own.every(({ session }) => session !== known.session)
+  }
+
+  /**
+   * True for a start in a gap of the record. A start that failed early leaves a gap, and a copy may have run under its
+   * count. So does a real start whose record a power cut has lost, so this is no reason to give way.
+   */
+  #isUnrecorded({ boot, session }: Start): boolean {
+    if (session === this.#lastSession || this.#refuted.has(session)) return false
+    const earlier = this.#earlier
+    return earlier.some((start) => start.boot < boot) && earlier.every((start) => start.session !== session)
   }
 
   /** A removed node gets a link when it calls, so that it learns of its removal. */

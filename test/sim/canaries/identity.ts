@@ -46,6 +46,13 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     { clones: 'staging', calmMs: 400, only: ['kill'] },
   ),
   canary(
+    'copy-calls-through-a-gap',
+    'A node admits a caller that knows a start which is missing from its record.',
+    '#isUnrecorded({ boot, session }) {',
+    '#isUnrecorded({ boot, session }) { return false;',
+    { clones: 'staging', nodes: 2, calmMs: 400, durability: 'os', only: ['blackout', 'kill'] },
+  ),
+  canary(
     'higher-count-wins',
     'A node with a majority gives way when it hears of a later start.',
     "out.push({ kind: 'refute', boot: rival.boot + 1 });",
