@@ -272,8 +272,8 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
 
   /** A vote leaves out the state that this node has itself. */
   #registerIn({ promised, accepted, hasState, object }: AtomicVote): Register {
-    if (object.length > 0) return decodeRegister(object)
-    return { promised, accepted, state: hasState ? this.#own.state : undefined }
+    const { state } = object.length > 0 ? decodeRegister(object) : this.#own
+    return { promised, accepted, state: hasState ? state : undefined }
   }
 
   #tally(nowMs: number, out: Effects): void {

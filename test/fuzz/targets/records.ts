@@ -1,4 +1,6 @@
-/** Fuzzes the records that a node stores beside its rows. */
+/** Fuzzes the records that a node stores beside its rows, and the rows of atomic keys. */
+import { isDeepStrictEqual } from 'node:util'
+import { checkObject, KernelError } from '../../../src/kernel/index.js'
 import {
   decodeIdentity,
   decodeStandalone,
@@ -10,6 +12,12 @@ import {
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
 import { decodeView } from '../../../src/node/views.js'
+import {
+  decodeRegister,
+  encodeAccepted,
+  encodePromise,
+  encodeRemoved,
+} from '../../../src/protocol/atomic/register.js'
 import * as hints from '../../../src/protocol/hints/record.js'
 import { decodeProgress } from '../../../src/protocol/replica/rebuild.js'
 import { WireError } from '../../../src/wire/bytes.js'
@@ -82,4 +90,25 @@ const sealed: Target = {
   },
 }
 
-export const RECORDS: readonly Target[] = [hintRecords, notes, sealed]
+const registers: Target = {
+  name: 'atomic-registers',
+  seeds: () => {
+    const names = [{ id: Buffer.alloc(8, 1), version: 299 }]
+    const state = { version: 299, attributes: Buffer.of(1, 0, 0), wallMs: 5, names, horizon: 7 }
+    return [
+      encodePromise(300),
+      encodeRemoved(300),
+      encodeAccepted(300, { ...state, value: Buffer.from('12'), expiryMs: 1_000 }),
+      encodeAccepted(300, { ...state, value: undefined, expiryMs: 0 }),
+    ]
+  },
+  run(bytes) {
+    const { accepted = 0, state } = decoded(() => decodeRegister(bytes), KernelError) ?? {}
+    if (state === undefined) return
+    const object = encodeAccepted(accepted, state)
+    if (checkObject(object) !== 0 || !isDeepStrictEqual(decodeRegister(object).state, state))
+      throw new Error('a state that was decoded cannot be accepted again')
+  },
+}
+
+export const RECORDS: readonly Target[] = [hintRecords, notes, sealed, registers]
