@@ -417,6 +417,7 @@ const TABLE: readonly Command[] = [
     settings: ['force', 'wait', 'json', 'url', 'timeout', 'config'],
     notes: [
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
+      'Also refused if atomic keys would lose the majority of their owners.',
       'Its partitions get new owners, which are filled from the other replicas.',
       'If it has the last copy of partitions, the command says so first, and on a terminal waits ten seconds for Ctrl-C.',
     ],
@@ -431,6 +432,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'NEW is the name under which the new machine will join: rotunda start --name NEW --join HOST:PORT on an empty directory.',
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
+      'Also refused if atomic keys would lose the majority of their owners.',
       'The new machine can also ask for the place itself:',
       'rotunda start --join … --replace MEMBER.',
     ],

@@ -224,6 +224,12 @@ export interface LossForecastJson {
   readonly atRiskOn: readonly string[]
 }
 
+/** `partitions` out of `of`. */
+export interface PartitionShareJson {
+  readonly partitions: number
+  readonly of: number
+}
+
 /** What expiry leaves on a node's disk. */
 export interface ExpiryJson {
   /** Keys whose values expired more than four minutes ago and are still there, and their estimated size. */

@@ -618,7 +618,7 @@ export const SETTINGS = {
   },
   force: {
     flag: 'force',
-    help: 'Do it without a majority of the members. If they are only cut off, writes that they acknowledged are lost.',
+    help: 'Do it without a majority of the members, or of the owners of atomic keys. If the others are only cut off, writes that they acknowledged are lost.',
     parse: toggle,
     fallback: 'false',
   },

@@ -3,9 +3,9 @@
  * once confirmed. Progress is shown by rebalance-panel.ts.
  */
 
-import type { ClusterJson, LossForecastJson } from '../common/cluster-json.js'
+import type { ClusterJson, LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { forecastText, lossText, wayBackText } from '../diagnostics/losses.js'
+import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
 
@@ -20,6 +20,7 @@ interface Plan {
   readonly movedPartitions: number
   readonly movedBytes: number | null
   readonly loss?: LossForecastJson
+  readonly majorityLoss?: PartitionShareJson
   readonly members: readonly {
     readonly name: string
     readonly before: Share | null
@@ -198,6 +199,12 @@ export class ChangesPanel {
     return [
       plan.loss !== undefined &&
         html('p', { class: 'refused' }, html('strong', {}, forecastText(`${values.member}`, plan.loss))),
+      plan.majorityLoss !== undefined &&
+        html(
+          'p',
+          { class: 'refused' },
+          html('strong', {}, majorityLossForecast(`${values.member}`, plan.majorityLoss)),
+        ),
       html('p', {}, html('strong', {}, moved(plan))),
       plan.moving > 0 &&
         html(

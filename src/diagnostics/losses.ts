@@ -1,12 +1,12 @@
 /** Words the loss of partitions by a removal: before it, after it, and until it is acknowledged. */
-import type { LossForecastJson, LossJson } from '../common/cluster-json.js'
+import type { LossForecastJson, LossJson, PartitionShareJson } from '../common/cluster-json.js'
 import { count } from './amounts.js'
 import type { Check } from './finding.js'
 import { joinNames } from './members.js'
 import { timeText } from './replicas.js'
 
 /** Hashing spreads keys evenly, so the share of partitions is the share of keys. */
-function share(partitions: number, of: number): string {
+export function share(partitions: number, of: number): string {
   const percent = (100 * partitions) / of
   const keys = partitions === of ? 'all keys' : `about ${Number(percent.toPrecision(2))} % of the keys`
   return `${partitions} of ${count(of, 'partition')} (${keys})`
@@ -24,6 +24,11 @@ export function forecastText(name: string, forecast: LossForecastJson | null | u
     'If the disk of a missing member has survived, start a node on it first.',
   ]
   return sentences.filter((sentence) => sentence !== false).join(' ')
+}
+
+/** What removing or replacing `name` would cost atomic keys. */
+export function majorityLossForecast(name: string, { partitions, of }: PartitionShareJson): string {
+  return `Without ${name}, the atomic keys of ${share(partitions, of)} lose the majority of their owners: their latest writes may be lost, and a lock may be granted twice. This needs --force.`
 }
 
 export function lossText({ name, partitions, of }: Pick<LossJson, 'name' | 'partitions' | 'of'>): string {

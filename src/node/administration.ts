@@ -2,7 +2,7 @@
  * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
  * requests.ts, failures are values and `done` is called once.
  */
-import type { LossForecastJson } from '../common/cluster-json.js'
+import type { LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
@@ -117,6 +117,8 @@ export interface Planned {
   readonly known: number
   /** Set for a removal or replacement that leaves partitions without a copy within reach. */
   readonly loss?: LossForecastJson | undefined
+  /** Set for a removal or replacement that takes the majority of the owners of atomic keys. */
+  readonly majorityLoss?: PartitionShareJson | undefined
 }
 
 export interface Changed {

@@ -165,6 +165,7 @@ function changesAt(membership: Membership, there: readonly string[], told: unkno
     clock: { wallMs: () => 1, monotonicMs: () => 0 },
     log: { info: (event, fields) => told.push([event, fields]) },
     peers: { isConnected: (id) => there.includes(id) },
+    removals: new Sponsor(membership).removals,
     newId: () => idOf(99),
     offer: (next) => membership.offer(next, []),
     send: () => {},

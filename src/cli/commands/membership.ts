@@ -1,12 +1,17 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterJson, LossForecastJson, MemberJson } from '../../common/cluster-json.js'
+import type {
+  ClusterJson,
+  LossForecastJson,
+  MemberJson,
+  PartitionShareJson,
+} from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { forecastText, lossText, wayBackText } from '../../diagnostics/losses.js'
+import { forecastText, lossText, majorityLossForecast, wayBackText } from '../../diagnostics/losses.js'
 import { joinNames } from '../../diagnostics/members.js'
 import { urlOf } from '../../diagnostics/reachability.js'
 import { ask, type HttpResponse, json } from '../remote/http.js'
@@ -80,14 +85,21 @@ export async function removeMember(invocation: Invocation): Promise<number> {
 /** Time to press Ctrl-C before data is lost. It is no question, which would hang a script that runs in a terminal. */
 const LAST_CHANCE_SECONDS = 10
 
-/** Says which partitions the member's removal leaves without a copy. If there is no plan, the change reports why. */
+/** Says which partitions the member's removal leaves without a copy or a majority. If there is no plan, the change reports why. */
 async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   const { url, timeout: timeoutMs } = settings
   const member = operands[0]!
   const query = { change: 'remove', member }
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
   if (answer.status !== 200) return
-  const { loss } = json<Pick<Changed, 'loss'>>(answer, url, [])
+  const { loss, majorityLoss } = json<{ loss?: LossForecastJson; majorityLoss?: PartitionShareJson }>(
+    answer,
+    url,
+    [],
+  )
+  // Without --force, the refusal says it.
+  if (majorityLoss !== undefined && settings.force)
+    printError(`warning: ${majorityLossForecast(member, majorityLoss)}`)
   if (loss === undefined) return
   printError(`warning: ${forecastText(member, loss)}`)
   if (loss.partitions === 0 || !process.stdin.isTTY || !process.stderr.isTTY) return

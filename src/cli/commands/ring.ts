@@ -1,8 +1,8 @@
-import type { LossForecastJson, RingJson } from '../../common/cluster-json.js'
+import type { LossForecastJson, PartitionShareJson, RingJson } from '../../common/cluster-json.js'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
-import { forecastText } from '../../diagnostics/losses.js'
+import { forecastText, majorityLossForecast } from '../../diagnostics/losses.js'
 import { ask, json } from '../remote/http.js'
 import { printJson, printLine, table, wrapped } from '../terminal.js'
 import { record } from './membership.js'
@@ -82,6 +82,7 @@ interface Plan {
   readonly movedBytes: number | null
   readonly bytesKnownOf: number
   readonly loss?: LossForecastJson
+  readonly majorityLoss?: PartitionShareJson
   readonly members: readonly {
     readonly name: string
     readonly before: Share | null
@@ -158,7 +159,16 @@ function planText(plan: Plan, member: string): string {
     ]),
   )
   const loss = plan.loss !== undefined && forecastText(member, plan.loss)
-  const lines = [loss, already, summary(plan), moves.length > 0 && `\n${moved}`, `\n${shares}`, balance(plan)]
+  const majority = plan.majorityLoss !== undefined && majorityLossForecast(member, plan.majorityLoss)
+  const lines = [
+    loss,
+    majority,
+    already,
+    summary(plan),
+    moves.length > 0 && `\n${moved}`,
+    `\n${shares}`,
+    balance(plan),
+  ]
   return lines.filter((line) => line !== false).join('\n')
 }
 

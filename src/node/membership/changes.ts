@@ -6,13 +6,15 @@
  * is the exception, because the move may be waiting for it. Concurrent changes on different members are safe
  * (docs/correctness.md).
  *
- * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it.
+ * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it. The vote also
+ * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts).
  */
 
 import type { LossForecastJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { type AgreedRemovals, majorityLossText, otherRemovalText } from '../../protocol/atomic/removals.js'
 import { isPartitionCount } from '../../protocol/membership/change-codec.js'
 import { forecastLoss } from '../../protocol/membership/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -54,6 +56,7 @@ interface ChangesDeps {
   readonly clock: Clock
   readonly log: Pick<Log, 'info'>
   readonly peers: { isConnected(id: string): boolean }
+  readonly removals: AgreedRemovals
   newId(): string
   offer(state: ClusterState): void
   send(to: string, message: Message): void
@@ -156,13 +159,17 @@ export class MembershipChanges {
       return
     }
     this.#voting = undefined
-    const refusal = this.#voteRefusal(vote, request) ?? this.#unconfirmed()
+    const refusal =
+      this.#voteRefusal(vote, request) ??
+      this.#unconfirmed() ??
+      this.#atomicRefusal(vote, request, member, nowMs)
     if (refusal !== undefined) done(refusal)
     // All other checks run again: the member may have come back during the vote.
     else this.record({ ...request, member, force: true }, done)
   }
 
-  #voteRefusal(vote: RemovalVote, { kind, member, by }: ChangeRequest): Failure | undefined {
+  #voteRefusal(vote: RemovalVote, request: ChangeRequest): Failure | undefined {
+    const { member } = request
     const { state, self } = this.#deps.membership
     const [objector] = vote.objecting
     if (objector !== undefined) {
@@ -171,16 +178,20 @@ export class MembershipChanges {
         `${member} is alive: ${name} reaches it. Repair the network between the peer ports; nothing was changed.`,
       )
     }
-    const turnout = turnoutOf(state, [self, ...vote.agreeing])
+    const turnout = turnoutOf(state, [self, ...vote.agreeing, ...vote.guarding])
     const { got, needed, members } = turnout
     if (got >= needed) return undefined
-    const text = noMajorityText(
-      turnout,
-      member,
-      kind === 'replace' ? `replace ${member} ${by}` : `remove ${member}`,
-    )
+    const text = noMajorityText(turnout, member, commandOf(request))
     const message = got === 1 ? `No member can be reached from this node. ${text}` : text
     return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n: members } }
+  }
+
+  #atomicRefusal(vote: RemovalVote, request: ChangeRequest, id: string, nowMs: number): Failure | undefined {
+    const { membership, removals } = this.#deps
+    if (vote.guarding.size === 0 && removals.agree(membership, id, nowMs)) return undefined
+    const message = majorityLossText(membership, id, request.member, commandOf(request))
+    if (message === undefined) return notReady(otherRemovalText(request.member))
+    return { status: 'error', code: 'QUORUM_UNMET', message }
   }
 
   /** The connected processes of other members. */
@@ -286,6 +297,10 @@ const LAST = 'The last member cannot leave or be removed.'
 
 function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: string } {
   return { ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) }
+}
+
+function commandOf({ kind, member, by }: ChangeRequest): string {
+  return kind === 'replace' ? `replace ${member} ${by}` : `remove ${member}`
 }
 
 function nameTakenText(by: string): string {

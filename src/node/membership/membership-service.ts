@@ -108,7 +108,18 @@ export class MembershipService implements Service {
     const offer = (state: ClusterState) => this.offer(state)
     const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
     const confirm = () => this.#run((out) => membership.confirm(out))
-    this.changes = new MembershipChanges({ membership, clock, log, peers, newId, offer, send, confirm })
+    const { removals } = this.#sponsor
+    this.changes = new MembershipChanges({
+      membership,
+      clock,
+      log,
+      peers,
+      removals,
+      newId,
+      offer,
+      send,
+      confirm,
+    })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = deps
     this.#seeds = new SeedDialer({ network, membership, peers, addresses, afterMs })
     membership.supportsDeltas = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_DELTA_GOSSIP

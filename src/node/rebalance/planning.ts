@@ -7,6 +7,7 @@
  */
 import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { partitionsLosingMajority } from '../../protocol/atomic/removals.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
@@ -40,6 +41,7 @@ export function plan(
   const nameOf = (id: string) => factsOf(state, id)?.name ?? newcomerOf(request) ?? id
   const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self))
   const { after } = preview
+  const losing = gone === undefined ? 0 : partitionsLosingMajority(membership, gone)
   return {
     status: 'ok',
     partitions: { before: ring.partitions, after: after.partitions },
@@ -51,6 +53,7 @@ export function plan(
     members: sharesOf(membership, preview, nameOf),
     known: sizes.known,
     ...(gone !== undefined && { loss: lossOfRemoval(gone, membership, peers) }),
+    ...(losing > 0 && { majorityLoss: { partitions: losing, of: ring.partitions } }),
   }
 }
 

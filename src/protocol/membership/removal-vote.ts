@@ -4,7 +4,7 @@
  * those that answer may still be connected to the member.
  *
  * The question is `joinPrepare` with the id of a present member. Every released build answers that with `busy` while it is connected to the
- * member, so mixed clusters can vote. A vote promises nothing and leaves no state behind.
+ * member, so mixed clusters can vote. A voter answers `data` if atomic keys would lose their majority (atomic/removals.ts).
  */
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import { type ClusterState, presentMembers } from './state.js'
@@ -14,7 +14,7 @@ import { hostOf } from './table.js'
 const ASK_AGAIN_MS = 250
 
 /** Matches no ring: a voter that does not know the member answers `stale` instead of preparing its join. */
-const NO_RING = { high: 0, low: 0 }
+export const NO_RING = { high: 0, low: 0 }
 
 /** Counts members, not their processes. */
 interface Turnout {
@@ -44,6 +44,8 @@ export class RemovalVote {
   readonly agreeing = new Set<string>()
   /** Voters that were connected to it when they last answered. */
   readonly objecting = new Set<string>()
+  /** Voters by whose knowledge atomic keys would lose their majority. */
+  readonly guarding = new Set<string>()
   readonly question: Message
   readonly #voters: readonly string[]
   readonly #untilMs: number
@@ -60,18 +62,20 @@ export class RemovalVote {
   due(nowMs: number): readonly string[] {
     if (nowMs < this.#askAtMs) return []
     this.#askAtMs = nowMs + ASK_AGAIN_MS
-    return this.#voters.filter((voter) => !this.agreeing.has(voter))
+    return this.#voters.filter((voter) => !this.agreeing.has(voter) && !this.guarding.has(voter))
   }
 
   answer(from: string, { id, verdict }: JoinPrepared): void {
     if (id !== this.question.id || !this.#voters.includes(from)) return
     this.agreeing.delete(from)
     this.objecting.delete(from)
+    this.guarding.delete(from)
     if (verdict === 'busy') this.objecting.add(from)
+    else if (verdict === 'data') this.guarding.add(from)
     else this.agreeing.add(from)
   }
 
   isOver(nowMs: number): boolean {
-    return this.agreeing.size === this.#voters.length || nowMs >= this.#untilMs
+    return this.agreeing.size + this.guarding.size === this.#voters.length || nowMs >= this.#untilMs
   }
 }

@@ -17,8 +17,9 @@ import { isCoreName } from '../../common/core-names.js'
 import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import { type SupportedVersions, WIRE_OF_CORES } from '../../wire/versions.js'
+import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import type { Membership, MembershipEffect } from './membership.js'
-import { noMajorityText, turnoutOf } from './removal-vote.js'
+import { NO_RING, noMajorityText, turnoutOf } from './removal-vote.js'
 import {
   alive,
   findReplaceable,
@@ -88,6 +89,7 @@ interface AcceptedJoin {
 }
 
 export class Sponsor {
+  readonly removals = new AgreedRemovals()
   readonly #membership: Membership
   #round: Round | undefined
   /** Accepted, but not yet on this node's disk. */
@@ -160,6 +162,10 @@ export class Sponsor {
     const round = this.#round
     if (round === undefined || !round.waiting.has(from)) return
     if (answer.verdict === 'stale') this.#membership.learn(from, answer.state, false, out)
+    if (answer.verdict === 'data' && round.kind === 'place') {
+      this.#refuse(round, 'later', otherRemovalText(round.old!.name), out)
+      return
+    }
     if (answer.verdict !== 'ready') {
       this.#giveUp(round, answer.verdict, view.wallMs, out)
       return
@@ -168,7 +174,10 @@ export class Sponsor {
     if (round.waiting.size === 0) this.#finishRound(round, view, out)
   }
 
-  /** Answers another sponsor's `joinPrepare`. For a present member, `busy` means that this node reaches it. */
+  /**
+   * Answers another sponsor's `joinPrepare`. For a present member, `busy` means that this node reaches it, and `data`
+   * that atomic keys cannot do without it.
+   */
   prepare(
     nodeId: string,
     ring: { high: number; low: number },
@@ -176,7 +185,9 @@ export class Sponsor {
     nowMs: number,
   ): JoinPrepared['verdict'] {
     if (presentMembers(this.#membership.state).some(({ id }) => id === nodeId)) {
-      return view.isUp(nodeId) || nodeId === this.#membership.self ? 'busy' : 'ready'
+      if (view.isUp(nodeId) || nodeId === this.#membership.self) return 'busy'
+      const isRemoval = sameDigest(ring, NO_RING)
+      return !isRemoval || this.removals.agree(this.#membership, nodeId, nowMs) ? 'ready' : 'data'
     }
     const isVoid = departed(this.#membership.state).has(nodeId)
     if (isVoid || !sameDigest(ring, this.#membership.ring.digest)) return 'stale'
@@ -271,9 +282,12 @@ export class Sponsor {
     const others = present.filter(({ id }) => id !== this.#membership.self && id !== old.id && view.isUp(id))
     const { state, self } = this.#membership
     const turnout = turnoutOf(state, [self, ...others.map(({ id }) => id)])
-    if (turnout.got < turnout.needed) {
-      const reason = noMajorityText(turnout, old.name, `replace ${place.of} ${request.name}`)
-      return decline(out, from, request, 'later', reason)
+    const command = `replace ${place.of} ${request.name}`
+    if (turnout.got < turnout.needed)
+      return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
+    if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
+      const reason = majorityLossText(this.#membership, old.id, old.name, command)
+      return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
     }
     this.#begin('place', attempt, old, others, out)
   }
@@ -289,7 +303,8 @@ export class Sponsor {
     const [waiting, untilMs, speaks] = [new Set(asked), nowMs + ROUND_MS, view.speaks(joiner)]
     const nodeId = old?.id ?? (kind === 'new' ? this.#idToPrepare(request) : secondId(request.nodeId))
     this.#round = { kind, joiner, request, nodeId, old, asked, waiting, untilMs, speaks }
-    const message = { type: 'joinPrepare', id: 0, nodeId, ring: this.#membership.ring.digest } as const
+    const ring = kind === 'place' ? NO_RING : this.#membership.ring.digest
+    const message = { type: 'joinPrepare', id: 0, nodeId, ring } as const
     for (const to of asked) out.push({ kind: 'tell', to, message })
     if (asked.length === 0) this.#finishRound(this.#round, view, out)
   }

@@ -1,5 +1,5 @@
 /** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies and acknowledge-loss, and GET /v1/cluster/plan. */
-import type { LossForecastJson } from '../../../common/cluster-json.js'
+import type { LossForecastJson, PartitionShareJson } from '../../../common/cluster-json.js'
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
 import type {
@@ -48,7 +48,7 @@ const FORCE = optional(
     {
       type: 'boolean',
       description:
-        'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost.',
+        'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost. Atomic keys that lose the majority of their owners lose their guarantees.',
     },
     'is true or false',
   ),
@@ -88,6 +88,14 @@ const LOSS = {
     atRiskOn: listOf(TEXT, 'The members that have those copies.'),
   }),
   description: 'Only for a removal or replacement that leaves partitions without a copy within reach.',
+}
+
+const MAJORITY_LOSS = {
+  ...object<keyof PartitionShareJson>({
+    partitions: { ...COUNT, description: 'Partitions whose atomic keys lose the majority of their owners.' },
+    of: { ...COUNT, description: 'The number of all partitions.' },
+  }),
+  description: 'Only for a removal or replacement that needs `force` because of atomic keys.',
 }
 
 const CHANGED = new NamedSchema(
@@ -172,7 +180,8 @@ export const leave = change({
 export const remove = change({
   kind: 'remove',
   summary: 'Remove a dead member permanently',
-  description: 'Refused while any member reaches it, and unless a majority of the members takes part.',
+  description:
+    'Refused while any member reaches it, unless a majority of the members takes part, and if atomic keys would lose the majority of their owners.',
   schema: 'MemberRemoved',
   example: { member: 'n2' },
   fields: { ...MEMBER, force: FORCE },
@@ -357,7 +366,7 @@ const PLAN = new NamedSchema(
       },
       members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
     },
-    { loss: LOSS },
+    { loss: LOSS, majorityLoss: MAJORITY_LOSS },
   ),
 )
 
