@@ -220,6 +220,33 @@ test('a slow client finishes its scan without a restart, and then gets what it h
   t.deepEqual([keysTaken(slow), replayed.length], [['live'], 1])
 })
 
+test('a slow client gets a key from its page although the topic has shown it to others meanwhile', (t) => {
+  const { begin, scans, write, tell } = world(2)
+  const slow = begin(true)
+  taken(slow)
+  for (const key of 'abc') write(key)
+  scans[0]!(pageOf([]))
+  t.deepEqual(keysTaken(slow), [])
+  for (const member of MEMBERS) tell(member, { kind: 'object', bytes: FIRST })
+  scans[1]!(pageOf(['k']))
+  t.deepEqual(keysTaken(slow), ['k', 'ready'])
+})
+
+test('a new watcher is shown a key that its scan has missed and others were shown before', (t) => {
+  const { watch, begin, tell, pass, reads, scans } = world()
+  tell('a', { kind: 'object', bytes: FIRST })
+  pass(250)
+  reads.shift()!({ object: FIRST, isQuorum: true })
+  t.deepEqual(taken(watch), ['1'])
+  const late = begin(true)
+  taken(late)
+  // Only the two members without the row have answered.
+  scans[0]!(pageOf([]))
+  t.deepEqual(taken(late), ['ready'])
+  for (const member of ['b', 'c']) tell(member, { kind: 'object', bytes: FIRST })
+  t.deepEqual(taken(late), ['1'])
+})
+
 test('a scan gets half of each batch, however many changes wait', (t) => {
   const { begin, scans, write } = world()
   const slow = begin(true)
@@ -292,6 +319,24 @@ test.serial('quiet watches get no ticks', (t) => {
   ticks = 0
   for (let count = 0; count < 100; count++) pass(250)
   t.is(ticks, 0)
+})
+
+test('thousands of waiting watches take turns at the ticks, and all end if no member answers', (t) => {
+  const { watches, pass } = world()
+  const request = {
+    bucket,
+    prefix: Buffer.from('unanswered'),
+    exact: false,
+    initial: false,
+    cursor: undefined,
+  }
+  for (let count = 0; count < 5_000; count++) (watches.begin(request, () => {}) as Watch).next()
+  const sizes = Array.from({ length: 6 }, () => {
+    pass(limits.defaultTimeoutMs)
+    return watches.size
+  })
+  t.true(sizes.some((size) => size > 1 && size < 5_000))
+  t.is(sizes.at(-1), 1)
 })
 
 test('many watches subscribe in slices, and those of long keys are refused by their memory', (t) => {

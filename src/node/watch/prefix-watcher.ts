@@ -92,6 +92,11 @@ export class PrefixWatcher extends Watcher {
     return super.isWaiting || this.#awaitsMember || this.#gaps !== undefined
   }
 
+  /** Before the watch has marks, a feed may begin again, and nothing would replay what came after a state. */
+  protected override get takesStates(): boolean {
+    return this.#intake !== 'paused' && this.#progress !== undefined
+  }
+
   protected reset(): void {
     this.#progress = undefined
     this.#origin = undefined
@@ -128,8 +133,6 @@ export class PrefixWatcher extends Watcher {
   }
 
   protected show(change: Change): void {
-    // Before the watch has marks, a feed may begin again, and nothing would replay what came after this state.
-    if (this.#intake === 'paused' || this.#progress === undefined) return
     const { backlog, host } = this
     const isFull =
       backlog.waiting >= host.maxKeys + this.#allowance.keys ||
@@ -143,6 +146,7 @@ export class PrefixWatcher extends Watcher {
 
   #begin(): Progress {
     const { topic } = this
+    topic.resumed()
     this.#progress = {
       rules: topic.rules,
       marks: new Map([...topic.awayMarks(), ...this.#liveAfter]),

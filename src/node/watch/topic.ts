@@ -171,8 +171,8 @@ export class Topic {
   }
 
   /**
-   * A watcher goes on from a cursor. It has missed what was shown here, and no log may have that yet: a timer or a read
-   * can be ahead of the replicas' notices. So those must not be taken for repeats.
+   * A watcher begins to take states. It has missed what was shown here, and its pages may lack that: a timer or one
+   * replica can be ahead of those that answer. So their notices must not be taken for repeats.
    */
   resumed(): void {
     this.#keys.showAgain()

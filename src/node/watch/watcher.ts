@@ -50,7 +50,7 @@ type Phase =
 /** A watch reads one page at a time. */
 type PageState =
   | { readonly name: 'none' }
-  /** `overtaken`: the keys that the topic has shown since the page was asked for. */
+  /** `overtaken`: the keys whose states the watch has taken from the topic since it asked for the page. */
   | { readonly name: 'reading'; readonly overtaken: Set<string> }
   /** It waits in the backlog. The watch goes on when the client begins its next batch. */
   | { readonly name: 'queued' }
@@ -168,7 +168,8 @@ export abstract class Watcher implements Watch, TopicListener {
   }
 
   changed(change: Change): void {
-    if (this.#phase === 'restarting') return
+    // A state that the watch does not take must not overtake a page, or the key would be in neither.
+    if (this.#phase === 'restarting' || !this.takesStates) return
     const page = this.#page
     if (page.name === 'reading') page.overtaken.add(change.name)
     this.show(change)
@@ -197,6 +198,11 @@ export abstract class Watcher implements Watch, TopicListener {
 
   protected get isRestarting(): boolean {
     return this.#phase === 'restarting'
+  }
+
+  /** False while the watch ignores the topic's states, because pages will bring them. */
+  protected get takesStates(): boolean {
+    return true
   }
 
   /** True if `catchUp` may find something to do later, although no event says so. */
@@ -246,7 +252,7 @@ export abstract class Watcher implements Watch, TopicListener {
     this.advance()
   }
 
-  /** Reads a page. `take` gets it with the names of the keys that the topic has shown meanwhile. */
+  /** Reads a page. `take` gets it with the names of the keys that the watch has had from the topic meanwhile. */
   protected readPage(
     read: (done: (page: Page<Change>) => void) => void,
     take: (page: GoodPage, overtaken: ReadonlySet<string>) => void,
