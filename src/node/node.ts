@@ -145,6 +145,7 @@ export class RotundaNode implements Database {
         reopened: (report) => this.#running?.reopened(report),
         stuck: (message) => this.#fatal({ kind: 'stuck', message }),
         unreadable: (rowKey) => this.#running?.rebuilder.suspect(rowKey),
+        incomplete: (rowKey) => this.#running?.rebuilder.suspect(rowKey),
       },
     )
     this.#hello = {

@@ -40,6 +40,7 @@ export class World {
   readonly reopens: ReopenReport[] = []
   /** Rows reported as unreadable, in order. */
   readonly unreadable: Uint8Array[] = []
+  readonly incomplete: Uint8Array[] = []
   readonly failSlotWrites: EngineErrorKind[] = []
   /** How long the side file takes. */
   slotWriteMs = 0
@@ -75,6 +76,7 @@ export class World {
       },
       stuck: (reason) => this.events.push(`stuck: ${reason}`),
       unreadable: (rowKey) => this.unreadable.push(rowKey),
+      incomplete: (rowKey) => this.incomplete.push(rowKey),
     })
   }
 

@@ -24,6 +24,7 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
+import { keyText } from '../storage/format.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const ROW_DEADLINE_MS = 5000
@@ -124,8 +125,10 @@ export class Rebuilder implements Service {
   suspect(rowKey: Uint8Array): void {
     const { ring, self, own } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self) || this.#suspects.size >= SUSPECT_ROWS) return
-    const name = Buffer.from(rowKey).toString('latin1')
-    if (!this.#suspects.has(name)) this.#suspects.set(name, { rowKey, revision: own.revision })
+    const name = keyText(rowKey)
+    if (this.#suspects.has(name)) return
+    // A copy: a view would keep a whole frame or page alive.
+    this.#suspects.set(name, { rowKey: new Uint8Array(rowKey), revision: own.revision })
   }
 
   owns(id: number): boolean {

@@ -154,14 +154,17 @@ export class Replica {
   /** Reads the row without hinted data. */
   readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
     const cached = this.#guard.readCached(rowKey)
-    if (cached !== undefined) done(localRow(cached))
-    else this.#guard.read([rowKey], ([row]) => done(localRow(row)))
+    if (cached !== undefined) done(this.#localRow(rowKey, cached))
+    else this.#guard.read([rowKey], ([row]) => done(this.#localRow(rowKey, row)))
   }
 
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
   readMany(rowKeys: readonly Uint8Array[], done: (rows: readonly LocalRow[]) => void): void {
     if (rowKeys.length === 0) done([])
-    else this.#guard.read(rowKeys.slice(0, this.#guard.rowsAtOnce), (rows) => done(rows.map(localRow)))
+    else
+      this.#guard.read(rowKeys.slice(0, this.#guard.rowsAtOnce), (rows) =>
+        done(rows.map((row, index) => this.#localRow(rowKeys[index]!, row))),
+      )
   }
 
   /** Refuses all further writes, because this node is leaving and could not pass them on. */
@@ -213,6 +216,15 @@ export class Replica {
     this.#flushRows()
     // Hints go last: a hint that refers to this node's row must not be durable before the row.
     this.hints.flush()
+  }
+
+  /** Every read reports an incomplete row: its mark outlasts a restart, and the queue of rows to recover does not. */
+  #localRow(rowKey: Uint8Array, row: RowRead): LocalRow {
+    if (row === undefined) return MISSING
+    if (row === 'unreadable') return UNKNOWN
+    const incomplete = (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
+    if (incomplete) this.#listener.keyEffect({ kind: 'suspect', rowKey })
+    return { object: rowObject(row), known: true, incomplete }
   }
 
   #flushRows(): void {
@@ -296,12 +308,6 @@ export class Replica {
  */
 export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
-}
-
-function localRow(row: RowRead): LocalRow {
-  if (row === undefined) return MISSING
-  if (row === 'unreadable') return UNKNOWN
-  return { object: rowObject(row), known: true, incomplete: (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0 }
 }
 
 /** Merges hinted data into the row. If that data is unreadable, the result is not `known`. */

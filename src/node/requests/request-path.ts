@@ -406,7 +406,6 @@ export class RequestPath {
     this.replica.read(rowKey, ({ object, known, incomplete }) => {
       const bytes = object?.length ?? 0
       if (!this.conversations.mayHold(conversation, 'requests', bytes, () => this.#read(effect))) return
-      if (incomplete) this.#node.rebuilder.suspect(rowKey)
       this.#route(conversation, {
         kind: 'row',
         object,

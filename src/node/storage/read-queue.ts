@@ -278,6 +278,11 @@ export class DamageLog {
     this.#listener.unreadable?.(rowKey)
   }
 
+  /** The row is intact, but may lack versions. Its damage was counted when it was found. */
+  incompleteRow(rowKey: Uint8Array): void {
+    this.#listener.incomplete?.(rowKey)
+  }
+
   /** The caller rewrites the index row. */
   indexRow(rowKey: Uint8Array): void {
     this.#found(rowKey, 'its index row')

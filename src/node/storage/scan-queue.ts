@@ -7,7 +7,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { checkRow, makeRowKey, rowCommit } from '../../kernel/index.js'
+import { checkRow, makeRowKey, ROW_FLAGS, rowCommit, rowFlags } from '../../kernel/index.js'
 import type { ScanRange, ScanResult } from '../../ports/engine.js'
 import type { BucketRange } from '../../wire/messages.js'
 import type { Slices } from '../slices.js'
@@ -229,9 +229,12 @@ export class ScanQueue {
   }
 
   #verified(rowKey: Uint8Array, row: Uint8Array): ScannedRow {
-    if (checkRow(rowKey, row) === 0) return { rowKey, row }
-    this.#deps.damage.row(rowKey, 'checksum')
-    return { rowKey, row: 'unreadable' }
+    if (checkRow(rowKey, row) !== 0) {
+      this.#deps.damage.row(rowKey, 'checksum')
+      return { rowKey, row: 'unreadable' }
+    }
+    if ((rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0) this.#deps.damage.incompleteRow(rowKey)
+    return { rowKey, row }
   }
 
   #durable(scanned: ScannedRow): ScannedRow {

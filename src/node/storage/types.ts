@@ -97,6 +97,8 @@ export interface GuardListener {
   stuck?(reason: string): void
   /** A read or scan found a damaged row. */
   unreadable?(rowKey: Uint8Array): void
+  /** A scan found a row that was written over an unreadable one, and has not been recovered since. */
+  incomplete?(rowKey: Uint8Array): void
 }
 
 /** Why the storage could not be opened; the message is one sentence for the operator. */

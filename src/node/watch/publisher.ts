@@ -412,8 +412,11 @@ export class Publisher implements Service {
         readEach(this.#deps, rowKeys, {
           kind: 'scan',
           each: ({ object, known, ...row }, index) => {
-            if (object !== undefined) rows.push({ rowKey: rowKeys[index]!, object })
-            incomplete ||= row.incomplete || !known
+            const rowKey = rowKeys[index]!
+            if (object !== undefined) rows.push({ rowKey, object })
+            // Only owners count towards a quorum. A bad row that a move has left behind is never recovered.
+            if (row.incomplete || !known)
+              incomplete ||= membership.ring.ownersOf(rowKey).includes(membership.self)
             read++
             bytes += object?.length ?? 0
             return bytes < Math.min(maxBytes, limits.watchPageBytes)
