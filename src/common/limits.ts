@@ -456,6 +456,8 @@ export const limits = {
   restoredRowsInSlice: 128,
   /** Watches that one node serves. One of a key that nobody else watches takes a few kilobytes. */
   watches: 100_000,
+  /** Watches that begin or close in one turn of the event loop. They take a few milliseconds. */
+  watchesPerTurn: 128,
   /** The memory of these watches without their changes. Long keys and many members reach it before their number. */
   watchBytes: 512 * MiB,
   /** The memory of all subscriptions to this node's changes. */

@@ -16,6 +16,7 @@ import { Connections } from './connections.js'
 import { keyAccessOf, type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 import { WatchAccess } from './watch-access.js'
+import { WatchSlices } from './watch-slices.js'
 
 const ROOM_RETRY_MS = 20
 
@@ -91,6 +92,7 @@ export class ServerState {
   readonly tokens: TokenSealer
   readonly access: Access
   readonly watchAccess: WatchAccess
+  readonly watchSlices = new WatchSlices()
   readonly measurements = new RequestMetrics()
   /** Counts WebSocket requests; `measurements` counts HTTP. */
   readonly socketMetrics = new RequestMetrics()
@@ -140,7 +142,7 @@ export class ServerState {
     const { database, clock, secrets, requireAuth: required = false } = options
     const { requireClientCertificate: certificateRequired = false } = options
     this.access = new Access({ database, clock, secrets, required, certificateRequired })
-    this.watchAccess = new WatchAccess(this.access)
+    this.watchAccess = new WatchAccess(this.access, this.watchSlices)
     this.bounds = { ...limits, ...options.bounds }
     this.connections = new Connections(this.bounds, this.clock, this.log)
     this.valueBytes = options.valueBytes ?? limits.valueBytes

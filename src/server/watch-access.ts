@@ -2,6 +2,7 @@
 import { RotundaError } from '../common/errors.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Access, Caller } from './access.js'
+import type { WatchSlices } from './watch-slices.js'
 
 /** The right by which some watches run. It is checked once for all of them. */
 export interface Permit {
@@ -20,13 +21,15 @@ const CHECK_EVERY_MS = 500
 
 export class WatchAccess {
   readonly #access: Access
+  readonly #slices: WatchSlices
   /** By caller and `nameOf`. */
   readonly #permits = new Map<Caller, Map<string, Permit>>()
   /** Runs only while there are permits. */
   #timer: ReturnType<typeof setInterval> | undefined
 
-  constructor(access: Access) {
+  constructor(access: Access, slices: WatchSlices) {
     this.#access = access
+    this.#slices = slices
   }
 
   /** The caller must be authorized, and `bucket` must not change. */
@@ -65,11 +68,15 @@ export class WatchAccess {
     }
   }
 
+  /** Watches that wait for their slice show nothing meanwhile: each checks its permit before every answer. */
   #checkAll(): void {
     for (const permits of this.#permits.values())
       for (const permit of permits.values()) {
         const refusal = this.refusalOf(permit)
-        if (refusal !== undefined) for (const holder of permit.holders) holder.refused(refusal)
+        if (refusal === undefined) continue
+        this.#slices.drain([...permit.holders], (holder) => {
+          if (permit.holders.has(holder)) holder.refused(refusal)
+        })
       }
     if (this.#permits.size > 0) return
     clearInterval(this.#timer)

@@ -31,6 +31,8 @@ export interface WatchesDeps extends FeedsDeps, GapReportsDeps {
 const ISOLATED_EVERY_MS = 2_000
 /** Ticks may come ten times as often. Only topics with open keys need those. */
 const SWEEP_EVERY_MS = 200
+/** If more watchers wait, they take turns. A sweep of all could take so long that the next one is due at its end. */
+const SWEPT_WATCHERS = 2_048
 
 const TOO_MANY: Failure = {
   status: 'error',
@@ -197,13 +199,20 @@ export class Watches implements Service, WatcherHost {
     if (this.memory.bytes > limits.watchBytesWaiting) this.#shedLargest()
     if (!isSweep) return
     this.#sweepDueMs = nowMs + SWEEP_EVERY_MS
-    for (const watcher of this.#tickedWatchers) {
-      if (watcher.needsTicks) watcher.tick(nowMs)
-      if (!watcher.needsTicks) this.#tickedWatchers.delete(watcher)
-    }
+    this.#tickWatchers(nowMs)
     this.#gapReports.tick(nowMs)
     if (!this.hasRoom) this.#shedStalled(nowMs)
     this.#checkIsolation(nowMs)
+  }
+
+  #tickWatchers(nowMs: number): void {
+    let left = Math.min(this.#tickedWatchers.size, SWEPT_WATCHERS)
+    for (const watcher of this.#tickedWatchers) {
+      if (left-- === 0) return
+      this.#tickedWatchers.delete(watcher)
+      if (watcher.needsTicks) watcher.tick(nowMs)
+      if (watcher.needsTicks) this.#tickedWatchers.add(watcher)
+    }
   }
 
   #addTopic(range: KeyRange): Topic {

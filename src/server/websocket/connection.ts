@@ -3,6 +3,7 @@
  * frame. Pending requests and unsent bytes are limited. Beyond either limit, requests are refused before any work.
  */
 import type { WebSocket } from 'ws'
+import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
@@ -25,6 +26,10 @@ function requestIdOf(request: unknown): number | undefined {
   return typeof id === 'number' && Number.isSafeInteger(id) && id >= 0 ? id : undefined
 }
 
+function opOf(request: unknown): unknown {
+  return typeof request === 'object' && request !== null ? (request as Fields).op : undefined
+}
+
 /** Estimates an answer's size: its values plus some overhead. */
 function sizeOf(message: Message): number {
   return 256 + valueBytesOf(message, 256)
@@ -40,6 +45,10 @@ export class ClientConnection {
   #unauthenticatedSinceMs: number | undefined
   /** Ids of requests that are not answered yet. */
   readonly #pending = new Set<number>()
+  /** Requests that have begun or closed a watch since the connection last waited for a turn. */
+  #watchRequests = 0
+  /** Set while it waits for a turn: the frames that ws had read before the socket was paused. */
+  #heldFrames: Fifo<{ readonly frame: Buffer; readonly isBinary: boolean }> | undefined
   /** Bytes of answers that wait for the next frame, and bytes that the socket has not sent yet. */
   #added = 0
   #unsent = 0
@@ -153,20 +162,53 @@ export class ClientConnection {
 
   #received(frame: Buffer, isBinary: boolean): void {
     this.#heard()
-    if (this.#ending !== undefined) return
-    let requests: unknown[]
+    if (this.#heldFrames === undefined) this.#beginFrame(frame, isBinary)
+    else this.#heldFrames.push({ frame, isBinary })
+  }
+
+  /** False if some of its requests wait for the next turn. */
+  #beginFrame(frame: Buffer, isBinary: boolean): boolean {
+    if (this.#hasEnded) return true
+    let requests: unknown[] = []
     try {
       requests = this.#format.requests(frame, isBinary)
     } catch (error) {
       if (error instanceof BadFrame) this.end(error.closeCode, error.message)
       else this.#failed(error)
-      return
     }
-    for (const request of requests) {
-      this.#begin(request)
-      if (this.#hasEnded) return
+    return this.#beginAll(requests)
+  }
+
+  /** Watches are not limited like pending requests, so they begin in slices. False if some wait for the next turn. */
+  #beginAll(requests: readonly unknown[]): boolean {
+    let begun = 0
+    for (; begun < requests.length && !this.#hasEnded; begun++) {
+      const op = opOf(requests[begun])
+      // The socket has closed while it waited, and nothing would end this watch.
+      if (op === 'watch' && this.#socket.readyState !== this.#socket.OPEN) continue
+      if ((op === 'watch' || op === 'unwatch') && this.#watchRequests++ >= this.#server.watchSlices.size)
+        break
+      this.#begin(requests[begun])
     }
+    if (this.#hasEnded) return true
+    if (begun < requests.length) this.#hold(requests.slice(begun))
     this.#watches.resume()
+    return begun === requests.length
+  }
+
+  /** Later requests wait too, so that all keep their order. */
+  #hold(requests: readonly unknown[]): void {
+    this.#heldFrames ??= new Fifo()
+    const frames = this.#heldFrames
+    this.#socket.pause()
+    this.#server.watchSlices.later(() => {
+      this.#watchRequests = 0
+      if (!this.#beginAll(requests)) return
+      for (let next = frames.shift(); next !== undefined; next = frames.shift())
+        if (!this.#beginFrame(next.frame, next.isBinary)) return
+      this.#heldFrames = undefined
+      this.#socket.resume()
+    })
   }
 
   /** Handles a bug of ours in decoding a frame. There is no request to answer, so only this connection is closed. */
@@ -219,8 +261,7 @@ export class ClientConnection {
   }
 
   #refuse(id: number | null, request: unknown, error: Parameters<typeof errorAnswer>[1]): void {
-    const op = typeof request === 'object' && request !== null ? (request as Fields).op : undefined
-    this.#add({ id, ...errorAnswer(op, error) })
+    this.#add({ id, ...errorAnswer(opOf(request), error) })
     this.#checkUnread()
   }
 

@@ -2,7 +2,6 @@
  * The watches of one connection. They take turns, and send only while the connection has room and their window is
  * open. Changes that cannot be sent wait in the node, where states of one key replace each other.
  */
-import { setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import { ServedWatch, type WatchQuery } from '../served-watch.js'
 import type { ServerState } from '../state.js'
@@ -22,8 +21,6 @@ interface Open {
 
 /** Answers that one watch sends before the next has its turn. */
 const TURN = 64
-/** Watches that close in one turn of the event loop: a few milliseconds. */
-const CLOSED_AT_ONCE = 256
 /** What a change uses up beside its values. It is part of the protocol. */
 const CHANGE_BYTES = 256
 
@@ -75,11 +72,7 @@ export class SocketWatches {
     const left = [...this.#open.values()]
     this.#open.clear()
     this.#awake.clear()
-    const closeSome = (): void => {
-      for (const { watch } of left.splice(-CLOSED_AT_ONCE)) watch.close()
-      if (left.length > 0) setImmediate(closeSome)
-    }
-    closeSome()
+    this.#server.watchSlices.drain(left, ({ watch }) => watch.close())
   }
 
   /** Sends what there is room for. */
