@@ -133,7 +133,7 @@ test('an old copy is noticed although it has been started more often than the me
 
 test('a peer that knows a start in a gap of the record is admitted only when it was dialled', (t) => {
   const startOf = (boot: number) => ({ boot, session: sessionOf(1, boot) })
-  const n1 = restarted(startOf(5), [0, 2, 4, 5].map(startOf))
+  const n1 = restarted(startOf(5), [2, 4, 5].map(startOf))
   const inGap = { boot: 3, session: 'f'.repeat(16) }
   const copy = helloOf(2, { boot: 2, peerAddress: 'copy:2' }, inGap)
   t.false(n1.admits(helloOf(2, {}, inGap), false))
@@ -146,7 +146,9 @@ test('a peer that knows a start in a gap of the record is admitted only when it 
   t.true(n1.admits(helloOf(3, {}, startOf(2)), false))
   t.true(n1.admits(helloOf(3, {}, startOf(1)), false), 'the saved membership has this start')
   t.true(n1.admits(helloOf(3, {}, { ...startOf(4), boot: 3 }), false), 'a session may have two counts')
-  t.true(restarted(startOf(5), [4, 5].map(startOf)).admits(helloOf(3, {}, inGap), false), 'before the record')
+  t.true(n1.admits(helloOf(3, {}, { ...inGap, boot: 0 }), false), 'it has not heard of this member yet')
+  const refilled = restarted(startOf(5), [startOf(5)])
+  t.false(refilled.admits(helloOf(3, {}, inGap), false), 'the record was lost with the disk')
 })
 
 test('an objector that a majority has outlasted is reported once for each call, and never ends this one', (t) => {

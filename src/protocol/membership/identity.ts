@@ -210,13 +210,12 @@ export class IdentityGuard {
   }
 
   /**
-   * True for a start in a gap of the record. A start that failed early leaves a gap, and a copy may have run under its
-   * count. So does a real start whose record a power cut has lost, so this is no reason to give way.
+   * True for a start that the record can neither confirm nor refute. It may be a copy's, under the count of a start
+   * that failed early here. It may also be a real one, lost in a power cut or with a disk, so it is no reason to give way.
    */
   #isUnrecorded({ boot, session }: Start): boolean {
-    if (session === this.#lastSession || this.#refuted.has(session)) return false
-    const earlier = this.#earlier
-    return earlier.some((start) => start.boot < boot) && earlier.every((start) => start.session !== session)
+    if (boot === 0 || session === this.#lastSession || this.#refuted.has(session)) return false
+    return this.#earlier.every((start) => start.session !== session)
   }
 
   /** A removed node gets a link when it calls, so that it learns of its removal. */

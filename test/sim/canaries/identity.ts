@@ -50,7 +50,7 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     'A node admits a caller that knows a start which is missing from its record.',
     '#isUnrecorded({ boot, session }) {',
     '#isUnrecorded({ boot, session }) { return false;',
-    { clones: 'staging', nodes: 2, calmMs: 400, durability: 'os', only: ['blackout', 'kill'] },
+    { clones: 'staging', nodes: 2, calmMs: 400, only: ['blackout', 'full-disk'] },
   ),
   canary(
     'higher-count-wins',
