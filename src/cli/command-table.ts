@@ -30,7 +30,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     synonyms: ['where', 'locate', 'whereis'],
     summary: 'Show where a key lives, and what each node holds of it.',
     operands: [BUCKET, KEY],
-    settings: ['timeout', 'json', 'url', 'config'],
+    settings: ['atomic', 'timeout', 'json', 'url', 'config'],
     notes: [],
     examples: ['rotunda explain carts alice'],
     load: async () => (await import('./commands/explain.js')).explain,
@@ -126,7 +126,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     synonyms: ['ls', 'keys', 'scan', 'buckets'],
     summary: 'List the buckets, or the keys of one.',
     operands: [{ ...BUCKET, optional: true }],
-    settings: ['prefix', 'conflicts', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
+    settings: ['prefix', 'conflicts', 'atomic', 'limit', 'key64', 'timeout', 'json', 'url', 'config'],
     notes: [
       'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then apply to their names.',
       'One key per line, in byte order. A key that cannot be printed on a line is shown as --key64 and its bytes in base64url, the form that get, put and delete take.',
@@ -140,7 +140,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     synonyms: ['subscribe', 'tail', 'follow', 'monitor', 'changes'],
     summary: 'Show the keys of a bucket, and then their changes.',
     operands: [BUCKET, { name: 'PREFIX', optional: true }],
-    settings: ['exact', 'noInitial', 'cursor', 'key64', 'timeout', 'json', 'url', 'config'],
+    settings: ['exact', 'atomic', 'noInitial', 'cursor', 'key64', 'timeout', 'json', 'url', 'config'],
     notes: [
       'It runs until Ctrl-C, and switches to another node if its node fails. It shows the newest state of each key, and may skip or repeat states.',
       'Lines begin with value, sibling (one of several values), gone (deleted or expired), restart (all keys follow; others are gone) or ready (it has caught up).',
@@ -205,6 +205,76 @@ export const KEY_COMMANDS: readonly Command[] = [
     ],
     examples: ['rotunda bench', 'rotunda bench --rate 1000 --reads 90 --seconds 60'],
     load: async () => (await import('./commands/bench/bench.js')).bench,
+  },
+]
+
+const VERSION: Operand = { name: 'VERSION' }
+
+export const ATOMIC_COMMANDS: readonly Command[] = [
+  {
+    name: 'atomic get',
+    summary: 'Print the value of an atomic key.',
+    operands: [BUCKET, KEY],
+    settings: ['key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'Atomic keys are separate from plain ones, and need a majority of their owners. list, watch and explain take --atomic for them.',
+      'Exit code 1 if nothing is stored. A terminal also shows the version; --json has it, and the value in base64.',
+    ],
+    examples: ['rotunda atomic get names alice'],
+    load: async () => (await import('./commands/atomic.js')).get,
+  },
+  {
+    name: 'atomic create',
+    synonyms: ['setnx', 'lock'],
+    summary: 'Store an atomic key, only if it is missing.',
+    operands: [BUCKET, KEY, { name: 'VALUE', optional: true }],
+    settings: ['file', 'ttl', 'contentType', 'operation', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'It prints the version. Exit code 1 if the key is there: of any number of callers, one succeeds.',
+      'Without VALUE and --file the value is read from standard input.',
+    ],
+    examples: [
+      'rotunda atomic create names alice 4711',
+      'rotunda atomic create jobs report host-1 --ttl 10m',
+    ],
+    load: async () => (await import('./commands/atomic.js')).create,
+  },
+  {
+    name: 'atomic replace',
+    synonyms: ['cas'],
+    summary: 'Store an atomic key, only if it has this version.',
+    operands: [BUCKET, KEY, VERSION, { name: 'VALUE', optional: true }],
+    settings: ['file', 'ttl', 'contentType', 'operation', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'It prints the new version. Exit code 1 if the key has another version, or is missing.',
+      'Without VALUE and --file the value is read from standard input.',
+    ],
+    examples: ['rotunda atomic replace names alice 1798260000000000 4712'],
+    load: async () => (await import('./commands/atomic.js')).replace,
+  },
+  {
+    name: 'atomic delete',
+    summary: 'Delete an atomic key, only if it has this version.',
+    operands: [BUCKET, KEY, VERSION],
+    settings: ['operation', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: ['Exit code 1 if the key has another version, or is missing.'],
+    examples: ['rotunda atomic delete names alice 1798260000000000'],
+    load: async () => (await import('./commands/atomic.js')).remove,
+  },
+  {
+    name: 'atomic increment',
+    summary: 'Add to the number in an atomic key, and print the sum.',
+    operands: [BUCKET, KEY, { name: 'NUMBER', optional: true }],
+    settings: ['ttl', 'key64', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'NUMBER is 1 by default; a negative one goes after --. A missing key counts from 0, and only then does --ttl apply.',
+      'An increment that is repeated counts again. Its error says whether it may have counted.',
+    ],
+    examples: [
+      'rotunda atomic increment hits 10.0.0.7 --ttl 1m',
+      'rotunda atomic increment stock milk -- -3',
+    ],
+    load: async () => (await import('./commands/atomic.js')).increment,
   },
 ]
 
@@ -538,6 +608,7 @@ const TABLE: readonly Command[] = [
     load: async () => (await import('./commands/backup/restore.js')).restore,
   },
   ...KEY_COMMANDS,
+  ...ATOMIC_COMMANDS,
   ...CLUSTER_COMMANDS,
   {
     name: 'completion',

@@ -466,7 +466,7 @@ export const SETTINGS = {
     shape: 'TIME',
     help: 'The value expires after this time: 90s, 30m, 12h or 7d. A number alone is seconds; put and change also take none.',
     parse: timeToLive,
-    without: "put uses the bucket's ttlSeconds, and change keeps the expiry",
+    without: "put uses the bucket's ttlSeconds, change keeps the expiry, and an atomic key has none",
   },
   showContext: {
     flag: 'show-context',
@@ -516,6 +516,12 @@ export const SETTINGS = {
   conflicts: {
     flag: 'conflicts',
     help: 'Only keys that have siblings.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  atomic: {
+    flag: 'atomic',
+    help: 'Atomic keys instead of plain ones.',
     parse: toggle,
     fallback: 'false',
   },

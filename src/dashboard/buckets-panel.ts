@@ -2,7 +2,7 @@
 
 import { count } from '../diagnostics/amounts.js'
 import { button, type Child, html, timeText } from './dom.js'
-import { callNode, type Found, type Key, nameOf } from './keys.js'
+import { type Bucket, callNode, type Found, type Key, nameOf } from './keys.js'
 
 interface SearchedBucket {
   readonly name: string
@@ -70,7 +70,7 @@ class ConflictSearch {
 /** The automatic search is short, so that opening the dashboard does not load the cluster. */
 const FIRST_SEARCH_MS = 2_000
 
-type Open = (bucket: string, key?: Key) => void
+type Open = (bucket: Bucket, key?: Key) => void
 
 export class BucketsPanel {
   readonly #changed: () => void
@@ -79,10 +79,14 @@ export class BucketsPanel {
   #isSearching = false
   #untilMs = 0
   #failure: string | undefined
+  /** The first page of the buckets of atomic keys. They have no conflicts to search for. */
+  #atomic: { readonly names: readonly string[]; readonly hasMore: boolean } = { names: [], hasMore: false }
   #searchedAt = ''
+  readonly #hasAtomicKeys: boolean
 
   /** `isInTrouble`: the cluster has something urgent, so only its buckets are listed. */
-  constructor(changed: () => void, open: Open, isInTrouble: boolean) {
+  constructor(changed: () => void, open: Open, isInTrouble: boolean, hasAtomicKeys: boolean) {
+    this.#hasAtomicKeys = hasAtomicKeys
     this.#changed = changed
     this.#open = open
     queueMicrotask(() => void this.#run(isInTrouble ? 0 : FIRST_SEARCH_MS))
@@ -90,7 +94,7 @@ export class BucketsPanel {
 
   /** Takes a key off the list once a look-up shows it merged or deleted. */
   lookedUp({ bucket, key, versions }: Found): void {
-    const searched = this.#search.buckets.find(({ name }) => name === bucket)
+    const searched = this.#search.buckets.find(({ name }) => name === bucket.bucket && !bucket.atomic)
     if (searched !== undefined && versions.length < 2)
       searched.conflicts = searched.conflicts.filter((other) => nameOf(other) !== nameOf(key))
   }
@@ -106,18 +110,23 @@ export class BucketsPanel {
 
   panel(): Child[] {
     const { buckets, unnamed, hasMoreBuckets } = this.#search
-    const names = buckets.map(({ name }) =>
+    const item = (bucket: Bucket) =>
       html(
         'li',
         {},
-        button(name, () => this.#open(name)),
-      ),
-    )
+        button(`${bucket.bucket}${bucket.atomic ? ' (atomic)' : ''}`, () => this.#open(bucket)),
+      )
+    const names = [
+      ...buckets.map(({ name }) => item({ bucket: name })),
+      ...this.#atomic.names.map((bucket) => item({ bucket, atomic: true })),
+    ]
     return [
       html('h2', {}, 'Buckets and conflicts'),
       names.length > 0 && html('ul', { class: 'keys' }, names),
       (hasMoreBuckets || unnamed > 0) &&
         html('p', { class: 'note' }, 'There are more buckets: "rotunda list" shows all.'),
+      this.#atomic.hasMore &&
+        html('p', { class: 'note' }, 'There are more atomic buckets: "rotunda list --atomic" shows all.'),
       ...buckets.filter(({ conflicts }) => conflicts.length > 0).map((bucket) => this.#conflicts(bucket)),
       html(
         'div',
@@ -135,7 +144,7 @@ export class BucketsPanel {
       html(
         'li',
         {},
-        button(nameOf(key), () => this.#open(name, key)),
+        button(nameOf(key), () => this.#open({ bucket: name }, key)),
       ),
     )
     return html(
@@ -154,7 +163,8 @@ export class BucketsPanel {
 
   #summary(): string {
     const { buckets, isDone, canGoOn } = this.#search
-    if (isDone && buckets.length === 0) return `No bucket that you may read held keys at ${this.#searchedAt}.`
+    if (isDone && buckets.length + this.#atomic.names.length === 0)
+      return `No bucket that you may read held keys at ${this.#searchedAt}.`
     if (isDone) return `${this.#found()} Searched at ${this.#searchedAt}.`
     const searched = buckets.filter(({ cursor }) => cursor === null).length
     const rest = this.#isSearching
@@ -176,6 +186,13 @@ export class BucketsPanel {
     })
   }
 
+  async #listAtomic(): Promise<void> {
+    const page = await callNode({ op: 'buckets', atomic: true })
+    const all = page.buckets as unknown[]
+    const names = all.filter((name) => typeof name === 'string')
+    this.#atomic = { names, hasMore: page.cursor !== null || names.length < all.length }
+  }
+
   async #run(forMs: number): Promise<void> {
     this.#isSearching = true
     this.#failure = undefined
@@ -185,6 +202,7 @@ export class BucketsPanel {
         this.#changed()
         await this.#search.step()
       } while (this.#search.canGoOn && performance.now() < this.#untilMs)
+      if (this.#hasAtomicKeys) await this.#listAtomic()
     } catch (error) {
       this.#failure = (error as Error).message
     }

@@ -8,6 +8,7 @@
 import { RotundaError } from '../client/errors.js'
 import { type Explained, lettered } from '../diagnostics/replicas.js'
 import {
+  type Bucket,
   explain,
   type Found,
   isSame,
@@ -87,7 +88,7 @@ export abstract class Follower {
 }
 
 export class KeyFollower extends Follower {
-  readonly bucket: string
+  readonly bucket: Bucket
   readonly key: Key
   found: Found | undefined
   /** Undefined for keys that cannot be put into a URL path, and if the node did not tell. */
@@ -95,7 +96,7 @@ export class KeyFollower extends Follower {
   /** Ends the questions to the replicas that the previous state has started. */
   #explaining: AbortController | undefined
 
-  constructor(bucket: string, key: Key, changed: () => void) {
+  constructor(bucket: Bucket, key: Key, changed: () => void) {
     super(changed)
     this.bucket = bucket
     this.key = key
@@ -156,11 +157,11 @@ function isSettled({ replicas }: Explained): boolean {
 
 /** One page of a bucket's keys. Its watch only tells when to list again, and never replays the bucket. */
 export class ListFollower extends Follower {
-  readonly bucket: string
+  readonly bucket: Bucket
   keys: Keys | undefined
   readonly #cursor: string | undefined
 
-  constructor(bucket: string, cursor: string | undefined, changed: () => void) {
+  constructor(bucket: Bucket, cursor: string | undefined, changed: () => void) {
     super(changed)
     this.bucket = bucket
     this.#cursor = cursor

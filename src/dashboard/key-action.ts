@@ -105,15 +105,16 @@ export class KeyAction {
     const isDeletion = this.#intent.to === 'delete'
     const what = isGone ? 'The key was deleted or has expired' : 'The key has changed'
     // The way out for a key that changes faster than anybody can confirm.
-    const anyway = !isGone && [
-      button(isDeletion ? 'Delete only what I saw before' : 'Write anyway', () => void this.#write(false)),
-      !isDeletion &&
-        html(
-          'small',
-          {},
-          'The newer value then stays as a sibling, unless the bucket shows only the newest version.',
-        ),
-    ]
+    const anyway = !isGone &&
+      !found.bucket.atomic && [
+        button(isDeletion ? 'Delete only what I saw before' : 'Write anyway', () => void this.#write(false)),
+        !isDeletion &&
+          html(
+            'small',
+            {},
+            'The newer value then stays as a sibling, unless the bucket shows only the newest version.',
+          ),
+      ]
     return html(
       'div',
       { class: 'changed' },

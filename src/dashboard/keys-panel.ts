@@ -7,13 +7,14 @@ import {
   lettered,
   lifeText,
   type Replica,
+  timeText as utcText,
   verdict,
   versionText,
 } from '../diagnostics/replicas.js'
 import { button, type Child, html, timeText } from './dom.js'
 import { KeyFollower, ListFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
-import { type Found, type Key, type Keys, nameOf, type Version } from './keys.js'
+import { type Bucket, type Found, type Key, type Keys, nameOf, type Version } from './keys.js'
 import { readable, sizeText, textIn } from './value-text.js'
 
 /** What changes by itself is not read aloud; the summary above it is. */
@@ -37,9 +38,9 @@ export class KeysPanel {
   constructor(changed: (found: Found | undefined) => void) {
     this.#changed = changed
     document.addEventListener('visibilitychange', this.#resume)
-    const [bucket, key] = location.hash.slice(1).split('/').map(decoded)
+    const { bucket, key } = inAddress()
     // Deferred, because the caller has no reference to this panel yet.
-    if (bucket) queueMicrotask(() => (key ? this.#lookUp(bucket, key) : this.#list(bucket)))
+    if (bucket.bucket) queueMicrotask(() => (key ? this.#lookUp(bucket, key) : this.#list(bucket)))
   }
 
   close(): void {
@@ -65,8 +66,9 @@ export class KeysPanel {
   }
 
   /** Shows a key, or the keys of a bucket, that was chosen elsewhere on the page. */
-  open(bucket: string, key?: Key): void {
-    document.querySelector<HTMLInputElement>('#look-up-bucket')!.value = bucket
+  open(bucket: Bucket, key?: Key): void {
+    document.querySelector<HTMLInputElement>('#look-up-bucket')!.value = bucket.bucket
+    document.querySelector<HTMLInputElement>('#look-up-atomic')!.checked = bucket.atomic === true
     document.querySelector<HTMLInputElement>('#look-up-key')!.value = ''
     if (key === undefined) this.#list(bucket)
     else this.#lookUp(bucket, key)
@@ -82,11 +84,12 @@ export class KeysPanel {
   }
 
   #form(): Node {
-    const [bucket, key] = location.hash.slice(1).split('/').map(decoded)
+    const { bucket, key } = inAddress()
     const submit = (event: SubmitEvent) => {
       event.preventDefault()
       const fields = new FormData(event.target as HTMLFormElement)
-      const [inBucket, named] = [`${fields.get('bucket')}`, `${fields.get('key')}`]
+      const inBucket = bucketNamed(`${fields.get('bucket')}`, fields.has('atomic'))
+      const named = `${fields.get('key')}`
       if (named === '') this.#list(inBucket)
       else this.#lookUp(inBucket, named)
     }
@@ -108,8 +111,14 @@ export class KeysPanel {
     return html(
       'form',
       { class: 'row look-up', onsubmit: submit },
-      input('bucket', 'Bucket', bucket, true),
+      input('bucket', 'Bucket', bucket.bucket, true),
       input('key', 'Key, or empty to list keys', key, false),
+      html(
+        'label',
+        { class: 'choice' },
+        html('input', { id: 'look-up-atomic', name: 'atomic', type: 'checkbox', checked: bucket.atomic }),
+        'Atomic',
+      ),
       html('button', { class: 'main' }, 'Look up'),
     )
   }
@@ -146,7 +155,7 @@ export class KeysPanel {
     )
   }
 
-  #keys(bucket: string, { keys, cursor }: Keys): Child[] {
+  #keys(bucket: Bucket, { keys, cursor }: Keys): Child[] {
     const item = (key: Key) =>
       html(
         'li',
@@ -155,7 +164,11 @@ export class KeysPanel {
       )
     return [
       keys.length === 0
-        ? html('p', { class: 'note' }, `Bucket ${bucket} has no keys.`)
+        ? html(
+            'p',
+            { class: 'note' },
+            `${bucket.atomic ? 'Atomic bucket' : 'Bucket'} ${bucket.bucket} has no keys.`,
+          )
         : html('ul', { class: 'keys', ...QUIET }, keys.map(item)),
       cursor != null && button('More keys', () => this.#list(bucket, cursor)),
     ]
@@ -166,8 +179,9 @@ export class KeysPanel {
     const { versions: known, held } = lettered(explained?.replicas ?? [])
     const letters = versions.map((version) => {
       const alike = known.filter(
-        ({ version: { writtenAt, valueBytes } }) =>
-          writtenAt === version.writtenAt && valueBytes === version.value.length,
+        ({ version: { writtenAt, number, valueBytes } }) =>
+          (bucket.atomic ? number === version.version : writtenAt === version.writtenAt) &&
+          valueBytes === version.value.length,
       )
       return alike.length === 1 ? alike[0]!.letter : undefined
     })
@@ -180,7 +194,7 @@ export class KeysPanel {
       html(
         'p',
         { class: 'summary' },
-        html('strong', {}, `${bucket}/${nameOf(key)} `),
+        html('strong', {}, `${bucket.atomic ? 'The atomic key ' : ''}${bucket.bucket}/${nameOf(key)} `),
         summary(versions.length, this.#hadValue),
       ),
       (action !== undefined || cards.length > 0) &&
@@ -230,7 +244,7 @@ export class KeysPanel {
         'header',
         {},
         letter !== undefined && html('b', { class: 'letter' }, letter),
-        html('span', {}, `${sizeText(value)}, ${lifeText(version)}`),
+        html('span', {}, `${sizeText(value)}, ${originText(version)}`),
       ),
       html('small', {}, marks.filter(Boolean).join(' · ')),
       html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
@@ -265,17 +279,16 @@ export class KeysPanel {
     document.querySelector<HTMLElement>('.action textarea, .action .quiet')?.focus()
   }
 
-  #lookUp(bucket: string, key: Key): void {
-    if (typeof key === 'string')
-      history.replaceState(null, '', `#${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`)
+  #lookUp(bucket: Bucket, key: Key): void {
+    if (typeof key === 'string') showInAddress(bucket, key)
     // It may have been chosen from a list.
     const field = document.querySelector<HTMLInputElement>('#look-up-key')
     if (field !== null) field.value = nameOf(key)
     this.#follow(new KeyFollower(bucket, key, () => this.#arrived()))
   }
 
-  #list(bucket: string, cursor?: string): void {
-    history.replaceState(null, '', `#${encodeURIComponent(bucket)}`)
+  #list(bucket: Bucket, cursor?: string): void {
+    showInAddress(bucket)
     this.#follow(new ListFollower(bucket, cursor, () => this.#arrived()))
   }
 
@@ -303,6 +316,35 @@ export class KeysPanel {
   #draw(): void {
     this.#changed(this.#state)
   }
+}
+
+function bucketNamed(bucket: string, isAtomic: boolean): Bucket {
+  return isAtomic ? { bucket, atomic: true } : { bucket }
+}
+
+const ATOMIC_MARK = '?atomic'
+
+/** The page's address names what is shown: `#BUCKET/KEY`, followed by ATOMIC_MARK for atomic keys. */
+function inAddress(): { readonly bucket: Bucket; readonly key: string | undefined } {
+  const isAtomic = location.hash.endsWith(ATOMIC_MARK)
+  const [name = '', key] = location.hash
+    .slice(1, isAtomic ? -ATOMIC_MARK.length : undefined)
+    .split('/')
+    .map(decoded)
+  return { bucket: bucketNamed(name, isAtomic), key }
+}
+
+function showInAddress({ bucket, atomic }: Bucket, ...key: string[]): void {
+  history.replaceState(
+    null,
+    '',
+    `#${[bucket, ...key].map(encodeURIComponent).join('/')}${atomic ? ATOMIC_MARK : ''}`,
+  )
+}
+
+function originText({ writtenAt, version, expiresAt }: Version): string {
+  if (writtenAt !== undefined) return lifeText({ writtenAt, ...(expiresAt && { expiresAt }) })
+  return `version ${version}${expiresAt === undefined ? '' : `, expires ${utcText(expiresAt)}`}`
 }
 
 function decoded(text: string): string {

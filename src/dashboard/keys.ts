@@ -9,15 +9,20 @@ export interface Version {
   readonly contentType: string
   readonly contentEncoding?: string
   readonly meta: Readonly<Record<string, string>>
-  readonly writtenAt: string
+  /** A plain value has this, and that of an atomic key the next. */
+  readonly writtenAt?: string
+  readonly version?: number
   readonly expiresAt?: string
 }
 
 /** Bytes if the key is not valid text. */
 export type Key = string | Uint8Array
 
+/** As the fields of a request name it. */
+export type Bucket = { readonly bucket: string; readonly atomic?: true }
+
 export interface Found {
-  readonly bucket: string
+  readonly bucket: Bucket
   readonly key: Key
   readonly versions: readonly Version[]
   /** Covers all versions. Undefined if the key is unknown. */
@@ -58,32 +63,36 @@ export function callNode(fields: Fields): Promise<Reply> {
   return database().call(fields, false, database().deadline({}))
 }
 
-export async function read(bucket: string, key: Key): Promise<Found> {
-  return foundIn(await callNode({ op: 'get', bucket, key }), bucket, key)
+export async function read(bucket: Bucket, key: Key): Promise<Found> {
+  const op = bucket.atomic ? 'atomic.get' : 'get'
+  return foundIn(await callNode({ op, bucket: bucket.bucket, key }), bucket, key)
 }
 
-function foundIn(reply: object, bucket: string, key: Key): Found {
+function foundIn(reply: object, bucket: Bucket, key: Key): Found {
   const { versions = [], context } = reply as { versions?: Version[]; context?: string }
-  return { bucket, key, versions, context }
+  return { bucket, key, versions: 'version' in reply ? [reply as Version] : versions, context }
 }
 
 /** Undefined for keys that cannot be put into a URL path, which takes only text. */
-export async function explain(bucket: string, key: Key, signal: AbortSignal): Promise<Explained | undefined> {
+export async function explain(bucket: Bucket, key: Key, signal: AbortSignal): Promise<Explained | undefined> {
   if (typeof key !== 'string' || /^\.\.?$/.test(key)) return undefined
-  const path = `v1/explain/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
-  return await ask<Explained>(path, { query: { timeout: EXPLAIN_MS }, signal })
+  const path = `v1/explain/${encodeURIComponent(bucket.bucket)}/${encodeURIComponent(key)}`
+  return await ask<Explained>(path, {
+    query: { timeout: EXPLAIN_MS, atomic: bucket.atomic && 'true' },
+    signal,
+  })
 }
 
-export async function listKeys(bucket: string, cursor: string | undefined): Promise<Keys> {
-  return (await callNode({ op: 'list', bucket, limit: KEYS_PER_PAGE, cursor })) as unknown as Keys
+export async function listKeys(bucket: Bucket, cursor: string | undefined): Promise<Keys> {
+  return (await callNode({ op: 'list', ...bucket, limit: KEYS_PER_PAGE, cursor })) as unknown as Keys
 }
 
 /** The state of a key now and after each change. Unlike a bucket's own `watch`, it leaves values as they are stored. */
-export async function* watchKey(bucket: string, key: Key, signal: AbortSignal): AsyncGenerator<Found> {
+export async function* watchKey(bucket: Bucket, key: Key, signal: AbortSignal): AsyncGenerator<Found> {
   const changeOf = (reply: Reply) => ({ type: 'change', found: foundIn(reply, bucket, key) }) as const
   const nothing = foundIn({}, bucket, key)
   let [found, isReady] = [nothing, false]
-  for await (const event of database().watch({ bucket, key }, { signal }, changeOf)) {
+  for await (const event of database().watch({ ...bucket, key }, { signal }, changeOf)) {
     if (event.type === 'change') found = event.found
     else isReady = event.type === 'ready'
     if (event.type === 'restart') found = nothing
@@ -93,10 +102,10 @@ export async function* watchKey(bucket: string, key: Key, signal: AbortSignal): 
 
 /** Resolves once the watch has begun. `changed` resolves at the first sign of a change, which ends the watch. */
 export async function watchBucket(
-  bucket: string,
+  bucket: Bucket,
   signal: AbortSignal,
 ): Promise<{ readonly changed: Promise<unknown> }> {
-  const watch = database().watch({ bucket, initial: false }, { signal }, () => undefined)
+  const watch = database().watch({ ...bucket, initial: false }, { signal }, () => undefined)
   const first = await watch.next()
   // After a `restart` the whole bucket would follow.
   const sign = first.value?.type === 'ready' ? watch.next() : Promise.resolve()
@@ -112,14 +121,20 @@ export function isSame({ versions }: Found, { versions: others }: Found): boolea
   return versions.length === others.length && versions.every(isAmong)
 }
 
-function isSameVersion({ value, writtenAt, expiresAt }: Version, other: Version): boolean {
-  if (writtenAt !== other.writtenAt || expiresAt !== other.expiresAt) return false
+function isSameVersion({ value, writtenAt, version, expiresAt }: Version, other: Version): boolean {
+  if (version !== other.version || writtenAt !== other.writtenAt || expiresAt !== other.expiresAt)
+    return false
   return value.length === other.value.length && value.every((byte, index) => byte === other.value[index])
 }
 
 /** Replaces exactly the versions that were read. Uses HTTP, because the client library would drop their metadata. */
-export async function replace({ bucket, key, context }: Found, by: Version): Promise<void> {
+export async function replace(found: Found, by: Version): Promise<void> {
+  const { bucket, key, context } = found
   const { value, contentType, contentEncoding, meta, expiresAt } = by
+  if (bucket.atomic) {
+    const op = found.versions.length === 0 ? 'atomic.create' : 'atomic.replace'
+    return await writeAtomic(found, { op, value, contentType, contentEncoding, meta, expiresAt })
+  }
   const beside = Object.entries(meta).map(([name, text]) => [`Rotunda-Meta-${name}`, asHeader(text)])
   const headers = {
     'Content-Type': asHeader(contentType),
@@ -130,7 +145,7 @@ export async function replace({ bucket, key, context }: Found, by: Version): Pro
   const body = value as Uint8Array<ArrayBuffer>
   // An edit keeps the expiry, also "never" in a bucket with a default.
   const expiry = new URLSearchParams(expiresAt === undefined ? { ttl: 'none' } : { expiresAt })
-  const path = `v1/kv64/${base64url(bucket)}/${base64url(key)}?${expiry}`
+  const path = `v1/kv64/${base64url(bucket.bucket)}/${base64url(key)}?${expiry}`
   await askText(path, { method: 'PUT', headers, body }).catch((error: Error) => {
     throw error instanceof NoAnswerError
       ? new NoAnswerError(`${error.message}; it may still have been written: read it again`)
@@ -151,7 +166,24 @@ function base64url(text: Key): string {
     .replaceAll('=', '')
 }
 
-export async function remove({ bucket, key, context }: Found): Promise<void> {
+export async function remove(found: Found): Promise<void> {
+  const {
+    bucket: { bucket, atomic },
+    key,
+    context,
+  } = found
+  if (atomic) return await writeAtomic(found, { op: 'atomic.delete' })
   const db = database()
   await db.call({ op: 'delete', bucket, key, context, operation: db.operation() }, true, db.deadline({}))
+}
+
+/** Writes only if the key is still as it was found. */
+async function writeAtomic(
+  { bucket: { bucket }, key, versions: [seen] }: Found,
+  fields: Fields,
+): Promise<void> {
+  const db = database()
+  const write = { ...fields, bucket, key, ...(seen && { version: seen.version }), operation: db.operation() }
+  const { status } = await db.call(write, true, db.deadline({}))
+  if (status !== 'written') throw new Error('Another client changed the key first. Nothing was written.')
 }

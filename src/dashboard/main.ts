@@ -121,6 +121,7 @@ function overview(seen: Snapshot): Child[] {
     () => draw(known.state),
     (bucket, key) => keysPanel?.open(bucket, key),
     seen.findings.some(({ urgency }) => urgency === 'now'),
+    seen.cluster.features?.includes('atomic') === true,
   )
   keysPanel.consider(seen.isLost ? undefined : seen.cluster)
   const hosts = groupByHost(seen.cluster, seen.ring)

@@ -8,6 +8,8 @@ export interface Version {
   /** Tombstones have no content type and no size. */
   readonly contentType?: string
   readonly valueBytes?: number
+  /** Of an atomic key; `lettered` adds it. */
+  readonly number?: number
 }
 
 export interface Replica {
@@ -18,6 +20,7 @@ export interface Replica {
   readonly hint: boolean
   readonly versions: readonly Version[]
   readonly tombstones: readonly Version[]
+  readonly atomic?: { readonly version?: number }
 }
 
 export interface Explained {
@@ -38,10 +41,14 @@ export function lettered(replicas: readonly Replica[]): {
   readonly held: readonly (readonly string[])[]
 } {
   const letters = new Map<string, Lettered>()
-  const held = replicas.map(({ versions, tombstones }) =>
-    [...versions, ...tombstones].map((version) => {
+  const held = replicas.map(({ versions, tombstones, atomic }) =>
+    [...versions, ...tombstones].map((stored) => {
+      const number = atomic?.version
+      const version = number === undefined ? stored : { ...stored, number }
+      // Replicas may have accepted one version of an atomic key under different dots.
+      const write = number ?? `${version.dot.actor} ${version.dot.counter}`
       // A replica that missed a touch holds the same dot with an earlier expiry.
-      const name = `${version.dot.actor} ${version.dot.counter} ${version.expiresAt}`
+      const name = `${write} ${version.expiresAt}`
       const known = letters.get(name) ?? { letter: letterOf(letters.size), version }
       letters.set(name, known)
       return known.letter
@@ -71,9 +78,10 @@ export function lifeText({ writtenAt, expiresAt }: Pick<Version, 'writtenAt' | '
 }
 
 export function versionText(version: Version): string {
-  const { writtenAt, contentType, valueBytes } = version
-  if (valueBytes === undefined) return `deleted, ${timeText(writtenAt)}`
-  return `${bytesText(valueBytes)}, ${contentType ?? ''}, ${lifeText(version)}`
+  const { writtenAt, contentType, valueBytes, number } = version
+  const named = number === undefined ? '' : `version ${number}, `
+  if (valueBytes === undefined) return `${named}deleted, ${timeText(writtenAt)}`
+  return `${named}${bytesText(valueBytes)}, ${contentType ?? ''}, ${lifeText(version)}`
 }
 
 /** A sentence on whether the replicas agree. */

@@ -4,17 +4,23 @@ import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { answerText, type Explained, lettered, verdict, versionText } from '../../diagnostics/replicas.js'
 import { ask, json } from '../remote/http.js'
-import { shownKey } from '../remote/keys.js'
+import { refuseOldNode, shownKey } from '../remote/keys.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
 
 export async function explain({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key] = operands as [string, string]
-  const { url, timeout: timeoutMs } = settings
+  const { url, timeout: timeoutMs, atomic } = settings
   const path = `/v1/explain/${encoded(bucket)}/${encoded(key)}`
-  const answer = await ask(url, { method: 'GET', path, timeoutMs })
+  const answer = await ask(url, {
+    method: 'GET',
+    path,
+    query: { atomic: atomic ? 'true' : undefined },
+    timeoutMs,
+  })
+  if (atomic) refuseOldNode(answer, url)
   const explained = json<Explained>(answer, url, ['preferenceList', 'replicas'])
   if (settings.json) await printJson(explained)
-  else await printLine(explainedText(shownKey(bucket, key), explained))
+  else await printLine(explainedText(shownKey(bucket, key), explained, atomic))
   return 0
 }
 
@@ -25,11 +31,15 @@ function encoded(text: string): string {
   )
 }
 
-function explainedText(key: string, { partition, preferenceList, replicas }: Explained): string {
+function explainedText(
+  key: string,
+  { partition, preferenceList, replicas }: Explained,
+  isAtomic: boolean,
+): string {
   const { versions, held } = lettered(replicas)
   const owners = preferenceList.filter(({ owner }) => owner).map(({ name }) => name)
   const rest = preferenceList.filter(({ owner }) => !owner).map(({ name }) => name)
-  const then = rest.length === 0 ? '' : `; fallbacks, where they are away: ${rest.join(', ')}`
+  const then = rest.length === 0 || isAtomic ? '' : `; fallbacks, where they are away: ${rest.join(', ')}`
   const rows = replicas.map((replica, index) => [
     replica.name,
     replica.hint ? 'holds a hint' : owners.includes(replica.name) ? 'owner' : '',

@@ -5,7 +5,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { plainJson } from '../../io/plain-json.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
-import { base64, bucketPath, checked64 } from '../remote/keys.js'
+import { base64, bucketPath, checked64, refuseOldNode } from '../remote/keys.js'
 import { isInteractive, print, printError } from '../terminal.js'
 
 /** A key in a response: text, or base64url if it is binary. */
@@ -27,17 +27,21 @@ interface Listing<Item> {
 }
 
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
+  if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
   if (bucket === undefined) await printAll(bucketListing(settings), settings)
   else await printAll(keyListing(bucket, settings), settings)
   return 0
 }
 
-function keyListing(bucket: string, { json: asJson, key64, prefix, conflicts }: Settings): Listing<Key> {
+function keyListing(
+  bucket: string,
+  { json: asJson, key64, prefix, conflicts, atomic }: Settings,
+): Listing<Key> {
   const begins = prefix === undefined ? undefined : key64 ? checked64(prefix, '--prefix') : base64(prefix)
   const inJson = (key: Key) => plainJson(JSON.stringify(key64 ? { key64: bytesOf(key) } : key))
   return {
     member: 'keys',
-    path: bucketPath(bucket),
+    path: bucketPath(bucket, atomic ? 'atomic' : 'kv'),
     query: { prefix: begins, conflicts: conflicts ? 'true' : undefined },
     // A search for conflicts examines this many keys, however few it finds.
     pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
@@ -46,13 +50,13 @@ function keyListing(bucket: string, { json: asJson, key64, prefix, conflicts }: 
   }
 }
 
-function bucketListing({ json: asJson, key64, prefix, conflicts }: Settings): Listing<BucketName> {
+function bucketListing({ json: asJson, key64, prefix, conflicts, atomic }: Settings): Listing<BucketName> {
   if (key64 || conflicts)
     throw new UsageError(`--${key64 ? 'key64' : 'conflicts'} needs a BUCKET; "rotunda list" shows them`)
   return {
     member: 'buckets',
     path: '/v1/buckets',
-    query: { prefix },
+    query: { prefix, atomic: atomic ? 'true' : undefined },
     pageSize: (wanted) => Math.min(wanted, limits.listPageBuckets),
     shown: (name) =>
       asJson || typeof name !== 'string' || UNPRINTABLE.test(name) ? plainJson(JSON.stringify(name)) : name,
@@ -77,7 +81,7 @@ async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promi
 /** Yields only non-empty pages. */
 async function* pages<Item>(
   listing: Listing<Item>,
-  { url, limit, timeout }: Settings,
+  { url, limit, timeout, atomic }: Settings,
 ): AsyncGenerator<readonly Item[]> {
   const { member, path, pageSize } = listing
   const { Agent } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
@@ -88,6 +92,7 @@ async function* pages<Item>(
     do {
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
+      if (atomic) refuseOldNode(answer, url)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [

@@ -26,7 +26,7 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   const client = await connectClient(settings.url, { timeoutMs, onEvent: reconnectReporter() })
   // Not through a bucket: the command shows all keys and all versions, whatever their bytes are.
   const events = client.watch(fields, {}, (reply, cursor) =>
-    settings.json ? jsonLine(changeJson(reply, cursor, settings.key64)) : changeLines(reply, settings.key64),
+    settings.json ? jsonLine(changeJson(reply, cursor, settings)) : changeLines(reply, settings.key64),
   )
   const markLine = (mark: WatchMark): string => (settings.json ? jsonLine(mark) : mark.type)
   let isPrinting = false
@@ -53,10 +53,13 @@ export async function watch({ settings, operands }: Invocation): Promise<number>
   return 0
 }
 
-function fieldsOf([bucket, given]: readonly string[], { exact, key64, noInitial, cursor }: Settings): Fields {
+function fieldsOf(
+  [bucket, given]: readonly string[],
+  { exact, key64, noInitial, cursor, atomic }: Settings,
+): Fields {
   if (exact && !given) throw new UsageError('--exact needs a key: rotunda watch BUCKET KEY --exact')
   const name = key64 && given ? Buffer.from(checked64(given, 'PREFIX'), 'base64url') : given
-  return { bucket, [exact ? 'key' : 'prefix']: name, initial: !noInitial, cursor }
+  return { bucket, [exact ? 'key' : 'prefix']: name, initial: !noInitial, cursor, ...(atomic && { atomic }) }
 }
 
 function reconnectReporter(): (event: ClientEvent) => void {
@@ -84,20 +87,32 @@ function keyOf({ key }: Reply, key64: boolean): { readonly key: string } | { rea
 }
 
 /** Like the data of a server-sent event, with the cursor. */
-function changeJson(reply: Reply, cursor: string | undefined, key64: boolean): unknown {
+function changeJson(
+  reply: Reply,
+  cursor: string | undefined,
+  { key64, atomic: isAtomic }: Settings,
+): unknown {
   const { found, context, etag } = reply
-  const versions = versionsOf(reply).map(({ value, ...rest }) => ({
-    value: Buffer.from(value).toString('base64'),
-    text: textOf(value),
-    ...rest,
-  }))
-  return { type: 'change', ...keyOf(reply, key64), found, context, etag, versions, cursor }
+  const change = { type: 'change', ...keyOf(reply, key64), found }
+  if (!isAtomic) return { ...change, context, etag, versions: versionsOf(reply).map(versionJson), cursor }
+  const { version, value, contentType, contentEncoding, meta, expiresAt } = reply as Reply & RawVersion
+  return {
+    ...change,
+    ...(value && versionJson({ version, value, contentType, contentEncoding, meta, expiresAt })),
+    cursor,
+  }
+}
+
+function versionJson<Version extends Pick<RawVersion, 'value'>>({ value, ...rest }: Version): object {
+  return { value: Buffer.from(value).toString('base64'), text: textOf(value), ...rest }
 }
 
 /** One line for each version. */
 function changeLines(reply: Reply, key64: boolean): string {
   const name = keyOf(reply, key64)
   const key = 'key' in name ? quotedIf(/\s|^-/, name.key) : `${key64 ? '' : '--key64 '}${name.key64}`
+  if (reply.version !== undefined)
+    return `value    ${key}  ${shownVersion(reply as Reply & RawVersion)}  (version ${reply.version})`
   const versions = versionsOf(reply)
   if (versions.length === 0) return `gone     ${key}`
   const kind = versions.length === 1 ? 'value  ' : 'sibling'

@@ -1,27 +1,45 @@
 /** URL paths and output that the key commands share. Keys are bytes; binary ones are written in base64url with --key64. */
 
-import { UsageError } from '../../config/errors.js'
+import { NOTHING_AT_PATH } from '../../common/errors.js'
+import { Fault, UsageError } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { timeText } from '../../diagnostics/replicas.js'
 import { plainJson } from '../../io/plain-json.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
-import { type HttpResponse, isFromNode, refusal } from './http.js'
+import { errorBody, type HttpResponse, isFromNode, refusal } from './http.js'
+
+/** The plain keys, or the atomic ones. */
+type KeySpace = 'kv' | 'atomic'
+
+export function kvPath(bucket: string, key: string, isKey64 = false): string {
+  return keyPath('kv', bucket, key, isKey64)
+}
 
 /** Encodes `.` and `..` in base64url, because URL parsers would resolve them. */
-export function kvPath(bucket: string, key: string, isKey64 = false): string {
-  if (isKey64) return `${bucketPath(bucket)}/${checked64(key, 'KEY')}`
+export function keyPath(space: KeySpace, bucket: string, key: string, isKey64: boolean): string {
+  if (isKey64) return `${bucketPath(bucket, space)}/${checked64(key, 'KEY')}`
   const swallowed = [bucket, key].some((part) => part === '.' || part === '..')
-  if (swallowed) return `${bucketPath(bucket)}/${base64(key)}`
+  if (swallowed) return `${bucketPath(bucket, space)}/${base64(key)}`
   try {
-    return `/v1/kv/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
+    return `/v1/${space}/${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`
   } catch {
     throw new UsageError('bucket and key must be text that UTF-8 can express')
   }
 }
 
 /** The path of a bucket's listing, whose prefixes are in base64url. */
-export function bucketPath(bucket: string): string {
-  return `/v1/kv64/${base64(bucket)}`
+export function bucketPath(bucket: string, space: KeySpace = 'kv'): string {
+  return `/v1/${space}64/${base64(bucket)}`
+}
+
+/** Throws Fault if this answer to a request for atomic keys comes from a node that knows none. */
+export function refuseOldNode(answer: HttpResponse, url: URL): void {
+  const message = errorBody(answer)?.message ?? ''
+  if (
+    (message === NOTHING_AT_PATH && url.pathname === '/') ||
+    message.startsWith('Unknown parameter "atomic"')
+  )
+    throw new Fault(`${url.origin} runs a version without atomic keys: upgrade all members first`)
 }
 
 export function checked64(text: string, name: string): string {
