@@ -7,7 +7,7 @@ import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'
 import type { ServerState } from './state.js'
-import { expiresAt, expiryOf } from './values.js'
+import { expiresAt, refuseTwoExpiries } from './values.js'
 
 export type AtomicKey = Omit<AtomicRequest, 'operation'>
 
@@ -77,11 +77,14 @@ export function atomicPut(
   caller: Caller | undefined,
   given: AtomicPut,
 ): Start<AtomicWritten> {
-  const { expects, value, attributes, operation: name } = given
-  const wallMs = server.clock.wallMs()
-  const expiryMs = expiryOf(wallMs, given.ttlMs, given.expiresAtMs)
-  const ttlMs = expiryMs ? Math.min(Math.max(1, expiryMs - wallMs), limits.ttlSeconds * 1_000) : 0
-  return conditional(server, caller, given, { kind: 'put', expects, value, attributes, ttlMs, name })
+  const { expects, value, attributes, operation: name, expiresAtMs: expiryMs } = given
+  refuseTwoExpiries(given.ttlMs, expiryMs)
+  const put = { kind: 'put', expects, value, attributes, ttlMs: ttlMsIn(given), name } as const
+  return conditional(server, caller, given, expiryMs === undefined ? put : { ...put, expiryMs })
+}
+
+function ttlMsIn({ ttlMs }: AtomicPut | AtomicIncrement): number {
+  return typeof ttlMs === 'number' ? ttlMs : 0
 }
 
 export function atomicDelete(
@@ -104,11 +107,14 @@ export function atomicIncrement(
 ): Start<Counted> {
   // The answer tells the value, so an increment is a read too.
   if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
-  const ttlMs = typeof given.ttlMs === 'number' ? given.ttlMs : 0
-  return write<Counted>(server, given, { kind: 'increment', by: given.by, ttlMs }, (outcome) =>
-    outcome.result === 'uncountable'
-      ? { status: 'error', code: 'WRONG_TYPE', message: UNCOUNTABLE[outcome.why] }
-      : (outcome as Counted),
+  return write<Counted>(
+    server,
+    given,
+    { kind: 'increment', by: given.by, ttlMs: ttlMsIn(given) },
+    (outcome) =>
+      outcome.result === 'uncountable'
+        ? { status: 'error', code: 'WRONG_TYPE', message: UNCOUNTABLE[outcome.why] }
+        : (outcome as Counted),
   )
 }
 

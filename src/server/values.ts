@@ -186,9 +186,13 @@ export function expiryOf(
   expiresAtMs: number | undefined,
 ): number | undefined {
   if (ttlMs === undefined) return expiresAtMs
-  if (expiresAtMs !== undefined)
-    throw new RotundaError('BAD_PARAM', 'A put takes ttl or expiresAt, not both. Nothing was written.')
+  refuseTwoExpiries(ttlMs, expiresAtMs)
   return ttlMs === 'none' ? 0 : wallMs + ttlMs
+}
+
+export function refuseTwoExpiries(ttlMs: number | 'none' | undefined, expiresAtMs: number | undefined): void {
+  if (ttlMs !== undefined && expiresAtMs !== undefined)
+    throw new RotundaError('BAD_PARAM', 'A put takes ttl or expiresAt, not both. Nothing was written.')
 }
 
 /** Formats an expiry time for a response. Earlier builds stored times after LAST_TIME_MS. */

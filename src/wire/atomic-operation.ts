@@ -14,6 +14,8 @@ export type AtomicOperation =
       readonly attributes: Uint8Array
       /** 0: the value has no expiry. */
       readonly ttlMs: number
+      /** In wall milliseconds; it overrides `ttlMs`. A write that keeps an expiry names it, so that it does not drift. */
+      readonly expiryMs?: number
       /** The client's operation id (1 to 64 bytes), by which a repeat counts once. */
       readonly name: Uint8Array | undefined
     }

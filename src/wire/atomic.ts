@@ -1,4 +1,5 @@
 /** Messages for atomic keys (types 130 to 135, wire version 12), and their codecs. */
+import { LAST_TIME_MS } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
 import type { AtomicOperation, AtomicResult, AtomicValue } from './atomic-operation.js'
 import {
@@ -210,6 +211,7 @@ function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
   writeShortBytes(writer, operation.name ?? NOTHING)
   if (operation.kind === 'delete') return
   writer.u53(Math.ceil(operation.ttlMs))
+  writer.u53(operation.expiryMs ?? 0)
   writer.bytes(operation.attributes)
   writer.bytes(operation.value)
 }
@@ -222,7 +224,10 @@ function readOperation(body: ByteReader): AtomicOperation {
   const given = bounded(body.raw(body.u16()), limits.operationBytes)
   const name = given.length > 0 ? given : undefined
   if (kind === 'delete') return { kind, expects, name }
-  return { kind, expects, name, ttlMs: readTtl(body), ...readContent(body) }
+  const ttlMs = readTtl(body)
+  const expiryMs = body.u53()
+  if (expiryMs > LAST_TIME_MS) throw new WireError('an expiry is out of range')
+  return { kind, expects, name, ttlMs, ...(expiryMs > 0 && { expiryMs }), ...readContent(body) }
 }
 
 function writeResult(writer: ByteWriter, outcome: AtomicResult): void {

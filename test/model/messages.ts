@@ -55,6 +55,14 @@ const atomicOperation = fc.oneof(
   record({ kind: is('get') }),
   record({ kind: is('put'), ...condition, ttlMs: u32, attributes: bytes(20), value: bytes(60) }),
   record({ kind: is('delete'), ...condition }),
+  record({
+    kind: is('put'),
+    ...condition,
+    ttlMs: is(0),
+    expiryMs: fc.integer({ min: 1 }),
+    attributes: bytes(20),
+    value: bytes(60),
+  }),
   record({ kind: is('increment'), by: fc.maxSafeInteger(), ttlMs: u32 }),
 )
 const current = fc.option(record({ version, expiryMs: u48, attributes: bytes(20), value: bytes(60) }), {

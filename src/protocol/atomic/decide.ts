@@ -136,8 +136,8 @@ function written(
 ): RegisterState {
   if (operation.kind === 'delete')
     return successor(state, { value: undefined, attributes: NOTHING, expiryMs: 0 }, id, moment)
-  const { value, attributes, ttlMs } = operation
-  return successor(state, { value, attributes, expiryMs: expiryAfter(ttlMs, moment) }, id, moment)
+  const { value, attributes, ttlMs, expiryMs = expiryAfter(ttlMs, moment) } = operation
+  return successor(state, { value, attributes, expiryMs }, id, moment)
 }
 
 function successor(
