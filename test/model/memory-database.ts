@@ -65,7 +65,12 @@ import type {
   WriteRequest,
   Written,
 } from '../../src/node/requests.js'
+import { decide, idOf } from '../../src/protocol/atomic/decide.js'
+import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
+import type { AtomicResult } from '../../src/protocol/atomic/operation.js'
+import { decodeRegister, encodeAccepted } from '../../src/protocol/atomic/register.js'
 import { mergeTokens, revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
+import type { AtomicKey } from '../../src/server/atomic.js'
 import { encodePage } from '../../src/wire/backup-rows.js'
 import { ALONE, REFUSED } from './members.js'
 
@@ -107,7 +112,7 @@ export class MemoryDatabase implements Database {
   readonly restores: RestoreRequest[] = []
   readonly plans: PlanRequest[] = []
   /** Requests that reached the database. */
-  readonly seen: (GetRequest | WriteRequest | ListRequest | ExplainRequest | BucketRequest)[] = []
+  readonly seen: (GetRequest | WriteRequest | ListRequest | AtomicKey | ExplainRequest | BucketRequest)[] = []
   readonly #waiting: (() => void)[] = []
 
   constructor(incarnation: Uint8Array = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8)) {
@@ -153,8 +158,8 @@ export class MemoryDatabase implements Database {
     done(failure('NOT_READY'))
   }
 
-  atomic(_request: AtomicRequest, done: Done<AtomicDone>): void {
-    done(failure('NOT_READY'))
+  atomic(request: AtomicRequest, done: Done<AtomicDone>): void {
+    this.#answer(request, undefined, done, () => this.#atomic(request))
   }
 
   list(request: ListRequest, done: Done<Listed>): void {
@@ -372,6 +377,21 @@ export class MemoryDatabase implements Database {
     const written = out.subarray(0, length)
     this.#rows.set(rowKey.toString('latin1'), written)
     return this.#written(request, written)
+  }
+
+  /** A round with one owner. */
+  #atomic({ bucket: name, key, operation }: AtomicRequest): AtomicDone {
+    const bucket = atomicBucket(name)
+    const register = decodeRegister(rowObject(this.#row(bucket, key)))
+    const ballot = register.promised + 10
+    const candidate = { operation, id: idOf(operation), proposals: [] }
+    const { state, verdicts, isChanged } = decide(register, [candidate], {
+      ballot,
+      wallMs: Date.now(),
+      floor: 0,
+    })
+    if (isChanged) this.merge(bucket, key, encodeAccepted(ballot, state))
+    return { status: 'ok', ...(verdicts[0] as AtomicResult) }
   }
 
   #kernelWrite(request: WriteRequest): Write {
