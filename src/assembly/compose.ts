@@ -93,6 +93,7 @@ export async function composeNode(
     awaitMembers: config.awaitMembers,
     ...(config.cores !== undefined && { cores: config.cores }),
     ...(config.place !== undefined && { place: config.place }),
+    lastChanceMs: config.lastChanceMs ?? 0,
     ...(config.n !== undefined && { n: config.n }),
     ...(config.partitions !== undefined && { partitions: config.partitions }),
     hearMembersMs: limits.hearMembersMs,

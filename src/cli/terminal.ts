@@ -7,6 +7,11 @@ export function isInteractive(): boolean {
   return process.stdout.isTTY === true
 }
 
+/** Time to press Ctrl-C before data is lost. It is no question, which would hang a script that runs in a terminal. */
+export function lastChanceMs(): number {
+  return process.stdin.isTTY && process.stderr.isTTY ? 10_000 : 0
+}
+
 /** Resolves once written. A closed pipe (| head) ends the command with exit code 0. */
 export async function print(content: string | Uint8Array): Promise<void> {
   try {

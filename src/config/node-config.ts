@@ -45,6 +45,8 @@ export interface NodeConfig {
   readonly newCluster: boolean
   /** The dead member that this node replaces. */
   readonly place: ReplacedMember | undefined
+  /** Time to cancel a replacement that loses data, if an operator is watching. */
+  readonly lastChanceMs?: number
   readonly zone: string
   readonly awaitMembers: number
   readonly weight: number

@@ -476,6 +476,7 @@ export class RotundaNode implements Database {
         unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
         hearMs: this.#options.hearMembersMs ?? 0,
+        lastChanceMs: this.#options.lastChanceMs ?? 0,
         begin: () => startup.found(nodeId, report),
         accepted: (answer, storageInUse) => startup.joined(answer, storageInUse, report),
         refused: (message) => this.#startDone({ kind: 'fault', message }),

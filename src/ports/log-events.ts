@@ -50,6 +50,7 @@ export const LOG_EVENTS = {
   'rebuild-begun': 'this replica fetches the rows that it lost from other replicas',
   'rebuild-complete': 'this replica is complete again and counts for reads',
   rebuilding: 'this replica has lost rows and does not count for reads until it has them again',
+  'replace-loses-data': 'the member that this node is about to replace has the last copy of some partitions',
   'request-failed': 'a bug in Rotunda: the client got the error INTERNAL',
   'ring-changed': 'the ring has changed: members, owners or the replication factor',
   'rows-left-behind':

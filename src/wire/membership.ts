@@ -51,7 +51,8 @@ export interface ReplacedMember {
 export interface JoinAnswer {
   readonly type: 'joinAnswer'
   readonly id: number
-  readonly verdict: 'accepted' | 'later' | 'refused'
+  /** `warned`: the replacement would lose data. It is made if the node asks again. */
+  readonly verdict: 'accepted' | 'later' | 'refused' | 'warned'
   /** A sentence, unless accepted. */
   readonly reason: string
   /**
@@ -159,6 +160,7 @@ export type MembershipMessage =
   | LossesKnown
 
 const TEXT_BYTES = 1024
+const ANSWERED = ['accepted', 'later', 'refused', 'warned'] as const
 const PREPARED = ['ready', 'busy', 'data', 'stale'] as const
 
 /** The order is the wire's: append only. */
@@ -294,7 +296,7 @@ function decodeReplacedMember(body: ByteReader): ReplacedMember {
 }
 
 function encodeJoinAnswer(writer: ByteWriter, message: JoinAnswer): void {
-  writer.u8(['accepted', 'later', 'refused'].indexOf(message.verdict))
+  writer.u8(ANSWERED.indexOf(message.verdict))
   writeSentence(writer, message.reason)
   writer.text(message.nodeId)
   writer.u53(message.bootBase)
@@ -305,7 +307,7 @@ function decodeJoinAnswer(id: number, body: ByteReader): JoinAnswer {
   return {
     type: 'joinAnswer',
     id,
-    verdict: readChoice(body, ['accepted', 'later', 'refused'] as const),
+    verdict: readChoice(body, ANSWERED),
     reason: body.text(TEXT_BYTES),
     nodeId: body.text(64),
     bootBase: body.u53(),

@@ -38,6 +38,7 @@ export interface SupportedVersions {
  *   Watches go on after a crash (messages 115 and 116), and notices of expiry say what is left of a row. Pairwise.
  * - 12: atomic keys (messages 130 to 135). Cluster-wide.
  *   Changes of documents. Cluster-wide.
+ *   A node that replaces the last copy of a partition is warned first. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 12 }, storage: { min: 1, max: 1 } }
 
@@ -91,6 +92,9 @@ export const WIRE_OF_EXPIRY_REMAINDERS = 11
 
 /** From this wire version on a Hello names the sender's session, and what it knows of the receiver. */
 export const WIRE_OF_SESSIONS = 11
+
+/** From this wire version on a join can be answered with `warned`. */
+export const WIRE_OF_JOIN_WARNINGS = 12
 
 /** From this wire version on members vote on atomic keys, and tombstone GC keeps their promises. */
 export const WIRE_OF_ATOMIC_KEYS = 12

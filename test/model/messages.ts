@@ -169,7 +169,7 @@ export const message = fc.oneof(
   of('joinRequest', newcomer),
   of('joinRequest', { ...newcomer, place: record({ of: text, weight: fc.boolean(), zone: fc.boolean() }) }),
   of('joinAnswer', {
-    verdict: fc.constantFrom('accepted' as const, 'later' as const, 'refused' as const),
+    verdict: fc.constantFrom('accepted' as const, 'later' as const, 'refused' as const, 'warned' as const),
     reason: text,
     nodeId: shortText,
     bootBase: fc.maxSafeNat(),

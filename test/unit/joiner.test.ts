@@ -2,25 +2,30 @@
 import test from 'ava'
 import { Joiner } from '../../src/node/membership/joiner.js'
 import type { Hello, Network } from '../../src/ports/network.js'
+import { ByteWriter } from '../../src/wire/bytes.js'
+import { encodeMessage } from '../../src/wire/messages.js'
 
 const OURS = 'c'.repeat(32)
 
-function joinerOf(addresses: readonly string[], knownIn?: string): { joiner: Joiner; dialled: string[] } {
-  const dialled: string[] = []
-  const network = { dial: (address: string) => dialled.push(address) } as unknown as Network
+function joinerOf(addresses: readonly string[], knownIn?: string) {
+  const [dialled, asked, warnings]: [string[], string[], string[]] = [[], [], []]
+  const network = {
+    dial: (address: string) => dialled.push(address),
+    send: (peer: string) => asked.push(peer) && 'sent',
+  } as unknown as Network
   const request = {
     ...{ nodeId: 'a'.repeat(32), name: 'a', address: 'a:1', peerAddress: 'a:2', zone: '', weight: 1 },
     ...{ boot: 1, incarnation: '', place: undefined },
   }
   const joiner = new Joiner({
-    ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0 },
+    ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0, lastChanceMs: 10_000 },
     random: { below: () => 0, bytes: () => new Uint8Array() },
-    log: { debug() {}, info() {}, warn() {}, error() {} },
+    log: { debug() {}, info() {}, warn: (event) => void warnings.push(event), error() {} },
     begin() {},
     accepted() {},
     refused() {},
   })
-  return { joiner, dialled }
+  return { joiner, dialled, asked, warnings }
 }
 
 function callOf(peerAddress: string, clusterId: string): Hello {
@@ -46,4 +51,30 @@ test('one with the list of all goes to whoever knows it, and one that is told wh
   const told = joinerOf(['b:2'])
   told.joiner.sought(callOf('c:2', OURS))
   t.deepEqual(told.dialled, ['b:2'])
+})
+
+test('a warning of data loss pauses the join once, whatever connects meanwhile', (t) => {
+  const { joiner, asked, warnings } = joinerOf(['b:2'])
+  const hello = callOf('b:2', OURS)
+  const warn = () => {
+    const writer = new ByteWriter(256)
+    const empty = { nodeId: '', bootBase: 0, state: new Uint8Array(0) }
+    encodeMessage(writer, { type: 'joinAnswer', id: 1, verdict: 'warned', reason: 'the last copy', ...empty })
+    joiner.frame(hello.nodeId, writer.take())
+  }
+  const requestsBy = (...times: number[]) => {
+    for (const nowMs of times) joiner.tick(nowMs)
+    return asked.length
+  }
+  joiner.peerUp(hello.nodeId, hello)
+  t.is(requestsBy(0), 1)
+  warn()
+  t.is(requestsBy(100), 1)
+  joiner.peerDown(hello.nodeId)
+  joiner.peerUp(hello.nodeId, hello)
+  t.is(requestsBy(10_099), 1)
+  t.is(requestsBy(10_100), 2)
+  warn()
+  t.is(requestsBy(10_200, 10_400), 3)
+  t.deepEqual(warnings, ['replace-loses-data'])
 })

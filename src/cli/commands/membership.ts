@@ -16,7 +16,7 @@ import { joinNames } from '../../diagnostics/members.js'
 import { urlOf } from '../../diagnostics/reachability.js'
 import { ask, type HttpResponse, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
-import { printError, printJson, printLine } from '../terminal.js'
+import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
 
 /** The response to every kind of change. */
 export interface Changed {
@@ -82,9 +82,6 @@ export async function removeMember(invocation: Invocation): Promise<number> {
   return change('remove', invocation, forced(invocation))
 }
 
-/** Time to press Ctrl-C before data is lost. It is no question, which would hang a script that runs in a terminal. */
-const LAST_CHANCE_SECONDS = 10
-
 /** Says which partitions the member's removal leaves without a copy or a majority. If there is no plan, the change reports why. */
 async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   const { url, timeout: timeoutMs } = settings
@@ -102,9 +99,9 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
     printError(`warning: ${majorityLossForecast(member, majorityLoss)}`)
   if (loss === undefined) return
   printError(`warning: ${forecastText(member, loss)}`)
-  if (loss.partitions === 0 || !process.stdin.isTTY || !process.stderr.isTTY) return
-  printError(`continuing in ${LAST_CHANCE_SECONDS} s; press Ctrl-C to cancel`)
-  await sleep(LAST_CHANCE_SECONDS * 1_000)
+  if (loss.partitions === 0 || lastChanceMs() === 0) return
+  printError(`continuing in ${lastChanceMs() / 1_000} s; press Ctrl-C to cancel`)
+  await sleep(lastChanceMs())
 }
 
 /** `rotunda acknowledge-loss`: ends the reports of the data that a removal has lost. */

@@ -16,6 +16,7 @@ import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
 import type { StartFailure } from '../../node/options.js'
 import type { Api } from '../../server/api.js'
+import { lastChanceMs } from '../terminal.js'
 import { fatalExit } from './fatal-exit.js'
 
 /** A longer stop counts as hung. Requests in flight get half of this, and the rest is fast. */
@@ -78,7 +79,10 @@ async function runOnce({
   onServing,
 }: Run): Promise<End> {
   await checkPeerListen(config.peerListen)
-  const composed = await composeNode(config, secret, log, { processes, cores })
+  const composed = await composeNode({ ...config, lastChanceMs: lastChanceMs() }, secret, log, {
+    processes,
+    cores,
+  })
   const { node, api } = composed
   node.onCores = (names) => cores?.want(names)
   const broken = new Promise<End>((resolve) => {

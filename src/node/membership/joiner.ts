@@ -47,6 +47,8 @@ interface JoinerDeps {
   readonly knownIn: string | undefined
   /** How long listed addresses that have not answered yet are waited for. They may lead to another cluster. */
   readonly hearMs: number
+  /** How long to wait after a warning that the replacement loses data. */
+  readonly lastChanceMs: number
   /** Called when no cluster exists and this node is to found it. */
   begin(): void
   /** `storageInUse`: the sponsor's storage version. */
@@ -69,6 +71,8 @@ export class Joiner {
   #asked = ''
   #id = 0
   #retryAtMs = 0
+  /** After a warning of data loss: when to ask again, or `due` until the next tick tells the time. */
+  #pausedUntilMs: number | 'due' | undefined
   #logAtMs = 0
   #redialAtMs = 0
   #reason = 'no member has answered yet'
@@ -183,7 +187,8 @@ export class Joiner {
     }
     if (this.#retryAtMs === -1) this.#backOff(nowMs)
     this.#seen.tick(nowMs)
-    const sponsors = nowMs < this.#retryAtMs ? [] : this.#sponsors(nowMs)
+    if (this.#pausedUntilMs === 'due') this.#pausedUntilMs = nowMs + this.#deps.lastChanceMs
+    const sponsors = nowMs < Math.max(this.#retryAtMs, this.#pausedUntilMs ?? 0) ? [] : this.#sponsors(nowMs)
     if (sponsors.length === 0) return
     this.#retryAtMs = nowMs + ANSWER_MS
     this.#ask(sponsors[this.#deps.random.below(sponsors.length)]!)
@@ -243,8 +248,18 @@ export class Joiner {
     else {
       this.#reason = answer.reason
       this.#retryAtMs = -1
-      this.#deps.log.debug('join-later', { reason: answer.reason })
+      if (answer.verdict === 'warned') this.#warn(answer.reason)
+      else this.#deps.log.debug('join-later', { reason: answer.reason })
     }
+  }
+
+  /** Each sponsor warns once. Only the first warning counts. */
+  #warn(reason: string): void {
+    if (this.#pausedUntilMs !== undefined) return
+    this.#pausedUntilMs = 'due'
+    const { log, lastChanceMs } = this.#deps
+    const advice = `continuing in ${lastChanceMs / 1000} s; press Ctrl-C to cancel`
+    log.warn('replace-loses-data', { reason, ...(lastChanceMs > 0 && { advice }) })
   }
 
   #end(tell: () => void): void {

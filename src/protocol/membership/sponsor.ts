@@ -14,10 +14,12 @@
  * other owners. A node that replaces a dead member gets a new identity (replacement.ts).
  */
 import { isCoreName } from '../../common/core-names.js'
+import { limits } from '../../common/limits.js'
 import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
-import { type SupportedVersions, WIRE_OF_CORES } from '../../wire/versions.js'
+import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
+import { forecastLoss } from './losses.js'
 import type { Membership, MembershipEffect } from './membership.js'
 import { NO_RING, noMajorityText, turnoutOf } from './removal-vote.js'
 import {
@@ -91,6 +93,8 @@ interface AcceptedJoin {
 export class Sponsor {
   readonly removals = new AgreedRemovals()
   readonly #membership: Membership
+  /** Nodes that have been warned of a loss of data, the oldest first. */
+  readonly #warned = new Set<string>()
   #round: Round | undefined
   /** Accepted, but not yet on this node's disk. */
   #accepted: AcceptedJoin | undefined
@@ -285,11 +289,24 @@ export class Sponsor {
     const command = `replace ${place.of} ${request.name}`
     if (turnout.got < turnout.needed)
       return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
+    if (this.#warnsOfLoss(attempt, old, out)) return
     if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
       const reason = majorityLossText(this.#membership, old.id, old.name, command)
       return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
     }
     this.#begin('place', attempt, old, others, out)
+  }
+
+  /** Warns a node once if `old` has the last copy of any partition. */
+  #warnsOfLoss({ from, request, view }: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): boolean {
+    if (this.#warned.has(request.nodeId) || view.speaks(from).wire.max < WIRE_OF_JOIN_WARNINGS) return false
+    const { state, ring } = this.#membership
+    const { lost } = forecastLoss(state, old.id, view.isUp)
+    if (lost === 0) return false
+    this.#warned.add(request.nodeId)
+    if (this.#warned.size > limits.members) this.#warned.delete(this.#warned.values().next().value!)
+    decline(out, from, request, 'warned', lastCopyText(old.name, lost, ring.partitions))
+    return true
   }
 
   #begin(
@@ -393,6 +410,10 @@ function nameTakenText(name: string): string {
   return `A member named ${name} is alive; names are unique in a cluster.`
 }
 
+function lastCopyText(name: string, lost: number, partitions: number): string {
+  return `${name} has the last copy of ${lost} of ${partitions} partitions: if it is replaced, their keys are lost, and only a backup brings them back. If its disk has survived, start a node on that instead.`
+}
+
 function sameNameText(name: string): string {
   return `A member named ${name} is there already: a replacement has a name of its own. A machine that lost its disk comes back under its old name, without --replace.`
 }
@@ -428,7 +449,7 @@ function decline(
   out: MembershipEffect[],
   to: string,
   request: JoinRequest,
-  verdict: 'later' | 'refused',
+  verdict: Exclude<JoinAnswer['verdict'], 'accepted'>,
   reason: string,
 ): void {
   out.push({
