@@ -1,4 +1,5 @@
 /** Wrong code that canaries put in the place of right code; only ever loaded by a patched module. */
+import { encodeAccepted, registerIn } from '../../src/protocol/atomic/register.js'
 import { readObject, readRow } from './object-reader.js'
 
 /** Last writer wins, by wall clock. */
@@ -43,4 +44,10 @@ function startOfSibling(row: Uint8Array, first: number, index: number): number {
     at += length
   }
   return at
+}
+
+/** The object of an atomic key, with no promise beyond its accepted state. */
+export function withoutPromise(object: Uint8Array): Uint8Array {
+  const register = registerIn(object)
+  return register?.state === undefined ? object : encodeAccepted(register.accepted, register.state)
 }

@@ -58,11 +58,12 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
 
 async function search(canary: Canary, isShort: boolean): Promise<CanarySeed | undefined> {
   const focused = canary.focus === undefined ? {} : ({ focused: true } as const)
-  const soon = await firstCatch(canary, seedsFrom(1, FOCUSED_SEEDS), focused)
+  const { from = 1 } = canary
+  const soon = await firstCatch(canary, seedsFrom(from, FOCUSED_SEEDS), focused)
   if (soon !== undefined) return { seed: soon, ...focused }
   if (isShort) return undefined
   const isSameConfig = canary.focus === undefined || canary.rare
-  const late = await firstCatch(canary, seedsFrom(isSameConfig ? FOCUSED_SEEDS + 1 : 1, MOST_SEEDS), {})
+  const late = await firstCatch(canary, seedsFrom(isSameConfig ? from + FOCUSED_SEEDS : from, MOST_SEEDS), {})
   return late === undefined ? undefined : { seed: late }
 }
 

@@ -15,6 +15,7 @@ import { KNOWS_NOTHING, operationOf, valueBytesOf, type WriteEntry } from './led
 import { spareActors } from './object-reader.js'
 import type { Prng } from './prng.js'
 import { readFully } from './read-fully.js'
+import type { AtomicScenario } from './scenarios/atomic.js'
 import type { BackupScenario } from './scenarios/backups.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
@@ -54,7 +55,11 @@ export class FinalPhase {
     this.#final = new FinalCheck(deps.ledger, deps.book, deps.violations)
   }
 
-  run(sessions: ExpiryScenario | undefined, watches: WatchScenario | undefined): void {
+  run(
+    sessions: ExpiryScenario | undefined,
+    watches: WatchScenario | undefined,
+    atomic: AtomicScenario | undefined,
+  ): void {
     this.#heal(watches === undefined)
     const steps = [
       () => watches === undefined || this.#checkWatchers(watches),
@@ -63,12 +68,14 @@ export class FinalPhase {
       () => this.#serve(),
       () => this.#awaitHintReplay(),
       () => sessions?.finish(this.#runUntil) ?? true,
+      () => atomic?.finish(this.#runUntil) ?? true,
       () => this.#awaitAntiEntropy(),
       () => this.#readUntilConverged(),
       () => this.#awaitTombstoneGc(),
       () => this.#restore(),
       () => this.#awaitPruning(),
       () => watches?.finish(this.#runUntil) ?? true,
+      () => atomic?.readAgain(this.#runUntil) ?? true,
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
@@ -314,7 +321,8 @@ export class FinalPhase {
       if (!violations.any) for (const fault of faults()) violations.add('A4', fault)
       return false
     }
-    if (!world.hosts.every(hasNoDamage)) return true
+    // Seeds with atomic keys skip the quiet time, to stay cheap.
+    if (!world.hosts.every(hasNoDamage) || world.config.atomicClients > 0) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
     this.#within(TREES_MS, () => exchanging() === 0)

@@ -62,6 +62,11 @@ export class ReadClock {
     return spans.some(([first, last]) => first <= counter && counter <= last)
   }
 
+  /** The highest counter of an actor; 0 if it has none. */
+  highest(actor: string): number {
+    return this.#spans.get(actor)?.at(-1)?.[1] ?? 0
+  }
+
   /** True when every dot of `other` is in this clock. */
   covers(other: ReadClock): boolean {
     for (const [actor, spans] of other.#spans) {

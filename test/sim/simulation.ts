@@ -26,12 +26,14 @@ import { Nemesis } from './nemesis.js'
 import { Prng } from './prng.js'
 import { RequestBurst } from './request-burst.js'
 import { AddressChangeScenario } from './scenarios/address-change.js'
+import { AtomicScenario } from './scenarios/atomic.js'
 import { BackupScenario } from './scenarios/backups.js'
 import { CloneScenario } from './scenarios/clones.js'
 import { CoresScenario } from './scenarios/cores.js'
 import { DeadNodeScenario } from './scenarios/dead-node.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
+import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
@@ -74,6 +76,7 @@ export class Simulation {
   readonly #sessions: ExpiryScenario | undefined
   readonly #watches: WatchScenario | undefined
   readonly #clones: CloneScenario | undefined
+  readonly #atomic: AtomicScenario | undefined
 
   constructor(config: Config, make: NodeMaker, keepTranscript = false) {
     this.#config = config
@@ -117,6 +120,8 @@ export class Simulation {
       : undefined
     this.#clones =
       config.clones === 'none' ? undefined : new CloneScenario(this.#deps, this.#prng.split('clones'), make)
+    this.#atomic =
+      config.atomicClients > 0 ? new AtomicScenario(this.#deps, this.#prng.split('atomic')) : undefined
     this.#watches =
       config.watchers > 0
         ? new WatchScenario(this.#deps, this.#prng.split('watches'), this.#sessions?.histories ?? [])
@@ -130,7 +135,8 @@ export class Simulation {
     if (this.#form() && this.#safety() && outlasts())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run(this.#sessions, this.#watches)
+      ).run(this.#sessions, this.#watches, this.#atomic)
+    this.#atomic?.judge()
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
     if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
@@ -181,7 +187,12 @@ export class Simulation {
     for (const client of clients) client.start()
     const mover = new AddressChangeScenario(this.#world, this.#prng.split('mover'), this.#counters)
     const divider = new CoresScenario(this.#world, this.#prng.split('divider'), this.#counters)
-    const lasting = [sessions, this.#watches, this.#clones].filter((scenario) => scenario !== undefined)
+    const remover = this.#config.removesMinority
+      ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
+      : undefined
+    const lasting = [sessions, this.#watches, this.#clones, this.#atomic, remover].filter(
+      (scenario) => scenario !== undefined,
+    )
     const others = [
       nemesis,
       operator,
@@ -318,5 +329,9 @@ function describe(config: Config): string {
     config.watchers === 0
       ? ''
       : `, ${config.watchers} watchers (logs of ${config.changeLogBytes} bytes, queues of ${config.watchQueueKeys} keys)`
-  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  const atomic =
+    config.atomicClients === 0
+      ? ''
+      : `, ${config.atomicClients} clients of atomic keys on clocks ${config.clocksApartMs} ms apart`
+  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}${atomic}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

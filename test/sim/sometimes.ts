@@ -61,8 +61,23 @@ const OF_WATCHERS: Readonly<Record<string, string>> = {
   'watch event error': 'a node ended a watch',
 }
 
+/** Expected only where seeds have atomic keys. */
+const OF_ATOMIC_KEYS: Readonly<Record<string, string>> = {
+  'atomic written': 'a conditional write succeeded',
+  'atomic counted': 'an increment succeeded',
+  'atomic repeats done': 'a repeat of an atomic write succeeded',
+  'atomic refusals that say forgotten': 'an atomic key had forgotten the version that a write named',
+  'atomic rows dropped between lives': 'the row of an atomic key was dropped while clients worked',
+  'atomic watch events': 'a watch showed an atomic key',
+  atomic_collisions_total: 'the rounds of two coordinators collided',
+}
+
 /** Those that never happened, in words. */
 export function neverHappened(counts: ReadonlyMap<string, number>): readonly string[] {
-  const expected = counts.has('watch event ready') ? { ...EXPECTED, ...OF_WATCHERS } : EXPECTED
+  const expected = {
+    ...EXPECTED,
+    ...(counts.has('watch event ready') && OF_WATCHERS),
+    ...(counts.has('atomic read') && OF_ATOMIC_KEYS),
+  }
   return Object.entries(expected).flatMap(([name, words]) => (counts.get(name) ? [] : [words]))
 }

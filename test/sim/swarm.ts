@@ -154,6 +154,16 @@ export interface Config {
   readonly watchPageBytes: number
   /** How often a watched bucket's `resolve` changes. */
   readonly resolveChanges: number
+  /** Clients of atomic keys: how many, on how many hot keys, their requests in all, and their mean pause. */
+  readonly atomicClients: number
+  readonly atomicKeys: number
+  readonly atomicRequests: number
+  readonly atomicThinkMs: number
+  readonly atomicWatchers: number
+  /** The chance of a short fault when a node writes the row of an atomic key. */
+  readonly roundFaults: number
+  /** Two members are cut off, and the others are asked to remove them. */
+  readonly removesMinority: boolean
 }
 
 /** Think time in seeds with minute-long pauses. Faster clients would finish before the pause ends. */
@@ -233,7 +243,9 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     absence: 'none',
     hearsMembers: false,
     clones: 'none',
+    ...NO_ATOMIC_KEYS,
   }
+  if (seed >= ATOMIC_FROM && seed < ATOMIC_FROM + 1_000_000) return apply(atomicOf(config), overrides)
   return apply({ ...config, ...watchersOf(config), ...absenceOf(config), ...clonesOf(config) }, overrides)
 }
 
@@ -497,6 +509,75 @@ function clonesOf({ seed, faults, nodes, n, sessions }: Config): Partial<Config>
     unbudgeted: false,
     death: false,
     islands: false,
+  }
+}
+
+/** Only their own million of seeds has atomic keys. */
+const ATOMIC_FROM = 14_000_000
+
+const NO_ATOMIC_KEYS = {
+  atomicClients: 0,
+  atomicKeys: 0,
+  atomicRequests: 0,
+  atomicThinkMs: 0,
+  atomicWatchers: 0,
+  roundFaults: 0,
+  removesMinority: false,
+}
+
+/**
+ * Small clusters with few plain writes, so that thousands of seeds can be played. The promises of atomic keys end when
+ * half of a key's owners lose their data. So one host does that only where every list has three owners or more.
+ */
+function atomicOf(drawn: Config): Config {
+  const prng = new Prng(`seed ${drawn.seed}`).split('atomic keys')
+  const removesMinority = prng.chance(0.02)
+  const nodes = removesMinority ? 5 : prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5])
+  const n = removesMinority ? 3 : Math.min(nodes, prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]))
+  const mayLose = n >= 3 && !removesMinority && prng.chance(0.6)
+  const faults = [...drawFaults(prng, nodes, n), ...(mayLose ? [prng.pick(DISASTERS)] : [])].filter(
+    (fault) => !RARE.includes(fault) && (mayLose || !DISASTERS.includes(fault)),
+  )
+  const hasPlain = !removesMinority && prng.chance(0.2)
+  const mayBuffer = nodes > 1 && !(hasPlain && mayLose)
+  const moves = !removesMinority && prng.chance(0.5)
+  const others = [1, 2, 3, 4, 5].filter((other) => other !== n && (other >= 3 || !mayLose))
+  return {
+    ...drawn,
+    nodes,
+    n,
+    partitions: prng.pick([1, 8, 8, 16]),
+    faults: new Set(faults),
+    calmMs: prng.pick([400, 1_000, 1_500]),
+    durability: mayBuffer && prng.chance(0.3) ? 'buffered' : 'fsync',
+    unbudgeted: false,
+    roughStart: false,
+    clients: hasPlain ? 1 : 0,
+    writes: hasPlain ? 8 : 0,
+    keys: 2,
+    thinkMs: PATIENT_MS,
+    weakWrites: false,
+    largeValues: false,
+    exchangeEveryMs: prng.pick([500, 2_000, 2_000, 5_000]),
+    gcEveryMs: prng.pick([100, 400]),
+    changes: moves ? prng.pick([0, 1, 1, 2]) : 0,
+    copies: moves ? prng.shuffled(others).slice(0, prng.pick([0, 0, 1, 2])) : [],
+    cores: moves ? prng.pick([0, 0, 0, 1]) : 0,
+    splits: moves ? drawn.splits : 0,
+    death: mayLose && drawn.death,
+    islands: !removesMinority && prng.chance(0.05),
+    backups: prng.pick([0, 0, 1, 2]),
+    sessions: false,
+    clocksApartMs: prng.pick([0, 0, 200, 2_000, 3_600_000]),
+    hearsMembers: true,
+    mixed: false,
+    atomicClients: prng.whole(2, 8),
+    atomicKeys: prng.pick([1, 1, 2, 3]),
+    atomicRequests: prng.pick([80, 120, 200]),
+    atomicThinkMs: removesMinority ? PATIENT_MS : prng.pick([1, 10, 100]),
+    atomicWatchers: prng.pick([0, 0, 1, 2]),
+    roundFaults: prng.pick([0, 0.01, 0.03, 0.1]),
+    removesMinority,
   }
 }
 

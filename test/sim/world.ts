@@ -1,6 +1,7 @@
 /** A whole cluster: hosts, wires, and the operator who starts nodes again. */
 
 import type { StartFailure } from '../../src/node/options.js'
+import { isAtomic } from './check/atomic-check.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
@@ -60,6 +61,8 @@ export class World {
   /** Called for writes of expiring keys, which the other checkers do not see. */
   onExpiringRow: (host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array) => void =
     () => {}
+  /** The same for atomic keys. */
+  onAtomicRow: World['onExpiringRow'] = () => {}
   /** A member that is not started, however long that takes. */
   keptOff: SimHost | undefined
   /** No new faults begin while this is set. */
@@ -361,7 +364,8 @@ export class World {
     if (this.onEnded !== undefined) return this.onEnded(host, failure)
     if (failure.kind === 'clone' || (failure.kind === 'superseded' && this.config.clones !== 'none'))
       return this.#violations.add('identity', `${host.name} gave way: ${failure.message}`)
-    if (failure.kind === 'removed' && host === this.lossyHost) return this.markRemoved(host)
+    const mayBeRemoved = host === this.lossyHost || this.config.removesMinority
+    if (failure.kind === 'removed' && mayBeRemoved) return this.markRemoved(host)
     // A disk that is full now is no fault of the node.
     const counts = (this.#sound || !this.#founded) && !host.disk.full
     const starts = (this.#failedStarts.get(host.name) ?? 0) + (counts ? 1 : 0)
@@ -415,6 +419,10 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         if (isQuiet(change.key)) continue
         if (isExpiring(change.key)) {
           world.onExpiringRow(host, change.key, row, change.value)
+          continue
+        }
+        if (isAtomic(change.key)) {
+          world.onAtomicRow(host, change.key, row, change.value)
           continue
         }
         book.written(host.name, change.key, row, change.value)

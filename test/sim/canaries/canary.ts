@@ -21,6 +21,8 @@ export interface Canary {
   readonly focus?: ConfigOverrides
   /** The bug is so rare that its recorded seed needs `focus` too. */
   readonly rare?: true
+  /** The first seed of the search, if the bug shows only in one kind of seeds. Default: 1. */
+  readonly from?: number
 }
 
 /** Three nodes, one hot key, many clients in a hurry. */

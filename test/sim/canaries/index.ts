@@ -5,6 +5,7 @@
  */
 
 import { ANTI_ENTROPY_CANARIES } from './anti-entropy.js'
+import { ATOMIC_CANARIES } from './atomic.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
 import { EXPIRY_CANARIES } from './expiry.js'
@@ -31,6 +32,7 @@ export const CANARIES: readonly Canary[] = [
   ...EXPIRY_CANARIES,
   ...WATCH_CANARIES,
   ...IDENTITY_CANARIES,
+  ...ATOMIC_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

@@ -18,6 +18,7 @@ export const INVARIANTS = {
   expiry: 'a value ended too early or too late, or stayed on a disk',
   watch: 'a watcher does not know the newest state of a key, or got events out of order',
   identity: 'a member gave way to its clone, a clone went on, or two clusters with one id went unreported',
+  atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const

@@ -1,0 +1,160 @@
+/** Bugs in the rounds of atomic keys. The comment at each focus says what has to happen. */
+import type { ConfigOverrides } from '../swarm.js'
+import type { Canary, Patch } from './canary.js'
+
+const ROUND = 'src/protocol/atomic/round.js'
+const DECIDE = 'src/protocol/atomic/decide.js'
+const ELECTORATE = 'src/protocol/atomic/electorate.js'
+const VOTER = 'src/node/atomic/voter.js'
+
+/** Three nodes and one hot key, with faults only in the middle of rounds. */
+const HOT: ConfigOverrides = {
+  nodes: 3,
+  n: 3,
+  only: [],
+  durability: 'fsync',
+  clients: 0,
+  writes: 0,
+  changes: 0,
+  copies: [],
+  cores: 0,
+  splits: 0,
+  islands: false,
+  backups: 0,
+  calmMs: 400,
+  atomicClients: 6,
+  atomicKeys: 1,
+  atomicRequests: 300,
+  atomicThinkMs: 10,
+  atomicWatchers: 0,
+  roundFaults: 0.1,
+  removesMinority: false,
+}
+
+/** Several nodes take themselves for the first reachable owner. */
+const RIVALS: ConfigOverrides = { ...HOT, only: ['partition-bridge', 'partition-ring', 'kill'] }
+const LOSSES: ConfigOverrides = { ...HOT, only: ['wipe', 'partition-bridge'], calmMs: 1_000 }
+
+function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
+  return { name, description, breaks: ['atomic', 'A7'], patches, focus, rare: true, from: 14_000_001 }
+}
+
+const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace })
+
+const FIND_SETTLED = 'const settled = [...votes.values()].find('
+
+export const ATOMIC_CANARIES: readonly Canary[] = [
+  canary(
+    'merged-read',
+    'A read of an atomic key shows the merge of a majority, as a plain get does.',
+    RIVALS,
+    patch(
+      ROUND,
+      FIND_SETTLED,
+      'const settled = this.#hasMajority((node) => votes.has(node)) ? [...votes.values()].reduce(joinRegisters) : [].find(',
+    ),
+  ),
+  canary(
+    'unsettled-read',
+    'A read trusts a majority with one accepted ballot, and ignores their promises.',
+    RIVALS,
+    patch(ROUND, 'return promised === accepted;', 'return true;'),
+    patch(ROUND, 'one.promised !== other.promised || ', ''),
+  ),
+  canary(
+    'early-412',
+    'A failed condition is answered after the prepare phase (compare CASSANDRA-12126).',
+    RIVALS,
+    patch(
+      ROUND,
+      'this.#decision = decision;',
+      "if (!decision.isChanged && decision.verdicts.every(({ result }) => result === 'refused')) return this.#decided(decision, out); this.#decision = decision;",
+    ),
+  ),
+  canary(
+    'shared-ballot',
+    'An owner promises one ballot twice.',
+    { ...RIVALS, clocksApartMs: 3_600_000 },
+    patch(ROUND, 'Math.max(promised, floor) < this.#ballot', 'Math.max(promised, floor + 1) <= this.#ballot'),
+  ),
+  canary(
+    'local-promise',
+    'Transfers, refills and repair carry the accepted state, and not the promise.',
+    LOSSES,
+    patch(
+      'src/protocol/replica/key-queues.js',
+      'const incoming = object ?? operation.object;',
+      'const incoming = operation.vote ? (object ?? operation.object) : withoutPromise(object ?? operation.object);',
+    ),
+    patch(
+      'src/protocol/replica/key-queues.js',
+      'export class KeyQueues {',
+      "import { withoutPromise } from '../../../test/sim/canary-bugs.js'; export class KeyQueues {",
+    ),
+  ),
+  canary(
+    'one-list',
+    'A read of a moving partition counts in only one list of owners.',
+    { ...RIVALS, nodes: 4, n: 1, changes: 0, copies: [3, 2], partitions: 8 },
+    patch(
+      ROUND,
+      'return shortList(this.#outlook.electorate, counts) === undefined;',
+      "const { lists } = this.#outlook.electorate; return shortList({ lists: this.#phase === 'read' ? lists.slice(0, 1) : lists }, counts) === undefined;",
+    ),
+  ),
+  canary(
+    'early-vote',
+    'An owner votes while it is refilled.',
+    LOSSES,
+    patch(VOTER, 'membership.own.incomplete || ', ''),
+    patch(ELECTORATE, 'facts[at]?.incomplete !== false', 'false'),
+  ),
+  canary(
+    'unsynced',
+    'An owner in a buffered mode votes before its row is on the disk.',
+    { ...HOT, durability: 'buffered', only: ['kill', 'power-cut', 'blackout'] },
+    patch(VOTER, 'durable: true,', 'durable: false,'),
+  ),
+  canary(
+    'no-boots',
+    'Requests for votes do not name the boots and revisions of the owners.',
+    LOSSES,
+    patch(ELECTORATE, 'for (const one of facts) {', 'for (const one of []) {'),
+  ),
+  canary(
+    'early-refill',
+    'An owner is refilled from peers that do not know of its loss yet.',
+    LOSSES,
+    patch('src/node/atomic/adoptions.js', 'mayRefillFrom(peer) {', 'mayRefillFrom(peer) { return true;'),
+  ),
+  canary(
+    'no-floor',
+    'Tombstone GC drops the row of an atomic key whose promise is above the floor.',
+    { ...HOT, only: ['kill'], clocksApartMs: 3_600_000, gcAfterMs: 0, calmMs: 1_000 },
+    patch('src/protocol/atomic/floor.js', ' && promiseIn(object) <= floorOf(state)', ''),
+  ),
+  canary(
+    'hidden-expiry',
+    'A read hides an expired value, and no round deletes it.',
+    { ...HOT, clocksApartMs: 2_000 },
+    patch(DECIDE, 'isChanged: state !== stored', 'isChanged: writers.length > 0'),
+  ),
+  canary(
+    'no-names',
+    'The repeat of a write is not recognised by its name.',
+    HOT,
+    patch(DECIDE, 'const named = id && ', 'const named = undefined && '),
+  ),
+  canary(
+    'no-horizon',
+    'A write whose name is forgotten counts as refused.',
+    { ...HOT, roundFaults: 0 },
+    patch(DECIDE, 'expects !== ABSENT && state.horizon > expects', 'false'),
+  ),
+  canary(
+    'remove-two',
+    'A majority of the owners of a key is removed while it is only cut off.',
+    { ...HOT, nodes: 5, removesMinority: true, roundFaults: 0, atomicKeys: 3, atomicThinkMs: 600 },
+    patch('src/protocol/atomic/removals.js', 'if (!usesAtomicKeys(state))', 'if (true)'),
+  ),
+]

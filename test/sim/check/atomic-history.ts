@@ -1,0 +1,120 @@
+/**
+ * What clients were told about one atomic key, and what the contract (docs/atomic.md) lets them conclude from it. A
+ * write may have several attempts under one name. It is one call for the checker of linearizability, and none if it
+ * certainly did not happen.
+ */
+import {
+  type Action,
+  type Answer,
+  type Call,
+  MISSING,
+  type Shown,
+  whyNotLinearizable,
+} from './linearizability.js'
+
+/** A key remembers so many named writes. */
+const NAMES_KEPT = 32
+const NEVER = Number.POSITIVE_INFINITY
+
+export type Change = Extract<Action, { kind: 'write' | 'increment' }>
+
+/** How an attempt ended. */
+export type Heard =
+  | ({ readonly is: 'done' } & Answer)
+  | ({ readonly is: 'refused'; readonly found: Shown | undefined; readonly forgotten: boolean } & Answer)
+  | ({ readonly is: 'uncountable' } & Answer)
+  /** An error that says `written: no`. */
+  | { readonly is: 'not-written' }
+  | { readonly is: 'unknown' }
+
+export interface Attempt {
+  readonly start: number
+  heard: Heard
+  words: string
+}
+
+/** Its attempts follow each other, and only the last can have an answer. */
+export interface Operation {
+  readonly change: Change
+  readonly attempts: Attempt[]
+}
+
+export class AtomicHistory {
+  readonly #reads: Call[] = []
+  readonly #operations: Operation[] = []
+  /** When a disk dropped the names, with a tombstone or an expired value. */
+  readonly #collectedAt: number[] = []
+
+  read(call: Call): void {
+    this.#reads.push(call)
+  }
+
+  begin(change: Change): Operation {
+    const operation = { change, attempts: [] }
+    this.#operations.push(operation)
+    return operation
+  }
+
+  collected(at: number): void {
+    this.#collectedAt.push(at)
+  }
+
+  /** What is wrong with the history so far, in words. Open attempts count as unknown. */
+  fault(): string | undefined {
+    const wrong = this.#operations.find(isRefusedWrongly)
+    if (wrong !== undefined) return `a condition that held was refused: ${wordsOf(wrong)}`
+    return whyNotLinearizable([...this.#reads, ...this.#operations.flatMap((one) => this.#callsOf(one))])
+  }
+
+  #callsOf(operation: Operation): Call[] {
+    const { change: action, attempts } = operation
+    const words = wordsOf(operation)
+    const unknown = attempts.filter(({ heard }) => heard.is === 'unknown')
+    const last = attempts.at(-1)
+    if (last === undefined) return []
+    const { heard } = last
+    const first = (unknown[0] ?? last).start
+    const maybe = (start: number): Call[] =>
+      start < NEVER ? [{ words, action, start, answer: undefined }] : []
+    const isCreate = action.kind === 'write' && action.expects === MISSING
+    // Once its name is forgotten, each further attempt of a create may succeed again.
+    const forgottenAt = isCreate ? this.#forgottenAt(first) : NEVER
+    const isForgotten = 'end' in heard && forgottenAt < heard.end
+    const again = (times: number) =>
+      Array.from({ length: times }, () => maybe(isForgotten ? first : forgottenAt)).flat()
+    if (heard.is === 'not-written' || heard.is === 'unknown')
+      return unknown.length === 0 ? [] : [...maybe(first), ...again(unknown.length - 1)]
+    if (heard.is === 'done') return [{ words, action, start: first, answer: heard }, ...again(unknown.length)]
+    const seen: Action =
+      heard.is === 'refused' ? { kind: 'read', found: heard.found } : { kind: 'uncountable' }
+    const read = { words, action: seen, start: last.start, answer: heard }
+    if (unknown.length === 0) return [read]
+    const mayHaveCounted = (heard.is === 'refused' && heard.forgotten) || isForgotten
+    // An earlier attempt of a create may still be under way, and the key may become free for it.
+    return [
+      read,
+      ...maybe(mayHaveCounted ? first : isCreate ? last.start : NEVER),
+      ...again(unknown.length - 1),
+    ]
+  }
+
+  /** The earliest time at which the key may have forgotten a write that began at `start`. */
+  #forgottenAt(start: number): number {
+    const later = this.#operations.filter(({ attempts }) =>
+      attempts.some(({ heard }) => heard.is === 'unknown' || (heard.is === 'done' && heard.end > start)),
+    )
+    const crowdedAt = later[NAMES_KEPT]?.attempts[0]?.start ?? NEVER
+    return Math.max(start, Math.min(crowdedAt, this.#collectedAt.find((at) => at > start) ?? NEVER))
+  }
+}
+
+function isRefusedWrongly({ change, attempts }: Operation): boolean {
+  const heard = attempts.at(-1)?.heard
+  return (
+    change.kind === 'write' && heard?.is === 'refused' && (heard.found?.version ?? MISSING) === change.expects
+  )
+}
+
+function wordsOf({ attempts }: Operation): string {
+  return attempts.map(({ words }) => words).join('; ')
+}
