@@ -367,7 +367,9 @@ export class FinalPhase {
   #isOfTheRightN(): boolean {
     const { world, violations } = this.#deps
     if (world.copiesRecorded.length === 0) return true
-    const wanted = [...world.copiesRecorded, ...world.copiesInDoubt]
+    const wanted = [...world.copiesRecorded.map(({ copies }) => copies), ...world.copiesInDoubt]
+    // A change is answered from one disk. It ends with a member that is removed before another has heard of it.
+    if (world.copiesRecorded.every(({ by }) => world.deadHosts.hasDied(by))) wanted.push(world.config.n)
     const lists = world.hosts[0]?.node?.ring().owners ?? []
     const isWanted = wanted.some((n) => lists.every((owners) => owners.length === n))
     if (!isWanted)

@@ -50,8 +50,8 @@ export class World {
   readonly lossyHost: SimHost
   /** Each N that the cluster has in its time. */
   readonly replicationFactors: ReplicationFactors
-  /** Changes of N that were recorded while clients worked. */
-  readonly copiesRecorded: number[] = []
+  /** Changes of N that were recorded while clients worked, each with the host that answered. */
+  readonly copiesRecorded: { readonly copies: number; readonly by: SimHost }[] = []
   /** Changes of N whose outcome is unknown. */
   readonly copiesInDoubt: number[] = []
   readonly logLines: LogLine[] = []

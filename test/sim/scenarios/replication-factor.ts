@@ -49,7 +49,7 @@ export class ReplicationFactorScenario {
         return again()
       }
       this.#counters.count('change copies')
-      this.#world.copiesRecorded.push(copies)
+      this.#world.copiesRecorded.push({ copies, by: host })
       this.#next(others)
     })
   }
